@@ -33,13 +33,13 @@ for client in 1 2 3; do
 done
 grep ' nfs4 ' /proc/mounts
 
-# Left out because they fail here: publish_races::, names::names_are_bytes, removing_at_a_full_quota (docs/file-systems.md says why).
+# Left out, since they ask for exact counts where NFS may count too much: names_are_bytes, …_counted_exactly (docs/file-systems.md).
 # NFS has neither an exchange nor a rename that refuses to replace, so links must do: nothing is tried without them.
 failed=0
 export TMPDIR=/clients/1
-flotilla-vfs --nocapture --test-threads 2 --skip without_hard_links conformance:: credits::of credits::a || failed=1
+flotilla-vfs --nocapture --test-threads 2 --skip without_hard_links conformance:: credits::of credits::a nothing_is_counted_short || failed=1
 # Its client keeps a second name of what is still open, in staging: one test looks for none.
-flotilla-session --test-threads 2 --skip while_staged --skip removing_at_a_full_quota quota:: || failed=1
+flotilla-session --test-threads 2 --skip while_staged quota:: || failed=1
 export TMPDIR=/tmp FLOTILLA_SHARE_CLIENTS=${clients#:}
 flotilla-jepsen --nocapture --test-threads 1 sizes_are names_that appends_from || failed=1
 [ $failed = 0 ] && echo 'all tests passed on NFS'

@@ -12,7 +12,8 @@ mkdir -p "$work/archives/partial"
 
 # What `make test` builds, without its debug information.
 built() {
-    ${CARGO:-cargo} test -p "$1" --test it --no-run 2>&1 | tee /dev/stderr | sed -n 's/.*(\(.*\/it-[^)]*\))$/\1/p'
+    ${CARGO:-cargo} test --workspace --no-run --message-format json-render-diagnostics |
+        sed -n "/#$1@/s/.*\"executable\":\"\([^\"]*\/it-[^\"]*\)\".*/\1/p"
 }
 cd "$here"
 tests='flotilla-vfs flotilla-session flotilla-jepsen'

@@ -56,8 +56,7 @@ const LISTS_IN_TOKENS: u32 = 3;
 
 /// The token of the page behind the row `last`. Names are stable, so that no row is missed or seen twice.
 pub(super) fn page_token(state: &State, list: &str, last: impl std::fmt::Display) -> String {
-    let level = state.settings().map_or(0, |settings| settings.feature_level);
-    if level >= LISTS_IN_TOKENS { format!("{list}:{last}") } else { last.to_string() }
+    if state.feature_level() >= LISTS_IN_TOKENS { format!("{list}:{last}") } else { last.to_string() }
 }
 
 /// The row behind which a page begins. `read`: a name of this list's.

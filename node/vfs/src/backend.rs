@@ -406,4 +406,6 @@ pub struct CreditClaim {
     pub bytes: u64,
     pub files: u64,
     pub inode: InodeName,
+    /// On NFS, a digest of the server's handle of the file. It tells files of one inode number apart where no birth time is known.
+    pub handle: Option<u64>,
 }

@@ -97,6 +97,6 @@ pub enum Command {
 }
 
 /// The highest feature level that this program knows.
-pub const FEATURE_LEVEL: u32 = 3;
+pub const FEATURE_LEVEL: u32 = 4;
 /// From this level on requests are marked, and their replies are kept for a time as well as by number.
 pub const MARKS_REQUESTS: u32 = 3;

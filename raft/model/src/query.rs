@@ -21,6 +21,10 @@ impl State {
     pub fn settings(&self) -> Option<&Arc<Settings>> {
         self.settings.as_ref()
     }
+    /// What all members know; 0 before the cluster's first entry.
+    pub fn feature_level(&self) -> u32 {
+        self.settings.as_ref().map_or(0, |settings| settings.feature_level)
+    }
     pub fn node(&self, node: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&node)
     }
@@ -126,7 +130,7 @@ impl State {
     }
     /// Whether requests are marked: all members know it.
     pub fn marks_requests(&self) -> bool {
-        self.settings.as_ref().is_some_and(|settings| settings.feature_level >= command::MARKS_REQUESTS)
+        self.feature_level() >= command::MARKS_REQUESTS
     }
     /// Whether an outside caller's request may have been answered without its answer being kept.
     pub fn has_forgotten(&self, request: RequestId) -> bool {

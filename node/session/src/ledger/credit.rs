@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::command::CreditItem;
-use flotilla_model::{Account, Amount, CreditedInode, LogIndex};
+use flotilla_model::{Account, Amount, CREDITS_BY_HANDLE, Credited, CreditedInode, LogIndex};
 use flotilla_vfs::CreditClaim;
 
 use super::account::Seat;
@@ -55,11 +55,12 @@ impl Measuring {
     }
 
     fn item(&self, claim: CreditClaim) -> CreditItem {
-        CreditItem {
-            amount: Amount::of(claim.bytes, claim.files),
-            inode: CreditedInode { inode: claim.inode.inode, birth_ns: claim.inode.birth_ns },
-            measured: self.index,
-        }
+        let all_know_handles = || self.seat.inner.cluster.state().feature_level() >= CREDITS_BY_HANDLE;
+        let inode = match claim.handle.filter(|_| all_know_handles()) {
+            Some(handle) => CreditedInode::by_handle(claim.inode.inode, handle),
+            None => CreditedInode { inode: claim.inode.inode, birth_ns: claim.inode.birth_ns },
+        };
+        CreditItem { amount: Amount::of(claim.bytes, claim.files), inode, measured: self.index }
     }
 }
 
@@ -144,11 +145,11 @@ impl Pages {
         let Self { held, measuring, .. } = self;
         let mut lost = false;
         held.retain(|token, item| {
-            let is_known = row.credited.contains_key(&item.inode);
+            let credited = row.was_credited(item.inode);
             let is_scanned = item.measured < row.scan_committed;
             // It may be counted still.
-            lost |= is_scanned || (is_known && item.inode.birth_ns == 0);
-            let stands = !is_scanned && !is_known;
+            lost |= is_scanned || credited == Credited::Perhaps;
+            let stands = !is_scanned && credited == Credited::No;
             if stands {
                 item.measured = item.measured.max(applied);
                 measuring.insert(*token, item.measured);

@@ -115,6 +115,7 @@ async fn a_shrink_in_place_earns_no_credit_but_marks_and_regrowth_costs_nothing_
 #[tokio::test]
 async fn removing_at_a_full_quota_makes_room() {
     let (house, admitted) = limited(QUOTA, 1).await;
+    house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(flotilla_model::CREDITS_BY_HANDLE)).reply.unwrap();
     let session = admitted.session();
     for turn in 0..5 {
         put(session, "/f", &[b'x'; QUOTA as usize]).await.unwrap_or_else(|error| panic!("turn {turn}: {error}"));

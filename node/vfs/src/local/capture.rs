@@ -57,6 +57,7 @@ impl CaughtFile {
             FileKind::Symlink => Some(0),
             FileKind::Directory | FileKind::Other => None,
         };
+        let handle = self.folder.keeper.handle(guard, &self.folder.folder, name)?;
         match attempt(guard, || rustix::fs::unlinkat(&self.folder.folder, name, AtFlags::empty()))? {
             Ok(()) => {}
             // It was unlinked by a fence between the two calls: measured by us alone, for nobody else credits it.
@@ -65,7 +66,7 @@ impl CaughtFile {
         }
         synced?;
         let is_credited = stat.stx_nlink == 1 && !self.is_doubtful;
-        Ok(bytes.filter(|_| is_credited).map(|bytes| CreditClaim { bytes, files: 1, inode: inode_name(&stat) }))
+        Ok(bytes.filter(|_| is_credited).map(|bytes| CreditClaim { bytes, files: 1, inode: inode_name(&stat), handle }))
     }
 }
 

@@ -8,6 +8,7 @@ use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Statx};
 use rustix::io::Errno;
+use sha2::{Digest, Sha256};
 
 use crate::backend::{Durability, GuardRef, Stopped, VfsResult};
 
@@ -81,6 +82,17 @@ impl Keeper {
             Err(Errno::NOENT | Errno::STALE) => Ok(None),
             Err(errno) => Err(fact(errno)),
         }
+    }
+
+    /// A digest of the handle by which an NFS server knows a file. No later file gets that handle (RFC 8881, 4.2.2). `None` on other
+    /// file systems, and where the call is forbidden.
+    pub fn handle(self, guard: &GuardRef, folder: impl AsFd, name: &str) -> Result<Option<u64>, Stopped> {
+        if self != Keeper::Nfs {
+            return Ok(None);
+        }
+        let ask = || name_to_handle_at::name_to_handle_at(&folder, name.as_ref(), 0).map_err(|_| Errno::NOTSUP);
+        let digest = attempt(guard, ask)?.ok().map(|(file, _mount)| Sha256::digest(file.handle));
+        Ok(digest.and_then(|digest| digest.first_chunk().copied()).map(u64::from_le_bytes))
     }
 
     /// Opens a name in a folder: never through a link, never onto another mount.

@@ -127,7 +127,7 @@ impl Outcome {
     }
 
     fn assert_each_claim_is_of_another_file(&self) {
-        let distinct: HashSet<_> = self.ledger.claims.iter().map(|claim| claim.inode).collect();
+        let distinct: HashSet<_> = self.ledger.claims.iter().map(|claim| (claim.inode, claim.handle)).collect();
         assert_eq!(distinct.len(), self.ledger.claims.len(), "a file was credited twice");
     }
 }

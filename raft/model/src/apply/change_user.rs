@@ -50,7 +50,7 @@ fn changed(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> User {
 
 /// Cuts what the change takes away. Names the nodes of sessions that it marked; those of the pointer are found by `answer`.
 fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
-    let level = scope.state.settings.as_ref().map_or(0, |settings| settings.feature_level);
+    let level = scope.state.feature_level();
     if let Some(reason) = narrowing::reason(before, after, scope.wall, level) {
         let taken = narrowing::credentials_alone(before, after, scope.wall, level);
         if let Some(rows) = taken.and_then(|taken| cut::opened_by(scope, &before.username, &taken)) {

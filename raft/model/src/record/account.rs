@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AccountId, Epoch, LogIndex, NodeId, Root, Username, WallTime};
+use crate::{AccountId, CreditedInode, Epoch, LogIndex, NodeId, Root, Username, WallTime};
 
 /// Bytes and files, signed: usage may pass below zero while reports overtake each other and is shown as max(0, used).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -268,13 +268,6 @@ impl std::fmt::Display for Shortage {
         }
         Ok(())
     }
-}
-
-/// Names an inode for ever within a root: inode numbers are reused, so the birth time belongs to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct CreditedInode {
-    pub inode: u64,
-    pub birth_ns: i64,
 }
 
 /// A scan under way. One per account.

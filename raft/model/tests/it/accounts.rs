@@ -256,6 +256,30 @@ fn an_inode_is_credited_once_until_every_holder_has_settled_past_it() {
 }
 
 #[test]
+fn handles_tell_files_of_one_number_apart_and_two_ways_to_name_a_file_credit_it_once() {
+    let (handle, born) =
+        (|handle| CreditedInode::by_handle(7, handle), |birth_ns| CreditedInode { inode: 7, birth_ns });
+    let cases = [
+        ([handle(1), handle(2)], 10, false),
+        ([handle(1), handle(1)], 30, false),
+        ([handle(0), born(0)], 30, true),
+        ([born(0), handle(1)], 30, true),
+        ([born(5), handle(5)], 30, true),
+        ([born(5), CreditedInode::by_handle(8, 5)], 10, false),
+    ];
+    for (names, used, marked) in cases {
+        let mut desk = Desk::new();
+        granted(desk.ask(1, 50, 0));
+        desk.settle(1, AccountSettlement { spent: vec![(LIMIT, bytes(50))], ..desk.part(1) });
+        for (node, inode) in (1..).zip(names) {
+            let credits = vec![CreditItem { amount: bytes(20), inode, measured: desk.world.index }];
+            desk.settle(node, AccountSettlement { credits, ..desk.part(node) });
+        }
+        assert_eq!((desk.row().used, desk.row().marked), (bytes(used), marked), "{names:?}");
+    }
+}
+
+#[test]
 fn an_unsettled_dead_epoch_keeps_the_names_of_credited_inodes() {
     let mut desk = Desk::new();
     granted(desk.ask(1, 50, 0));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::scan_live;
 use super::sheet::Sheet;
+use crate::Credited;
 use crate::command::CreditItem;
 
 /// Names kept per account. Beyond it a credit is not given and the account is marked: over-counted, never under.
@@ -21,11 +22,10 @@ fn credit(sheet: &mut Sheet<'_>, item: &CreditItem) {
         sheet.mark("a credit was measured before a scan");
         return;
     }
-    if sheet.row.credited.contains_key(&item.inode) {
-        if item.inode.birth_ns == 0 {
-            sheet.mark("a reused inode could not be told from a credited one");
-        }
-        return;
+    match sheet.row.was_credited(item.inode) {
+        Credited::No => {}
+        Credited::Yes => return,
+        Credited::Perhaps => return sheet.mark("a reused inode could not be told from a credited one"),
     }
     if sheet.row.credited.len() >= MAX_NAMES {
         sheet.mark("too many credited files to keep apart");
