@@ -189,6 +189,7 @@ impl Service {
         let request_id = id.unwrap_or_else(new_request_id);
         // What is refused in any state takes no room in the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
+        command.needs_level().map_or(Ok(()), |(level, what)| self.all_know(level, what))?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
         let asked_as = match mark {
             Some(mark) => CommandId::Marked { request: request_id, mark },

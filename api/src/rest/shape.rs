@@ -91,14 +91,14 @@ impl Base {
 #[schemars(rename = "FolderInput", transform = folder_fields)]
 pub(super) struct FolderBody {
     name: String,
-    /// Absolute path on the nodes.
+    /// Absolute path on the nodes. Not served in this version: refused unless it is stored already or comes in a dump.
     mapped_path: String,
     description: String,
 }
 
 fn folder_fields(schema: &mut Schema) {
     known::taken(schema, &[&MADE[..], &MADE_OF_FOLDERS[..]].concat(), &[]);
-    known::needed(schema, &["name", "mapped_path"]);
+    known::needed(schema, &["name"]);
 }
 
 impl Received for FolderBody {

@@ -62,7 +62,17 @@ impl Service {
         }
     }
 
-    fn vault(&self) -> Result<&Arc<dyn Vault>, ApiError> {
+    /// Refuses what some member's program does not know yet.
+    pub(super) fn all_know(&self, level: u32, what: &str) -> Result<(), ApiError> {
+        if self.local_state().feature_level() >= level {
+            return Ok(());
+        }
+        let text =
+            format!("{what} needs this version on every node: finish the upgrade first (`flotilla cluster status`)");
+        Err(ApiError::new(Code::Conflict, text))
+    }
+
+    pub(super) fn vault(&self) -> Result<&Arc<dyn Vault>, ApiError> {
         self.vault.as_ref().ok_or_else(|| ApiError::new(Code::Unsupported, "this node holds no cluster key"))
     }
 

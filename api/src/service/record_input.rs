@@ -142,7 +142,7 @@ pub(crate) fn folder_spec(mapped_path: String, description: String) -> Result<Fo
     let path = std::path::Path::new(&mapped_path);
     let plain =
         path.components().all(|part| matches!(part, std::path::Component::RootDir | std::path::Component::Normal(_)));
-    if !path.is_absolute() || !plain {
+    if !(mapped_path.is_empty() || path.is_absolute() && plain) {
         return Err(ApiError::field("mapped_path", format_args!("{mapped_path:?} is not an absolute path")));
     }
     Ok(FolderSpec { mapped_path, description })

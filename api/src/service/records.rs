@@ -43,8 +43,13 @@ impl Administered for GroupSpec {
     }
 }
 
-/// A name for a path: what would show it to somebody, a mount, is refused.
-impl Administered for FolderSpec {}
+impl Administered for FolderSpec {
+    /// No session is shown a folder.
+    fn without_effect(&self) -> Vec<(&'static str, String)> {
+        self.fields().into_iter().filter(|field| field.0 == "mapped_path" && !self.mapped_path.is_empty()).collect()
+    }
+}
+
 impl Administered for RoleSpec {}
 
 impl Administered for AdminSpec {

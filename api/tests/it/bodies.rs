@@ -75,7 +75,7 @@ fn kinds() -> [(&'static str, Value); 5] {
         ("users", json!({"username": "one", "permissions": {"/": ["*"]}})),
         ("admins", json!({"username": "one", "permissions": ["*"]})),
         ("groups", json!({"name": "one"})),
-        ("folders", json!({"name": "one", "mapped_path": "/srv/one"})),
+        ("folders", json!({"name": "one"})),
         ("roles", json!({"name": "one"})),
     ]
 }

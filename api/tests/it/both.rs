@@ -69,7 +69,7 @@ async fn alike() -> (Server, String) {
     }
     let description = || BEFORE.to_owned();
     put(&server, RoleSpec { description: description() });
-    put(&server, FolderSpec { mapped_path: "/srv/f".into(), description: description() });
+    put(&server, FolderSpec { mapped_path: String::new(), description: description() });
     put(&server, GroupSpec { description: description(), ..GroupSpec::default() });
     let admin = AdminSpec {
         status: Status::Enabled,

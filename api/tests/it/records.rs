@@ -16,19 +16,19 @@ impl Server {
         made.json()
     }
 
-    /// A group with settings that change nothing, which come with dumps and from earlier versions alone.
-    async fn load_group(&self, body: Value) -> Value {
+    /// A record with settings that change nothing, which come with dumps and from earlier versions alone.
+    async fn load(&self, section: &str, body: Value) -> Value {
         let name = body["name"].as_str().expect("a name").to_owned();
-        let loaded = self.send(Method::POST, "/loaddata", &json!({"groups": [body]})).await;
+        let loaded = self.send(Method::POST, "/loaddata", &json!({section: [body]})).await;
         assert_eq!(loaded.status, StatusCode::OK, "{}", loaded.text);
-        self.get(&format!("/groups/{name}")).await.json()
+        self.get(&format!("/{section}/{name}")).await.json()
     }
 }
 
 #[tokio::test]
 async fn a_group_s_setting_without_effect_is_refused_by_name_and_one_that_is_stored_may_be_sent_back() {
     let server = Server::start().await;
-    server.make("/folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
     let settings = [
         (json!({"user_settings": {"max_sessions": 2}}), "user_settings.max_sessions"),
         (json!({"user_settings": {"permissions": {"/": ["list"]}}}), "user_settings.permissions"),
@@ -59,9 +59,21 @@ async fn a_group_s_setting_without_effect_is_refused_by_name_and_one_that_is_sto
 }
 
 #[tokio::test]
+async fn a_folder_s_path_is_refused_by_name_and_a_load_says_that_it_has_no_effect() {
+    let server = Server::start().await;
+    let folder = json!({"name": "f", "mapped_path": "/srv/f"});
+    let refused = server.send(Method::POST, "/folders", &folder).await;
+    assert_eq!((refused.status, &refused.json()["field"]), (StatusCode::BAD_REQUEST, &json!("mapped_path")));
+    let loaded = server.send(Method::POST, "/loaddata", &json!({"folders": [folder]})).await.json();
+    assert_eq!(loaded["without_effect"], json!(["folder f: mapped_path"]));
+    let moved = server.send(Method::PUT, "/folders/f", &json!({"mapped_path": "/srv/g"})).await;
+    assert_eq!((moved.status, &moved.json()["field"]), (StatusCode::BAD_REQUEST, &json!("mapped_path")));
+}
+
+#[tokio::test]
 async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
     let server = Server::start().await;
-    server.make("/folders", json!({"name": "f", "mapped_path": "/srv/f", "description": "d"})).await;
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f", "description": "d"})).await;
     let group = json!({
         "name": "g", "description": "d",
         "user_settings": {
@@ -70,7 +82,7 @@ async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
         },
         "virtual_folders": [{"name": "f", "virtual_path": "/shared", "quota_size": -1, "quota_files": -1}],
     });
-    let made = server.load_group(group).await;
+    let made = server.load("groups", group).await;
     assert_eq!(made["virtual_folders"][0]["mapped_path"], "/srv/f", "the folder's own fields are shown");
     server.make("/roles", json!({"name": "r", "description": "d"})).await;
     let user = json!({
@@ -101,9 +113,9 @@ async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
 #[tokio::test]
 async fn what_was_read_can_be_sent_back_and_changes_nothing() {
     let server = Server::start().await;
-    server.make("/folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
     let mount = json!([{"name": "f", "virtual_path": "/f"}]);
-    server.load_group(json!({"name": "g", "virtual_folders": mount})).await;
+    server.load("groups", json!({"name": "g", "virtual_folders": mount})).await;
     server.make("/roles", json!({"name": "r"})).await;
     server.make("/admins", json!({"username": "a", "permissions": ["*"]})).await;
     let user = json!({"username": "u", "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 2}], "role": "r"});
@@ -119,10 +131,11 @@ async fn what_was_read_can_be_sent_back_and_changes_nothing() {
 #[tokio::test]
 async fn a_record_made_over_grpc_is_changed_by_its_mask_and_revision_and_deleted_over_rest() {
     let server = Server::start().await;
-    let folder = v1::Folder { name: "f".into(), mapped_path: "/srv/f".into(), ..Default::default() };
+    let folder = v1::Folder { name: "f".into(), ..Default::default() };
     let request = v1::CreateFolderRequest { folder: Some(folder.clone()), ..Default::default() };
-    let made = server.folders().create_folder(request.clone()).await.expect("made").into_inner();
-    let revision = made.folder.expect("the record").revision;
+    server.folders().create_folder(request.clone()).await.expect("made");
+    let loaded = server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
+    let revision = loaded["revision"].as_u64().expect("a revision");
     assert_eq!(server.folders().create_folder(request).await.expect_err("taken").code(), Code::AlreadyExists);
     let update = |description: &str, expected_revision: Option<u64>, paths: &[&str]| v1::UpdateFolderRequest {
         folder: Some(v1::Folder { name: "f".into(), description: description.into(), ..Default::default() }),
@@ -182,8 +195,8 @@ async fn lists_are_paged_alike() {
 #[tokio::test]
 async fn a_record_that_is_named_stays_and_a_bad_field_is_named() {
     let server = Server::start().await;
-    server.make("/folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
-    server.load_group(json!({"name": "g", "virtual_folders": [{"name": "f", "virtual_path": "/f"}]})).await;
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
+    server.load("groups", json!({"name": "g", "virtual_folders": [{"name": "f", "virtual_path": "/f"}]})).await;
     let refused = server.call(Method::DELETE, "/folders/f", &[], Body::empty()).await;
     assert_eq!(refused.status, StatusCode::CONFLICT);
     assert!(refused.json()["message"].as_str().expect("a text").contains("group g"), "{}", refused.text);
@@ -207,8 +220,8 @@ async fn a_record_that_is_named_stays_and_a_bad_field_is_named() {
 #[tokio::test]
 async fn a_dump_loads_into_another_cluster_with_its_passwords() {
     let server = Server::start().await;
-    server.make("/folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
-    server.load_group(json!({"name": "g", "virtual_folders": [{"name": "f", "virtual_path": "/f"}]})).await;
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
+    server.load("groups", json!({"name": "g", "virtual_folders": [{"name": "f", "virtual_path": "/f"}]})).await;
     server.make("/roles", json!({"name": "r"})).await;
     server
         .make(

@@ -236,8 +236,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn ask(&self, change: &Change, node: usize, request: uuid::Uuid) -> Result<Answer, NoAnswer> {
-        let body =
-            |name: &str, value: u64| json!({"name": name, "mapped_path": "/srv/w6", "description": value.to_string()});
+        let body = |name: &str, value: u64| json!({"name": name, "description": value.to_string()});
         let one = |name: &str| format!("/api/v2/folders/{name}");
         let (method, path, body) = match change {
             Change::Create(name) => ("POST", "/api/v2/folders".to_owned(), Some(body(name, 0))),

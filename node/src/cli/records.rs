@@ -142,7 +142,7 @@ impl RoleFields {
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct FolderFields {
-    /// Absolute path on the nodes.
+    /// Absolute path on the nodes. Not served in this version.
     #[arg(long)]
     mapped_path: Option<String>,
     /// For people.

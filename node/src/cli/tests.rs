@@ -53,6 +53,7 @@ impl Node {
             replace: false,
         };
         cluster.apply(Command::PutToken(token)).reply.expect("the first token");
+        cluster.apply(Command::RaiseFeatureLevel(flotilla_model::command::FEATURE_LEVEL)).reply.expect("today's level");
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(Service::new(cluster, storages));
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -239,7 +240,8 @@ async fn an_admin_is_added_shown_changed_and_removed() {
 #[tokio::test]
 async fn groups_folders_and_roles_are_kept_by_name() {
     let node = Node::start().await;
-    node.run(&["folder", "add", "f", "--mapped-path", "/srv/f"]).await.expect("made");
+    assert_eq!(node.code(&["folder", "add", "f", "--mapped-path", "/srv/f"]).await, failure::USAGE);
+    node.run(&["folder", "add", "f"]).await.expect("made");
     for without_effect in [["--mount", "f=/shared"], ["--max-sessions", "2"]] {
         let add = [&["group", "add", "g"], &without_effect[..]].concat();
         assert_eq!(node.code(&add).await, failure::USAGE, "{add:?}");

@@ -3,6 +3,7 @@
 mod account;
 mod cost;
 mod kept;
+mod level;
 mod membership;
 mod node;
 mod session;

@@ -186,13 +186,13 @@ impl Loaded {
 const MOST_NAMED: usize = 100;
 
 impl Loaded {
-    /// Groups with settings that change nothing. They are loaded all the same: a dump is moved as a whole, and nobody edits it for that.
+    /// Records with settings that change nothing. They are loaded all the same: a dump is moved as a whole, and nobody edits it for that.
     fn without_effect(&self) -> Vec<String> {
-        let named = |(name, (spec, _)): &Row<GroupSpec>| {
+        fn named<S: Administered>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();
-            (!fields.is_empty()).then(|| format!("group {name}: {}", fields.join(", ")))
-        };
-        self.groups.iter().filter_map(named).take(MOST_NAMED).collect()
+            (!fields.is_empty()).then(|| format!("{} {name}: {}", S::KIND.word(), fields.join(", ")))
+        }
+        self.groups.iter().filter_map(named).chain(self.folders.iter().filter_map(named)).take(MOST_NAMED).collect()
     }
 }
 

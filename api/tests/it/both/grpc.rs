@@ -275,12 +275,7 @@ async fn record(server: &Server, act: Act, kind: RecordKind, name: &str, once: &
                 update_group UpdateGroupRequest, delete_group DeleteGroupRequest;)
         }
         RecordKind::Folder => {
-            let record = v1::Folder {
-                name: named(),
-                description: description(),
-                mapped_path: "/srv/f".into(),
-                ..Default::default()
-            };
+            let record = v1::Folder { name: named(), description: description(), ..Default::default() };
             let show = |row: &v1::Folder| row!(row; name, mapped_path, description, revision, created_at, groups);
             five!(server, act, name, once, folders, record, folder, name, show;
                 create_folder CreateFolderRequest, get_folder GetFolderRequest, list_folders ListFoldersRequest folders,

@@ -67,7 +67,7 @@ fn record(act: Act, kind: RecordKind, name: &str) -> Option<Call> {
     let (all, one, mut body) = match kind {
         Admin => ("/admins", "/admins/{username}", json!({"username": name, "permissions": ["view_users"]})),
         Group => ("/groups", "/groups/{name}", json!({"name": name})),
-        Folder => ("/folders", "/folders/{name}", json!({"name": name, "mapped_path": "/srv/f"})),
+        Folder => ("/folders", "/folders/{name}", json!({"name": name})),
         Role => ("/roles", "/roles/{name}", json!({"name": name})),
         ApiKey => ("/apikeys", "/apikeys/{id}", json!({"name": "a key", "scope": 1, "admin": "there"})),
         User | Token => return None,

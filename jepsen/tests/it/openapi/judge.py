@@ -60,7 +60,7 @@ seen.add(("get", "/openapi.json"))
 for path in ["/version", "/status", "/cluster", "/events", "/dumpdata?output-data=1"]:
     expect(200, "GET", path)
 kinds = {
-    "folders": ("name", {"name": "one", "mapped_path": "/srv/one"}),
+    "folders": ("name", {"name": "one"}),
     "groups": ("name", {"name": "one", "description": "d"}),
     "roles": ("name", {"name": "one"}),
     "admins": ("username", {"username": "one", "password": "correct horse", "permissions": ["*"]}),

@@ -6,7 +6,7 @@ use crate::{FolderSpec, Refusal};
 
 impl Rules for FolderSpec {
     fn bounds(&self) -> Result<(), Refusal> {
-        validate::text("mapped_path", &self.mapped_path, 1, 1_024)?;
+        validate::text("mapped_path", &self.mapped_path, 0, 1_024)?;
         validate::text("description", &self.description, 0, validate::MAX_TEXT)
     }
 }
