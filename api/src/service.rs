@@ -29,6 +29,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
 use flotilla_cluster::{Cluster, Lease, Submitted, new_request_id};
 use flotilla_model::{
@@ -128,6 +129,7 @@ pub struct Service {
     hashing: tokio::sync::Semaphore,
     /// Of admins' passwords.
     verifier: Verifier,
+    decoys: Decoys,
     throttle: Arc<Throttle>,
     /// Who holds the cluster's keys; none where there are none (tests).
     vault: Option<Arc<dyn vault::Vault>>,
@@ -145,6 +147,7 @@ impl Service {
             storages,
             hashing,
             verifier,
+            decoys: Decoys::default(),
             throttle: Arc::default(),
             vault: None,
             begun: tokio::time::Instant::now(),

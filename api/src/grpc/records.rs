@@ -1,6 +1,7 @@
 //! `flotilla.admin.v1.Admins`, `Groups`, `Folders` and `Roles`: the same five calls on four kinds of records.
 
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Kept, Name, RecordKind, RoleSpec, Spec, State};
+use flotilla_auth::name;
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Kept, RecordKind, RoleSpec, Spec, State};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 use tonic::{Request, Response, Status};
@@ -50,7 +51,7 @@ macro_rules! records {
                 let id = request_id(&request.request_id)?;
                 let input = self.$input(&request)?;
                 let record = request.$field.unwrap_or_default();
-                let name = Name::parse(&record.$key).map_err(ApiError::from)?;
+                let name = name::record_name(&record.$key).map_err(ApiError::from)?;
                 let spec = self.$spec_of(input).await?;
                 let (changed, state, row) = self.service.create_record::<$spec>(&caller, id, name, spec).await?;
                 let $field = Some($shown(&caller, &state, &row));
@@ -70,7 +71,7 @@ macro_rules! records {
                 let caller = caller(&request)?;
                 let page = request.into_inner().page.unwrap_or_default();
                 let list = stringify!($list_field);
-                let (after, size) = (page_after(list, &page.token, Name::parse)?, page_size(page.size)?);
+                let (after, size) = (page_after(list, &page.token, name::record_name)?, page_size(page.size)?);
                 let stale = is_stale(page.consistency)?;
                 let (state, rows) =
                     self.service.records_after::<$spec>(&caller, after.as_ref(), size + 1, stale).await?;
@@ -87,7 +88,7 @@ macro_rules! records {
                 let mask = mask(request.update_mask.clone())?;
                 let expected = request.expected_revision;
                 let name = request.$field.as_ref().map(|record| record.$key.clone()).unwrap_or_default();
-                let name = Name::parse(&name).map_err(ApiError::from)?;
+                let name = name::record_name(&name).map_err(ApiError::from)?;
                 let wanted = self.$prepare(&request, &mask).await?;
                 let edit = |spec: &mut $spec| mask.iter().try_for_each(|field| $set(spec, &wanted, field));
                 let changed = self.service.edit_record(&caller, id, &name, expected, edit).await?;
@@ -103,7 +104,7 @@ macro_rules! records {
                 let caller = caller(&request)?;
                 let request = request.into_inner();
                 let id = request_id(&request.request_id)?;
-                let name = Name::parse(&request.$key).map_err(ApiError::from)?;
+                let name = name::record_name(&request.$key).map_err(ApiError::from)?;
                 let expected = request.expected_revision;
                 let changed = self.service.delete_record::<$spec>(&caller, id, name, expected).await?;
                 Ok(answer(changed.index, v1::$delete_response { result: Some(result(&changed)) }))

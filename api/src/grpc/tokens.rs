@@ -1,5 +1,6 @@
 //! `flotilla.admin.v1.Tokens`.
 
+use flotilla_auth::name;
 use flotilla_model::Name;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::tokens_server::Tokens;
@@ -39,7 +40,9 @@ impl Tokens for Admin {
         let caller = caller(&request)?;
         let v1::CreateApiKeyRequest { api_key, hash, request_id: request } = request.into_inner();
         let key = api_key.ok_or_else(|| ApiError::field("api_key", "missing"))?;
-        let id = Name::parse(&key.id).map_err(ApiError::from)?;
+        // It travels in a header.
+        flotilla_model::check_plain_name("name", &key.id).map_err(ApiError::from)?;
+        let id = name::record_name(&key.id).map_err(ApiError::from)?;
         let request = request_id(&request)?;
         let changed = self.service.create_api_key(&caller, request, id.clone(), &hash, input(key)).await?;
         let other = |row: &flotilla_model::Token| row.hash[..] != hash[..];
@@ -67,7 +70,7 @@ impl Tokens for Admin {
         let caller = caller(&request)?;
         let page = request.into_inner().page.unwrap_or_default();
         let size = page_size(page.size)?;
-        let after = page_after(LIST, &page.token, Name::parse)?.map(|id| id.to_string()).unwrap_or_default();
+        let after = page_after(LIST, &page.token, name::record_name)?.map(|id| id.to_string()).unwrap_or_default();
         let rows = Rows { after, limit: size + 1, ..Rows::default() };
         let (state, keys) = self.service.api_keys(&caller, rows, is_stale(page.consistency)?).await?;
         let more = keys.len() > size;
@@ -86,7 +89,7 @@ impl Tokens for Admin {
         let v1::UpdateApiKeyRequest { api_key, update_mask, expected_revision, request_id: request } =
             request.into_inner();
         let key = api_key.ok_or_else(|| ApiError::field("api_key", "missing"))?;
-        let id = Name::parse(&key.id).map_err(ApiError::from)?;
+        let id = name::record_name(&key.id).map_err(ApiError::from)?;
         let mask = update_mask.unwrap_or_default().paths;
         let edit = |before| masked(before, key, &mask);
         let changed = self.service.edit_api_key(&caller, request_id(&request)?, &id, expected_revision, edit).await?;
@@ -99,7 +102,7 @@ impl Tokens for Admin {
     ) -> Result<Response<v1::DeleteApiKeyResponse>, Status> {
         let caller = caller(&request)?;
         let v1::DeleteApiKeyRequest { id, request_id: request, expected_revision } = request.into_inner();
-        let id = Name::parse(&id).map_err(ApiError::from)?;
+        let id = name::record_name(&id).map_err(ApiError::from)?;
         let changed = self.service.delete_api_key(&caller, request_id(&request)?, &id, expected_revision).await?;
         Ok(answer(changed.index, v1::DeleteApiKeyResponse { result: Some(result(&changed)) }))
     }

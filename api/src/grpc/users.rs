@@ -1,5 +1,6 @@
 //! `flotilla.admin.v1.Users`.
 
+use flotilla_auth::name;
 use flotilla_model::{State, User, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
@@ -24,7 +25,7 @@ impl Users for Admin {
         let v1::CreateUserRequest { user, password, request_id: id } = request.into_inner();
         let id = request_id(&id)?;
         let user = user.ok_or_else(|| ApiError::field("user", "missing"))?;
-        let username = Username::parse(&user.username).map_err(ApiError::from)?;
+        let username = name::username(&user.username).map_err(ApiError::from)?;
         let spec = self.service.spec(&username, input(user, password)?).await?;
         let created = self.service.create_user(&caller, id, username, spec).await?;
         let (index, result) = (created.changed.index, Some(result(&created.changed)));
@@ -46,7 +47,7 @@ impl Users for Admin {
     ) -> Result<Response<v1::ListUsersResponse>, Status> {
         let caller = caller(&request)?;
         let v1::ListUsersRequest { page_size: size, page_token: token, consistency } = request.into_inner();
-        let after = page_after(LIST, &token, Username::parse)?;
+        let after = page_after(LIST, &token, name::username)?;
         let size = page_size(size)?;
         let stale = is_stale(consistency)?;
         let (state, mut users) = self.service.users_after(&caller, after.as_ref(), size + 1, stale).await?;
@@ -67,7 +68,7 @@ impl Users for Admin {
         let request = request.into_inner();
         let id = request_id(&request.request_id)?;
         let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
-        let username = Username::parse(&user.username).map_err(ApiError::from)?;
+        let username = name::username(&user.username).map_err(ApiError::from)?;
         let mask = request.update_mask.unwrap_or_default().paths;
         let patch: UserPatch = self.service.patch(&mask, input(user, request.password)?).await?;
         let expected = request.expected_revision;
@@ -82,7 +83,7 @@ impl Users for Admin {
         let caller = caller(&request)?;
         let v1::DeleteUserRequest { username, expected_revision, request_id: id } = request.into_inner();
         let id = request_id(&id)?;
-        let username = Username::parse(&username).map_err(ApiError::from)?;
+        let username = name::username(&username).map_err(ApiError::from)?;
         let changed = self.service.delete_user(&caller, id, username, expected_revision).await?;
         Ok(answer(changed.index, v1::DeleteUserResponse { result: Some(result(&changed)) }))
     }

@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
+use flotilla_auth::stored::is_known_to_sftpgo;
 use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Kept, RoleSpec, User, Username};
 use futures::StreamExt;
 use schemars::JsonSchema;
@@ -69,6 +70,9 @@ struct Rest {
     version: u64,
     /// What the cluster holds and the dump does not.
     left_out: Vec<String>,
+    /// Users whose hash SFTPGo does not verify. Each needs one login here, or a new password there. Absent where there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hash_unknown_to_sftpgo: Vec<String>,
 }
 
 /// A record with its password's hash.
@@ -126,6 +130,7 @@ pub(super) async fn dump(
         configs: Nothing {},
         version: VERSION,
         left_out: left_out(&state),
+        hash_unknown_to_sftpgo: if wanted("users") { unknown_to_sftpgo(Arc::clone(&state)).await? } else { Vec::new() },
     };
     let rest = text(&rest)?;
     // `{"users":[` users `],` and what an object holds behind its brace.
@@ -147,6 +152,13 @@ pub(super) async fn dump(
 
 fn text(body: &impl Serialize) -> Result<String, ApiError> {
     serde_json::to_string(body).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+}
+
+/// Looks at every user, so off the async threads.
+async fn unknown_to_sftpgo(state: Arc<flotilla_model::State>) -> Result<Vec<String>, ApiError> {
+    let is_unknown = |user: &&Arc<User>| user.password_hash.as_deref().is_some_and(|hash| !is_known_to_sftpgo(hash));
+    let names = move || state.users_after(None).filter(is_unknown).map(|user| user.username.to_string()).collect();
+    tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
 /// Said in the dump itself: it may be read long afterwards.

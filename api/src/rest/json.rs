@@ -21,7 +21,7 @@ pub(crate) use shown::{Filesystem, FiltersShown, Nothing, Totp, UserShown, permi
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "UserInput", description = "", transform = user_fields)]
 pub(crate) struct UserBody {
-    /// Letters, digits and `. _ @ -`, at most 64 bytes. A replacement may leave it out: the path names it.
+    /// At most 255 bytes, without `/` and `:`. A replacement may leave it out: the path names it.
     pub username: String,
     /// 0: disabled, 1: enabled. Left out: enabled in a creation, as stored in a replacement.
     #[schemars(range(max = 1))]
@@ -29,9 +29,9 @@ pub(crate) struct UserBody {
     email: String,
     /// Milliseconds since 1970; 0: never.
     expiration_date: u64,
-    /// Plain, or an argon2id hash. Left out in a replacement: the stored one stays.
+    /// Plain, or a hash of a known kind. Left out in a replacement: the stored one stays.
     pub password: Option<String>,
-    /// What `password` is: `auto` is told by its form (an argon2id hash is kept, other hashes are refused, all else is the password
+    /// What `password` is: `auto` is told by its form (a known hash is kept, other hashes are refused, all else is the password
     /// itself), `clear` is the password whatever it looks like, `hash` is a hash.
     pub password_kind: PasswordKind,
     /// Lines of `authorized_keys`.

@@ -53,7 +53,7 @@ struct RefusedLogin {
     refused_at: u64,
     times: u64,
     node: u64,
-    /// As the client wrote it, cut to 64 characters; empty if it named none.
+    /// As the client wrote it, cut to 255 characters; empty if it named none.
     username: String,
     address: String,
     /// `password` or `publickey`; empty where it did not come to that.

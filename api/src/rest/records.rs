@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
+use flotilla_auth::name;
 use flotilla_model::{Kept, Name};
 
 use super::page::{Page, Sent};
@@ -43,7 +44,7 @@ pub(super) async fn create<S: Shape>(
     let name = named::<S>(&name)?;
     let (created, state, row) = service.create_record::<S>(&caller, once.request_id, name.clone(), spec).await?;
     let answer = Answer::of(&created, S::show(&caller, &state, &row)).revision(row.revision);
-    Ok(answer.header("location", &format!("/api/v2/{}/{name}", path::<S>())))
+    Ok(answer.header("location", &super::reply::location(&path::<S>(), name.as_str())))
 }
 
 pub(super) async fn replace<S: Shape>(
@@ -56,7 +57,7 @@ pub(super) async fn replace<S: Shape>(
     let name = named::<S>(&name)?;
     let was_silent = S::is_silent(&body);
     let (given, spec) = S::spec(&service, body).await?;
-    if !given.is_empty() && given != name.as_str() {
+    if !given.is_empty() && named::<S>(&given).ok().as_ref() != Some(&name) {
         return Err(ApiError::field(S::KEY, "it cannot be renamed").into());
     }
     let (id, expected) = (changing.request_id, changing.expected_revision);
@@ -88,5 +89,5 @@ fn titled<S: Shape>() -> String {
 }
 
 pub(super) fn named<S: Shape>(name: &str) -> Result<Name, ApiError> {
-    Name::parse(name).map_err(|error| ApiError::field(S::KEY, error.reason))
+    name::record_name(name).map_err(|error| ApiError::field(S::KEY, error.reason))
 }

@@ -285,3 +285,10 @@ fn expected_revision(headers: &HeaderMap) -> Result<Option<LogIndex>, Failed> {
 fn shown_id(id: RequestId) -> String {
     uuid::Uuid::from_u128(id.0).to_string()
 }
+
+/// The path of a record, for a header: what a plain name does not hold is percent-encoded.
+pub(super) fn location(kind: &str, name: &str) -> String {
+    const ENCODED: &percent_encoding::AsciiSet =
+        &percent_encoding::NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'@').remove(b'-');
+    format!("/api/v2/{kind}/{}", percent_encoding::utf8_percent_encode(name, ENCODED))
+}

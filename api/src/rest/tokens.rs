@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, State};
 use base64::Engine;
+use flotilla_auth::name;
 use flotilla_cluster::new_request_id;
-use flotilla_model::Name;
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -198,7 +198,7 @@ pub(super) async fn create(
 ) -> Result<Answer<KeyMade, 201>, Failed> {
     let request = once.request_id.unwrap_or_else(new_request_id);
     let id = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(request.0.to_be_bytes());
-    let id = Name::parse(&format!("k{id}")).map_err(ApiError::from)?;
+    let id = name::record_name(&format!("k{id}")).map_err(ApiError::from)?;
     let key = secret();
     let hash: [u8; 32] = Sha256::digest(key.as_bytes()).into();
     let changed = service.create_api_key(&caller, Some(request), id.clone(), &hash, body.into()).await?;
@@ -218,7 +218,7 @@ pub(super) async fn replace(
     Path(id): Path<String>,
     Sent(body): Sent<KeyBody>,
 ) -> Result<Answer<Message>, Failed> {
-    let id = Name::parse(&id).map_err(ApiError::from)?;
+    let id = name::record_name(&id).map_err(ApiError::from)?;
     let changed =
         service.update_api_key(&caller, changing.request_id, id, changing.expected_revision, body.into()).await?;
     Ok(done(&changed, "API key updated").revision(changed.index))
@@ -230,7 +230,7 @@ pub(super) async fn delete(
     changing: Changing,
     Path(id): Path<String>,
 ) -> Result<Answer<Message>, Failed> {
-    let id = Name::parse(&id).map_err(ApiError::from)?;
+    let id = name::record_name(&id).map_err(ApiError::from)?;
     let changed = service.delete_api_key(&caller, changing.request_id, &id, changing.expected_revision).await?;
     Ok(done(&changed, "API key deleted"))
 }

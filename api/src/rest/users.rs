@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
-use flotilla_model::{Name, User, Username};
+use flotilla_auth::name;
+use flotilla_model::User;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -38,8 +39,8 @@ pub(super) async fn list(
     Asked(filter): Asked<Filter>,
 ) -> Result<Answer<Vec<UserShown>>, Failed> {
     // An empty one is a variable that somebody forgot, not all users.
-    let role = filter.role.map(|role| Name::parse(&role).map_err(|error| ApiError::field("role", error.reason)));
-    let username = filter.username.map(|name| Username::parse(&name)).transpose().map_err(ApiError::from)?;
+    let role = filter.role.map(|role| name::record_name(&role).map_err(|error| ApiError::field("role", error.reason)));
+    let username = filter.username.map(|name| name::username(&name)).transpose().map_err(ApiError::from)?;
     let wanted = Wanted { role: role.transpose()?, username };
     let (state, users) = service.list_users(&caller, page.parts(), wanted, reading.stale).await?;
     Ok(Answer::at(state.applied_index(), users.iter().map(|user| shown(&service, &state, user)).collect()))
@@ -61,12 +62,12 @@ pub(super) async fn create(
     once: Once,
     Sent(body): Sent<UserBody>,
 ) -> Result<Answer<UserShown, 201>, Failed> {
-    let username = Username::parse(&body.username).map_err(ApiError::from)?;
+    let username = name::username(&body.username).map_err(ApiError::from)?;
     let spec = service.spec(&username, body.into()).await?;
     let created = service.create_user(&caller, once.request_id, username.clone(), spec).await?;
     let Created { changed, state, user } = created;
     let answer = Answer::of(&changed, shown(&service, &state, &user)).revision(user.revision);
-    Ok(answer.header("location", &format!("/api/v2/users/{username}")))
+    Ok(answer.header("location", &super::reply::location("users", username.as_str())))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -84,8 +85,8 @@ pub(super) async fn replace(
     Path(username): Path<String>,
     Sent(body): Sent<UserBody>,
 ) -> Result<Answer<Message>, Failed> {
-    let username = Username::parse(&username).map_err(ApiError::from)?;
-    if !body.username.is_empty() && body.username != username.as_str() {
+    let username = name::username(&username).map_err(ApiError::from)?;
+    if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
         return Err(ApiError::field("username", "a user cannot be renamed").into());
     }
     let status = body.status.is_none();
@@ -112,7 +113,7 @@ pub(super) async fn delete(
     changing: Changing,
     Path(username): Path<String>,
 ) -> Result<Answer<Message>, Failed> {
-    let username = Username::parse(&username).map_err(ApiError::from)?;
+    let username = name::username(&username).map_err(ApiError::from)?;
     let changed = service.delete_user(&caller, changing.request_id, username, changing.expected_revision).await?;
     Ok(done(&changed, "User deleted"))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_auth::name;
 use flotilla_auth::text::is_hidden;
 use flotilla_model::command::{DeleteToken, Expected, PutApiKey};
 use flotilla_model::{AdminSpec, Command, LogIndex, Name, RecordKind, RequestId, State, Token, TokenKind};
@@ -74,7 +75,7 @@ impl Service {
 
     pub async fn api_key(&self, caller: &Caller, id: &str, stale: bool) -> Result<(Arc<State>, ApiKeyView), ApiError> {
         caller.may(Verb::Record(Act::Get, KIND))?;
-        let id = Name::parse(id)?;
+        let id = name::record_name(id)?;
         let state = self.state(stale).await?;
         let found = shown(&state, &id)?;
         Ok((state, found))

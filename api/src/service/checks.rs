@@ -5,6 +5,7 @@ mod password;
 use std::collections::BTreeMap;
 
 use flotilla_auth::Cidr;
+use flotilla_auth::name;
 use flotilla_model::{Filters, MemberOf, Membership, Name, Permission, Status};
 
 use super::wall_ms;
@@ -120,7 +121,8 @@ pub(crate) fn admin_permissions(given: &[String]) -> Result<(), ApiError> {
 /// A group of a user; SFTPGo's `type`.
 pub(crate) fn memberships(given: &[(String, u32)]) -> Result<Vec<MemberOf>, ApiError> {
     let parse = |(name, kind): &(String, u32)| {
-        let group = Name::parse(name).map_err(|error| ApiError::field("groups", format_args!("{name:?}: {error}")))?;
+        let group =
+            name::record_name(name).map_err(|error| ApiError::field("groups", format_args!("{name:?}: {error}")))?;
         let membership = match kind {
             1 => Membership::Primary,
             2 => Membership::Secondary,
@@ -140,7 +142,7 @@ pub(crate) fn optional_name(field: &str, text: &str) -> Result<Option<Name>, Api
     if text.is_empty() {
         return Ok(None);
     }
-    Name::parse(text).map(Some).map_err(|error| ApiError::field(field, error.reason))
+    name::record_name(text).map(Some).map_err(|error| ApiError::field(field, error.reason))
 }
 
 /// Of a new token or key: one that has expired already is a mistake, often seconds for milliseconds.

@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use axum::extract::ConnectInfo;
 use base64::Engine;
-use flotilla_auth::{Cidr, Secret, Verdict};
-use flotilla_model::{Admin, AdminSpec, LogIndex, Name, NodeId, Session, State, Status, Token, TokenKind, User};
+use flotilla_auth::{Cidr, Secret, Verdict, name};
+use flotilla_model::command::PasswordOwner;
+use flotilla_model::{
+    Admin, AdminSpec, Command, CommandId, LogIndex, Name, NodeId, Session, State, Status, Token, TokenKind, User,
+};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
@@ -224,11 +227,9 @@ impl Service {
         // From here on it costs, whoever hangs up.
         attempt.counts();
         let state = self.cluster.state();
-        let found = Name::parse(&name).ok().and_then(|name| state.kept::<AdminSpec>(&name).cloned());
+        let found = name::record_name(&name).ok().and_then(|name| state.kept::<AdminSpec>(&name).cloned());
         let admin = found.filter(|row| row.spec.status == Status::Enabled && admits(row, source));
-        let stored = admin.as_ref().and_then(|row| row.spec.password_hash.as_deref());
-        let revision = admin.as_ref().map_or(0, |row| row.revision);
-        match (self.verifier.verify(&name, revision, stored, &Secret::from(password)).await, &admin) {
+        match (self.verify(&state, &name, admin.as_deref(), &Secret::from(password)).await, &admin) {
             (Verdict::Right, Some(row)) => {
                 self.throttle.succeeded(ip, &name);
                 let caller = of_admin(row, None, source);
@@ -244,6 +245,25 @@ impl Service {
                 Err(refused("unknown admin or wrong password"))
             }
         }
+    }
+
+    /// A right password whose hash came from another server gets a new hash. If that fails, the next login tries again.
+    async fn verify(&self, state: &State, name: &str, admin: Option<&Admin>, password: &Secret) -> Verdict {
+        let decoy = self.decoys.pick(state, name, state.hashes_of_admins());
+        let Some((admin, stored)) = admin.and_then(|row| Some((row, row.spec.password_hash.as_deref()?))) else {
+            return self.verifier.refuse(decoy.as_deref(), password).await;
+        };
+        let verdict = self.verifier.verify(name, admin.revision, stored, password).await;
+        if verdict == Verdict::Right
+            && let Some(upgrade) =
+                self.verifier.upgrade(PasswordOwner::Admin(admin.name.clone()), stored, password).await
+        {
+            let _ = self
+                .cluster
+                .submit(CommandId::Unnumbered, "login", Command::UpgradePassword(upgrade), STATUS_BARRIER)
+                .await;
+        }
+        verdict
     }
 }
 
@@ -298,12 +318,14 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
     let text = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
     let pair = text.as_deref().and_then(|text| text.split_once(':'));
     let (name, password) = pair.ok_or_else(|| refused("Authorization: Basic: not the base64 of NAME:PASSWORD"))?;
-    Ok((name.to_owned(), password.to_owned()))
+    // Failures are counted by name, however its letters are composed.
+    let name = name::record_name(name).map_or_else(|_| name.to_owned(), String::from);
+    Ok((name, password.to_owned()))
 }
 
 /// A verified certificate speaks for the admin of its name, or for the token of its name: deleting or narrowing that revokes it.
 fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
-    let admin = Name::parse(name).ok().and_then(|name| state.kept::<AdminSpec>(&name));
+    let admin = name::record_name(name).ok().and_then(|name| state.kept::<AdminSpec>(&name));
     if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, source)) {
         return Ok(of_admin(row, None, source));
     }
@@ -324,9 +346,9 @@ fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<C
     let mut parts = text.splitn(3, '.');
     let (id, key, admin) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next());
     let hash: [u8; 32] = Sha256::digest(key.as_bytes()).into();
-    let row = Name::parse(id).ok().and_then(|id| state.api_key(&id).cloned());
+    let row = name::record_name(id).ok().and_then(|id| state.api_key(&id).cloned());
     let row = row.filter(|row| bool::from(row.hash.ct_eq(&hash))).ok_or_else(|| refused("unknown API key"))?;
-    let admin = admin.map(Name::parse).transpose().map_err(|_| refused("unknown API key"))?;
+    let admin = admin.map(name::record_name).transpose().map_err(|_| refused("unknown API key"))?;
     holder(state, &row, admin.as_ref(), source)
 }
 

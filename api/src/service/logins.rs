@@ -4,9 +4,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use flotilla_auth::Cidr;
+use flotilla_auth::name;
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion, HeldOff, RefusedLogin};
 use flotilla_model::command::{NOTES_RELEASES, Note};
-use flotilla_model::{Command, NodeId, RequestId, State, Username};
+use flotilla_model::{Command, NodeId, RequestId, State};
 use futures::future::join_all;
 
 use super::{Caller, Changed, Service};
@@ -45,7 +46,7 @@ impl Service {
         let state = self.local_state();
         told.rows.retain(|(_, login)| {
             login.at >= wanted.since
-                && (wanted.username.is_empty() || login.username == wanted.username)
+                && (wanted.username.is_empty() || name::folded(&login.username) == name::folded(&wanted.username))
                 && range.is_none_or(|range| range.contains(login.address))
                 && sees_login(caller, &state, login)
         });
@@ -108,7 +109,7 @@ fn released(answer: DoorAnswer) -> Option<Vec<()>> {
 
 /// A role's admin sees what happened to the role's users. Who named no user, or one that is not there, is nobody's.
 fn sees_login(caller: &Caller, state: &State, login: &RefusedLogin) -> bool {
-    let user = || Username::parse(&login.username).ok().and_then(|name| state.user(&name));
+    let user = || name::user_meant(state, &login.username);
     caller.role.is_none() || user().is_some_and(|user| caller.sees(user))
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_auth::name;
 use flotilla_model::command::AccountCommand;
 use flotilla_model::{Account, Command, RequestId, State, User, Username};
 use flotilla_proto::admin::v1;
@@ -36,7 +37,7 @@ impl Service {
         force: bool,
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::ScanQuota)?;
-        let name = Username::parse(username)?;
+        let name = name::username(username)?;
         let want = |state: &State| {
             let account = found(caller, state, &name)?.account;
             Ok(Command::Account(AccountCommand::WantScan { account, force }))
@@ -69,7 +70,7 @@ impl Service {
         username: &str,
         stale: bool,
     ) -> Result<(Arc<State>, Arc<User>), ApiError> {
-        let name = Username::parse(username)?;
+        let name = name::username(username)?;
         let state = self.state(stale).await?;
         let user = found(caller, &state, &name)?;
         Ok((state, user))

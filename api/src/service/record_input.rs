@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{AdminSpec, Filters, FolderSpec, GroupSettings, GroupSpec, Mount, Name, RoleSpec};
+use flotilla_auth::name;
+use flotilla_model::{AdminSpec, Filters, FolderSpec, GroupSettings, GroupSpec, Mount, RoleSpec};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
@@ -115,7 +116,7 @@ pub(crate) fn group_spec(input: GroupInput) -> Result<GroupSpec, ApiError> {
     let mount = |mount: MountInput| {
         let named = |error: flotilla_model::InvalidName| ApiError::field("virtual_folders", error.reason);
         Ok(Mount {
-            folder: Name::parse(&mount.name).map_err(named)?,
+            folder: name::record_name(&mount.name).map_err(named)?,
             virtual_path: mount.virtual_path,
             quota_size: mount.quota_size,
             quota_files: mount.quota_files,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_auth::name;
 use flotilla_cluster::new_request_id;
 use flotilla_model::command::{Delete, Expected, Put};
 use flotilla_model::{
@@ -105,7 +106,7 @@ impl Service {
         stale: bool,
     ) -> Result<(Arc<State>, Arc<Kept<S>>), ApiError> {
         caller.may(Verb::Record(Act::Get, S::KIND))?;
-        let name = Name::parse(name)?;
+        let name = name::record_name(name)?;
         let state = self.state(stale).await?;
         let row = state.kept::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).judged_by(&state))?;
         Ok((state, row))

@@ -42,7 +42,7 @@ impl Service {
         let watch = Watch {
             service: self,
             caller,
-            username,
+            username: flotilla_auth::name::username(&username).map_or(username, String::from),
             applied,
             known: View::new(),
             ready: Vec::new().into_iter(),

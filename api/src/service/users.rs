@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_auth::name;
 use flotilla_model::command::{ChangeOfRole, CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange};
 use flotilla_model::{
     AccountId, Command, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime,
@@ -47,7 +48,7 @@ impl Service {
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
         caller.may(Verb::ListUsers)?;
-        let after = Some(&rows.after).filter(|after| !after.is_empty()).map(|after| Username::parse(after));
+        let after = Some(&rows.after).filter(|after| !after.is_empty()).map(|after| name::username(after));
         let after = after.transpose().map_err(|error| ApiError::field("after", error.reason))?;
         let state = self.state(stale).await?;
         let is_wanted = |user: &&Arc<User>| {

@@ -257,7 +257,7 @@ async fn an_admin_has_sftpgos_fields_and_a_bad_one_is_named() {
         (json!({"filters": {"require_two_factor": true}}), "filters.require_two_factor"),
         (json!({"groups": [{"name": "g"}]}), "groups"),
         (json!({"status": 7}), "status"),
-        (json!({"username": "a b"}), "username"),
+        (json!({"username": "a:b"}), "username"),
         (json!({"password": "$2a$10$abcdefghijklmnopqrstuv"}), "password"),
         (json!({"nothing": 1}), "nothing"),
     ];

@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use base64::Engine;
+use flotilla_auth::stored::{Text, canonical, read};
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::UpdateUser;
 use flotilla_model::{AdminSpec, Command, Name, Refusal, UserPatch, Username};
@@ -79,39 +80,67 @@ async fn the_text_of_a_hash_is_no_password_by_any_way() {
     let admin = json!({"username": "ann", "permissions": ["view_users"]});
     assert_eq!(server.send(Method::POST, "/admins", &admin).await.status, StatusCode::CREATED);
     let mut kept = 0;
-    for (password, hash) in hashes() {
+    for (_, hash) in hashes() {
         for text in [hash.to_owned(), format!("{hash}\n")] {
             let before = server.stored();
             let taken = server.by_each_way(&text).await;
             // Both are there already.
             assert!(!taken[0] && !taken[3], "{hash}");
-            let verified = hash.contains("$argon2id$");
+            let verified = matches!(read(hash), Text::Known(kind) if kind.is_verified());
             assert_eq!(taken.iter().filter(|taken| **taken).count(), if verified { 6 } else { 0 }, "{hash}: {taken:?}");
             if !verified {
                 assert_eq!(server.stored(), before, "{hash}");
                 continue;
             }
             for stored in server.stored() {
-                let stored = stored.expect("a hash");
-                let opens = |text: &str| flotilla_auth::verify_password(&stored, text.as_bytes());
-                assert_eq!((opens(hash), opens(password)), (Ok(false), Ok(true)), "{hash}");
+                assert_eq!(stored.expect("a hash"), canonical(hash));
                 kept += 1;
             }
         }
     }
-    assert_eq!(kept, 8, "two hashes, as they are and with a line end, of a user and an admin");
+    assert_eq!(kept, 42 * 4, "as they are and with a line end, of a user and an admin");
+}
+
+#[tokio::test]
+async fn an_admin_s_hash_becomes_argon2id_at_a_login_and_the_token_lives() {
+    let server = Server::start().await;
+    let (password, hash) = hashes().find(|(_, hash)| hash.starts_with("$2a$")).expect("a bcrypt hash");
+    let made =
+        server.send(Method::POST, "/admins", &json!({"username": "ann", "password": hash, "permissions": ["*"]})).await;
+    let basic = format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(format!("ann:{password}")));
+    let login = server.bare(Method::GET, "/api/v2/token", &[("authorization", &basic)], Body::empty()).await.json();
+    let stored = server.stored()[1].clone().expect("a hash");
+    assert!(
+        stored.starts_with("$argon2id$") && flotilla_auth::verify_password(&stored, password.as_bytes()) == Ok(true)
+    );
+    let bearer = format!("Bearer {}", login["access_token"].as_str().expect("a token"));
+    let read = server.bare(Method::GET, "/api/v2/admins/ann", &[("authorization", &bearer)], Body::empty()).await;
+    assert_eq!(read.header("etag"), made.header("etag"));
+}
+
+#[tokio::test]
+async fn a_dump_names_the_users_whose_hash_sftpgo_does_not_know_and_loads_again() {
+    let server = Server::start().await;
+    let names = ["bcrypt-2a", "bcrypt-2y", "ldap-md5", "passlib-pbkdf2-sha256", "sftpgo-md5", "sftpgo-pbkdf2-sha256"];
+    for row in HASHES.lines().map(|line| Vec::from_iter(line.split('\t'))).filter(|row| names.contains(&row[0])) {
+        let body = json!({"username": row[0], "password": row[3], "permissions": {"/": ["*"]}});
+        assert_eq!(server.send(Method::POST, "/users", &body).await.status, StatusCode::CREATED);
+    }
+    let dump = server.get("/dumpdata?output-data=1").await.json();
+    assert_eq!(dump["hash_unknown_to_sftpgo"], json!(names[1..4]));
+    assert_eq!(server.send(Method::POST, "/loaddata", &dump).await.status, StatusCode::OK);
 }
 
 #[tokio::test]
 async fn who_says_what_the_text_is_is_believed() {
     let server = Server::start().await;
-    let (_, bcrypt) = hashes().find(|(_, hash)| hash.starts_with("$2b$")).expect("a bcrypt hash");
+    let (_, unverified) = hashes().find(|(_, hash)| hash.starts_with("$gy$")).expect("a gost-yescrypt hash");
     let body = |name: &str, password: &str, kind: &str| json!({"username": name, "password": password, "password_kind": kind, "permissions": {"/": ["*"]}});
-    let made = server.send(Method::POST, "/users", &body("ann", bcrypt, "clear")).await;
+    let made = server.send(Method::POST, "/users", &body("ann", unverified, "clear")).await;
     assert_eq!(made.status, StatusCode::CREATED, "{}", made.text);
     let [stored, _] = server.stored();
-    assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), bcrypt.as_bytes()), Ok(true));
-    for (password, kind) in [("correct horse", "hash"), (bcrypt, "hash"), (bcrypt, "auto"), ("!!", "auto")] {
+    assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), unverified.as_bytes()), Ok(true));
+    for (password, kind) in [("correct horse", "hash"), (unverified, "hash"), (unverified, "auto"), ("!!", "auto")] {
         let refused = server.send(Method::POST, "/users", &body("bob", password, kind)).await;
         assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{password} {kind}: {}", refused.text);
         assert!(names_the_password(&refused.json()), "{}", refused.text);
@@ -119,11 +148,11 @@ async fn who_says_what_the_text_is_is_believed() {
     // Over gRPC.
     let request = |kind: v1::PasswordKind| v1::CreateUserRequest {
         user: Some(v1::User { password_kind: kind.into(), ..user("cid") }),
-        password: Some(bcrypt.into()),
+        password: Some(unverified.into()),
         ..Default::default()
     };
     let refused = server.users().create_user(request(v1::PasswordKind::Unspecified)).await.expect_err("a hash");
-    assert!(refused.message().contains("bcrypt"), "{refused}");
+    assert!(refused.message().contains("gost-yescrypt"), "{refused}");
     server.users().create_user(request(v1::PasswordKind::Clear)).await.expect("said to be clear");
     let permissions = vec!["view_users".to_owned()];
     let request = |kind: v1::PasswordKind| v1::CreateAdminRequest {
@@ -133,14 +162,14 @@ async fn who_says_what_the_text_is_is_believed() {
             password_kind: kind.into(),
             ..Default::default()
         }),
-        password: Some(bcrypt.into()),
+        password: Some(unverified.into()),
         ..Default::default()
     };
     let refused = server.admins().create_admin(request(v1::PasswordKind::Unspecified)).await.expect_err("a hash");
-    assert!(refused.message().contains("bcrypt"), "{refused}");
+    assert!(refused.message().contains("gost-yescrypt"), "{refused}");
     server.admins().create_admin(request(v1::PasswordKind::Clear)).await.expect("said to be clear");
     let [_, stored] = server.stored();
-    assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), bcrypt.as_bytes()), Ok(true));
+    assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), unverified.as_bytes()), Ok(true));
 }
 
 /// What the edge stores must pass there, in this version and in one that verifies more.

@@ -1,8 +1,11 @@
 //! Credentials: password hashes, SSH public keys, the text that they come in and the addresses that may use them. Knows no socket and no session.
 
 pub mod cidr;
+pub mod decoy;
 pub mod key;
+mod kind;
 mod memory;
+pub mod name;
 pub mod password;
 pub mod secret;
 pub mod stored;

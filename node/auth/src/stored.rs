@@ -1,6 +1,8 @@
 //! What a text is that somebody gives as a password: a password, or the hash of one. It is decided here alone and by the whole
 //! form, for a hash that is taken for a password lets in whoever has read it.
 
+use std::borrow::Cow;
+
 /// Kinds of hashes, by the computation that verifies them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -38,7 +40,7 @@ impl Kind {
 
     /// Whether `verify_password` can tell the right password. What it cannot would lock a user out.
     pub fn is_verified(self) -> bool {
-        self == Kind::Argon2id
+        !matches!(self, Kind::DesCrypt | Kind::GostYescrypt)
     }
 }
 
@@ -117,11 +119,28 @@ pub fn read(text: &str) -> Text {
     }
 }
 
-/// A known hash in the form in which it is verified.
-pub fn canonical(hash: &str) -> &str {
+/// A known hash in the form in which it is stored: without what LDAP and Django put before it, with its scheme in capitals.
+pub fn canonical(hash: &str) -> Cow<'_, str> {
     let hash = trimmed(hash);
-    // Django puts the name of its hasher before a PHC string.
-    hash.strip_prefix("argon2").filter(|rest| rest.starts_with('$')).unwrap_or(hash)
+    let within = |head| after(head, hash).filter(|rest| rest.starts_with('$'));
+    let hash = ["{CRYPT}", "argon2", "bcrypt$"].into_iter().find_map(within).unwrap_or(hash);
+    match hash.split_once('}').filter(|_| hash.starts_with('{')) {
+        Some((scheme, rest)) => format!("{}}}{rest}", scheme.to_ascii_uppercase()).into(),
+        None => hash.into(),
+    }
+}
+
+/// The kind that a text begins as, whole or not.
+pub fn begins_as(text: &str) -> Option<Kind> {
+    HEADS.iter().find(|(head, _)| after(head, text).is_some()).map(|(_, kind)| *kind)
+}
+
+/// Whether SFTPGo verifies a stored hash. It takes the text of most others for the password itself.
+pub fn is_known_to_sftpgo(hash: &str) -> bool {
+    let crypts = ["$argon2id$", "$2a$", "$1$", "$apr1$", "$5$", "$6$", "$y$", "$pbkdf2-"];
+    let in_small_hex = |digest: &str| is_hex(digest) && !digest.bytes().any(|digit| digit.is_ascii_uppercase());
+    crypts.iter().any(|head| hash.starts_with(head)) && !crate::kind::pbkdf2::is_of_passlib(hash)
+        || ["{MD5}", "{SHA256}", "{SHA512}"].iter().any(|head| hash.strip_prefix(head).is_some_and(in_small_hex))
 }
 
 fn known(text: &str) -> Option<Kind> {
@@ -132,11 +151,11 @@ fn known(text: &str) -> Option<Kind> {
         let is_des = rest.len() == 13 && rest.bytes().all(is_crypt);
         return known(rest).or(is_des.then_some(Kind::DesCrypt));
     }
-    let (_, kind) = HEADS.iter().find(|(head, _)| after(head, text).is_some())?;
+    let kind = begins_as(text)?;
     let digest = text.rsplit(['$', '}']).next().unwrap_or_default();
     // Nobody's password begins like argon2id's: a damaged one is said to be damaged.
-    let whole = *kind == Kind::Argon2id || (digest.len() >= LEAST_DIGEST && digest.bytes().all(is_digest));
-    whole.then_some(*kind)
+    let whole = kind == Kind::Argon2id || (digest.len() >= LEAST_DIGEST && digest.bytes().all(is_digest));
+    whole.then_some(kind)
 }
 
 fn after<'a>(head: &str, text: &'a str) -> Option<&'a str> {

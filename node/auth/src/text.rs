@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+pub use flotilla_model::is_hidden;
 
 /// Why bytes are not taken for text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,14 +60,4 @@ fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> {
 fn line_of_damage(bytes: &[u8]) -> usize {
     let whole = std::str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len);
     bytes[..whole].iter().filter(|byte| **byte == b'\n').count() + 1
-}
-
-/// Characters that move a cursor, turn the direction of a line or are not seen at all: text that holds them does not say what it
-/// shows. The two joiners are left out; Persian words and emoji need them.
-pub fn is_hidden(c: char) -> bool {
-    c.is_control()
-        || matches!(c,
-            '\u{ad}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}'
-            | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}' | '\u{ffa0}'
-            | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }

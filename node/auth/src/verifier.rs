@@ -5,12 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use flotilla_model::command::{PasswordOwner, UpgradePassword, is_argon2id};
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::password::{MAX_PASSWORD_BYTES, hash_password, verify_password};
+use crate::kind::bcrypt;
+use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
+
+/// Computations that take more memory than this run two at a time, however many workers there are.
+const LARGE_BYTES: u64 = 32 << 20;
+const LARGE_AT_ONCE: usize = 2;
 
 /// Bounds of the verifier.
 #[derive(Clone, Debug)]
@@ -50,6 +56,7 @@ type CacheKey = [u8; 32];
 pub struct Verifier {
     config: VerifierConfig,
     workers: Arc<Semaphore>,
+    large: Arc<Semaphore>,
     waiting: AtomicUsize,
     dummy: Arc<str>,
     secret: [u8; 64],
@@ -62,6 +69,7 @@ impl Verifier {
         let dummy = hash_password(&nobody).expect("sixteen bytes can be hashed");
         Verifier {
             workers: Arc::new(Semaphore::new(config.workers.max(1))),
+            large: Arc::new(Semaphore::new(LARGE_AT_ONCE)),
             waiting: AtomicUsize::new(0),
             dummy: dummy.into(),
             secret: rand::random(),
@@ -70,17 +78,14 @@ impl Verifier {
         }
     }
 
-    /// Verifies a user's password. `stored` is `None` for users that do not exist, may not log in or have no password:
-    /// a hash of nobody's password is verified instead. `revision` is the index of the last change of the credentials.
-    pub async fn verify(&self, user: &str, revision: u64, stored: Option<&str>, password: &Secret) -> Verdict {
-        let possible =
-            stored.is_some() && !password.expose().is_empty() && password.expose().len() <= MAX_PASSWORD_BYTES;
+    /// Verifies a user's password. `revision` is the index of the last change of the credentials.
+    pub async fn verify(&self, user: &str, revision: u64, stored: &str, password: &Secret) -> Verdict {
+        let possible = (1..=MAX_PASSWORD_BYTES).contains(&password.expose().len());
         let key = self.cache_key(user, revision, password);
         if possible && self.is_cached(&key) {
             return Verdict::Right;
         }
-        let hash: Arc<str> = stored.filter(|_| possible).map_or_else(|| Arc::clone(&self.dummy), Into::into);
-        match self.compute(hash, password.clone()).await {
+        match self.opens(stored, password).await {
             None => Verdict::Busy,
             Some(right) if right && possible => {
                 self.remember(key);
@@ -90,19 +95,48 @@ impl Verifier {
         }
     }
 
+    /// For users that do not exist, may not log in or have no password: computes `decoy`, or a hash of nobody's password, and throws the
+    /// result away.
+    pub async fn refuse(&self, decoy: Option<&str>, password: &Secret) -> Verdict {
+        self.opens(decoy.unwrap_or(&self.dummy), password).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
+    }
+
+    /// The command that puts argon2id in the place of a hash that this password has just opened. `None`: there is no need, or logins are
+    /// waiting and a later one will do it.
+    pub async fn upgrade(&self, of: PasswordOwner, stored: &str, password: &Secret) -> Option<UpgradePassword> {
+        // Then other passwords open the old hash too, and the one that was set may be among them. HMAC and bcrypt pad with NUL.
+        let is_one_of_many = bcrypt::ignores_tail(stored, password.expose()) || password.expose().contains(&0);
+        if is_argon2id(stored) || is_one_of_many {
+            return None;
+        }
+        let password = password.clone();
+        let now = self.work(self.config.queue / 2, false, move || hash_password(password.expose())).await?.ok()?;
+        Some(UpgradePassword::new(of, stored, now))
+    }
+
     /// `None`: the queue is full.
-    async fn compute(&self, stored: Arc<str>, password: Secret) -> Option<bool> {
-        let _place = Place::take(&self.waiting, self.config.queue + self.config.workers)?;
-        let permit = Arc::clone(&self.workers).acquire_owned().await.ok()?;
-        let dummy = Arc::clone(&self.dummy);
+    async fn opens(&self, stored: &str, password: &Secret) -> Option<bool> {
+        let cost = check_hash(stored);
+        // A stored hash that cannot be used costs as much as a wrong password.
+        let hash = if cost.is_ok() { stored.into() } else { Arc::clone(&self.dummy) };
+        let presented = Secret::new(&password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)]);
+        let is_large = cost.is_ok_and(|cost| cost.memory_bytes > LARGE_BYTES);
+        self.work(self.config.queue, is_large, move || verify_password(&hash, presented.expose()) == Ok(true)).await
+    }
+
+    /// Runs on a worker, unless `queue` others are waiting for one.
+    async fn work<T: Send + 'static>(
+        &self,
+        queue: usize,
+        is_large: bool,
+        compute: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let _place = Place::take(&self.waiting, queue + self.config.workers)?;
+        let memory = if is_large { Some(Arc::clone(&self.large).acquire_owned().await.ok()?) } else { None };
+        let worker = Arc::clone(&self.workers).acquire_owned().await.ok()?;
         let work = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            let presented = &password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)];
-            verify_password(&stored, presented).unwrap_or_else(|_| {
-                // A stored hash that cannot be used costs as much as a wrong password.
-                let _ = verify_password(&dummy, presented);
-                false
-            })
+            let _held = (memory, worker);
+            compute()
         });
         work.await.ok()
     }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
 use flotilla_cluster::Cluster;
 use flotilla_vfs::{Durability, Storage};
@@ -52,6 +53,7 @@ pub struct Core {
     pub(crate) config: CoreConfig,
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) verifier: Verifier,
+    pub(crate) decoys: Decoys,
     pub(crate) registry: Arc<Registry>,
     pub(crate) ledger: Ledger,
     pub(crate) storages: Arc<Storages>,
@@ -82,6 +84,7 @@ impl Core {
         ];
         Arc::new(Core {
             verifier: Verifier::new(config.verifier.clone()),
+            decoys: Decoys::default(),
             config,
             cluster,
             registry,

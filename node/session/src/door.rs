@@ -13,7 +13,7 @@ use self::book::Book;
 pub use self::cause::{Cause, Why};
 
 /// Longer names are cut in logs and lists, at a character's end.
-const NAME_CHARS: usize = 64;
+const NAME_CHARS: usize = 255;
 /// RFC 4253 section 4.2 gives a version string 255 bytes.
 const CLIENT_CHARS: usize = 255;
 const REASON_CHARS: usize = 1_000;

@@ -6,6 +6,7 @@ mod judge;
 pub(crate) mod offers;
 mod owner;
 mod slot;
+mod upgrade;
 mod way;
 
 use std::sync::Arc;

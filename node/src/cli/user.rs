@@ -81,7 +81,7 @@ pub enum UserCommand {
 /// What the text is that is given as a password.
 #[derive(ValueEnum, Clone, Copy, Debug, Default)]
 pub enum PasswordKind {
-    /// Told by its form: an argon2id hash is kept, other hashes are refused, all else is the password
+    /// Told by its form: a known hash is kept, other hashes are refused, all else is the password
     #[default]
     Auto,
     /// The password itself, whatever it looks like

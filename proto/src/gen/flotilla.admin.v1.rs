@@ -84,7 +84,7 @@ impl Consistency {
 /// Field names, units and permission names are SFTPGo's. Passwords and hashes are never answered.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct User {
-    /// 1 to 64 bytes of \[A-Za-z0-9.\_@-\].
+    /// 1 to 255 bytes, without "/" and ":".
     #[prost(string, tag = "1")]
     pub username: ::prost::alloc::string::String,
     #[prost(enumeration = "UserStatus", tag = "2")]
@@ -194,7 +194,7 @@ pub struct Filters {
 pub struct CreateUserRequest {
     #[prost(message, optional, tag = "1")]
     pub user: ::core::option::Option<User>,
-    /// Plain text over this connection only; hashed with argon2id before it enters the log. Or an argon2id hash.
+    /// Plain text over this connection only; hashed with argon2id before it enters the log. Or a hash of a known kind.
     #[prost(string, optional, tag = "2")]
     pub password: ::core::option::Option<::prost::alloc::string::String>,
     /// UUIDv7. Absent: the node makes one.
@@ -306,7 +306,7 @@ impl UserStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum PasswordKind {
-    /// Told by its form: an argon2id hash is kept, other hashes are refused, all else is the password.
+    /// Told by its form: a known hash is kept, other hashes are refused, all else is the password.
     Unspecified = 0,
     /// The password itself, whatever it looks like.
     Clear = 1,
@@ -970,7 +970,7 @@ pub struct CreateAdminRequest {
     /// UUIDv7. Absent: the node makes one.
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
-    /// Plain text over this connection only; hashed with argon2id before it enters the log. Or an argon2id hash.
+    /// Plain text over this connection only; hashed with argon2id before it enters the log. Or a hash of a known kind.
     #[prost(string, optional, tag = "3")]
     pub password: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -4642,7 +4642,7 @@ pub struct RefusedLogin {
     pub times: u64,
     #[prost(uint64, tag = "3")]
     pub node: u64,
-    /// As the client wrote it, cut to 64 characters; empty if it named none.
+    /// As the client wrote it, cut to 255 characters; empty if it named none.
     #[prost(string, tag = "4")]
     pub username: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]

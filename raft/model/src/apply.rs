@@ -38,6 +38,7 @@ mod scope;
 mod sweep;
 mod tokens;
 mod update_user;
+mod upgrade_password;
 mod validate;
 
 pub(crate) use account::MAX_ENDED;
@@ -78,7 +79,7 @@ impl State {
 }
 
 fn command(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
-    validate::actor(&envelope.actor)?;
+    validate::actor(&envelope.actor, scope.state.feature_level())?;
     if scope.state.settings.is_none() && !matches!(envelope.command, Command::InitCluster(_)) {
         return Err(Refusal::NotInitialised);
     }
@@ -125,5 +126,6 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::Note(command) => note::apply(scope, command),
         Command::ChangeOfRoleSeen(command) => change_of_role::seen(scope, command),
         Command::RaiseFeatureLevel(to) => raise_feature_level::apply(scope, *to),
+        Command::UpgradePassword(command) => upgrade_password::apply(scope, command),
     }
 }

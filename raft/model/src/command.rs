@@ -6,6 +6,7 @@ mod kept;
 mod level;
 mod membership;
 mod node;
+mod password;
 mod session;
 mod settings;
 mod user;
@@ -15,6 +16,7 @@ pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
 pub use kept::*;
 pub use membership::*;
 pub use node::*;
+pub use password::*;
 use serde::{Deserialize, Serialize};
 pub use session::*;
 pub use settings::*;
@@ -95,9 +97,12 @@ pub enum Command {
     ChangeOfRoleSeen(ChangeOfRoleSeen),
     /// Proposed once all members know what apply does at that level.
     RaiseFeatureLevel(u32),
+    UpgradePassword(UpgradePassword),
 }
 
 /// The highest feature level that this program knows.
 pub const FEATURE_LEVEL: u32 = 4;
 /// From this level on requests are marked, and their replies are kept for a time as well as by number.
 pub const MARKS_REQUESTS: u32 = 3;
+/// From this level on all nodes take what people bring from other servers: hashes, names, host keys, whole tables.
+pub const IMPORTS: u32 = 4;

@@ -98,12 +98,13 @@ pub struct InvalidName {
     pub reason: &'static str,
 }
 
-/// A user's name: 1 to 64 bytes of `[A-Za-z0-9._@-]`, neither `.` nor `..`, not starting with `-` or `.`. It is also a path component.
+/// A user's name: 1 to 255 bytes without `/`, `:`, hidden characters, white space at an end, or `.` or `-` at the beginning. It is also a
+/// path component.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Username(Arc<str>);
 
-/// A storage's name as configured on the nodes: the same grammar as a user's name.
+/// A storage's name as configured on the nodes: a plain name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct StorageName(Arc<str>);
@@ -113,7 +114,43 @@ pub struct StorageName(Arc<str>);
 #[serde(try_from = "String", into = "String")]
 pub struct Name(Arc<str>);
 
+/// Characters that move a cursor, turn the direction of a line or are not seen at all: text that holds them does not say what it
+/// shows. The two joiners are left out; Persian words and emoji need them. Stored names are read by this list, so it never grows.
+pub fn is_hidden(c: char) -> bool {
+    matches!(c,
+        '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{ad}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}' | '\u{200e}'
+        | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}' | '\u{ffa0}'
+        | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
+}
+
+/// Spaces of any width, and the joiners.
+fn is_blank(c: char) -> bool {
+    matches!(c, ' ' | '\u{a0}' | '\u{1680}' | '\u{2000}'..='\u{200d}' | '\u{202f}' | '\u{205f}' | '\u{3000}')
+}
+
 fn check_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
+    // Beside ASCII a joiner joins nothing: it would only make a twin of another name.
+    let joins_nothing = |(at, _)| text[..at].ends_with(|before: char| before.is_ascii());
+    let reason = if text.is_empty() {
+        "it is empty"
+    } else if text.len() > 255 {
+        "it is longer than 255 bytes"
+    } else if text.contains(['/', ':']) {
+        "it contains / or :"
+    } else if text.contains(is_hidden) || text.match_indices(['\u{200c}', '\u{200d}']).any(joins_nothing) {
+        "it contains a control character or one that is not seen"
+    } else if text.starts_with(is_blank) || text.ends_with(is_blank) {
+        "it starts or ends with white space"
+    } else if text.starts_with(['.', '-']) {
+        "it starts with a dot or a dash"
+    } else {
+        return Ok(());
+    };
+    Err(InvalidName { what, reason })
+}
+
+/// A plain name fits any header and file name, and every version reads it: 1 to 64 bytes of `[A-Za-z0-9._@-]`, not starting with `-` or `.`.
+pub fn check_plain_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
     let reason = if text.is_empty() {
         "it is empty"
     } else if text.len() > 64 {
@@ -129,10 +166,10 @@ fn check_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
 }
 
 macro_rules! name {
-    ($name:ident, $what:literal) => {
+    ($name:ident, $what:literal, $check:ident) => {
         impl $name {
             pub fn parse(text: &str) -> Result<Self, InvalidName> {
-                check_name($what, text).map(|()| $name(text.into()))
+                $check($what, text).map(|()| $name(text.into()))
             }
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -141,7 +178,7 @@ macro_rules! name {
         impl TryFrom<String> for $name {
             type Error = InvalidName;
             fn try_from(text: String) -> Result<Self, InvalidName> {
-                check_name($what, &text).map(|()| $name(text.into()))
+                $check($what, &text).map(|()| $name(text.into()))
             }
         }
         impl From<$name> for String {
@@ -162,9 +199,9 @@ impl Username {
         Username("".into())
     }
 }
-name!(Username, "username");
-name!(StorageName, "storage name");
-name!(Name, "name");
+name!(Username, "username", check_name);
+name!(StorageName, "storage name", check_plain_name);
+name!(Name, "name", check_name);
 
 /// A folder on a storage: the root of an account. `path` is relative to the storage's path, components joined by `/`,
 /// without `.`, `..`, empty components or NUL; the empty path is the storage's own folder.

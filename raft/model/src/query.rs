@@ -50,6 +50,13 @@ impl State {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
         self.users.range((from, Bound::Unbounded))
     }
+    /// An item for each row of a user.
+    pub fn hashes_of_users(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
+        self.users.rows().map(|row| &row.password_hash)
+    }
+    pub fn hashes_of_admins(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
+        self.admins.rows().map(|row| &row.spec.password_hash)
+    }
     /// A session's row, also while it waits to be swept after its epoch's end.
     pub fn session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session)

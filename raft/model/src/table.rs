@@ -46,7 +46,7 @@ impl<R: Row> Table<R> {
     pub fn first(&self) -> Option<&Arc<R>> {
         self.0.get_min().map(|(_, row)| row)
     }
-    pub fn rows(&self) -> impl Iterator<Item = &Arc<R>> {
+    pub fn rows(&self) -> impl ExactSizeIterator<Item = &Arc<R>> {
         self.0.values()
     }
     /// Each row as `change` makes it, without those that it drops. Keys stay. Indices and hash are the caller's.

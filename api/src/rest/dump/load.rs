@@ -1,9 +1,11 @@
 //! `/loaddata`: all of a dump is checked before anything is written.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
+use flotilla_auth::name;
 use flotilla_cluster::new_request_id;
 use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Name, RecordKind, RequestId, RoleSpec, UserSpec, Username};
 use schemars::JsonSchema;
@@ -34,6 +36,8 @@ pub(in crate::rest) struct LoadQuery {
     mode: u8,
     /// 1: a scan of every user's quota is asked for; 2: of those users' that have one.
     scan_quota: u8,
+    /// `FROM=TO`: homes at or below the folder FROM get the same place below TO. No file is moved.
+    home: String,
 }
 
 /// A user, and what the dump is silent about.
@@ -67,7 +71,11 @@ pub(in crate::rest) async fn load(
     if query.mode > 2 || query.scan_quota > 2 {
         return Err(ApiError::invalid("mode, scan-quota: 0, 1 or 2").into());
     }
-    let Sent(body) = body?;
+    let Sent(mut body) = body?;
+    if !query.home.is_empty() {
+        let (from, to) = query.home.split_once('=').ok_or_else(|| ApiError::field("home", "expected FROM=TO"))?;
+        body.rewrite_homes(from, to);
+    }
     let (id, records) = (once.request_id.unwrap_or_else(new_request_id), body.rows() as u64);
     // Two ids a record, of which the cluster must remember all until the load ends, beside what else is asked meanwhile.
     if once.request_id.is_some() && records > MOST_UNDER_AN_ID {
@@ -132,9 +140,19 @@ pub(in crate::rest) struct LoadBody {
     version: Option<u64>,
     /// What the dump says of itself: ignored.
     left_out: Value,
+    /// Ignored likewise.
+    hash_unknown_to_sftpgo: Value,
 }
 
 impl LoadBody {
+    fn rewrite_homes(&mut self, from: &str, to: &str) {
+        for home in self.users.iter_mut().flatten().filter_map(|user| user.get_mut("home_dir")) {
+            if let Some(rest) = home.as_str().and_then(|home| Path::new(home).strip_prefix(from).ok()) {
+                *home = Path::new(to).join(rest).to_string_lossy().into();
+            }
+        }
+    }
+
     /// Of the sections that are served.
     fn rows(&self) -> usize {
         let sections = [&self.users, &self.groups, &self.folders, &self.admins, &self.roles];
@@ -225,7 +243,7 @@ async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>
     for (at, row) in rows.into_iter().enumerate() {
         let of_row = |error| in_row("users", at, error);
         let mut body = UserBody::receive(row).map_err(of_row)?;
-        let name = Username::parse(&body.username).map_err(|error| of_row(error.into()))?;
+        let name = name::username(&body.username).map_err(|error| of_row(error.into()))?;
         let has_none = is_lock(body.password.as_deref(), body.password_kind).map_err(of_row)?;
         if has_none {
             body.password = None;

@@ -33,7 +33,8 @@ pub(crate) const MADE: [&str; 17] = [
 const UNSERVED: [&str; 4] =
     ["virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"];
 
-const UNSERVED_FILTERS: [&str; 25] = [
+const UNSERVED_FILTERS: [&str; 26] = [
+    "file_extensions",
     "file_patterns",
     "tls_username",
     "tls_certs",

@@ -26,7 +26,7 @@ pub(crate) struct AdminBody {
     /// 0: disabled, 1: enabled. Left out: enabled in a creation, as stored in a replacement.
     #[schemars(range(max = 1))]
     status: Option<u32>,
-    /// Plain, or an argon2id hash. Left out in a replacement: the stored one stays.
+    /// Plain, or a hash of a known kind. Left out in a replacement: the stored one stays.
     password: Option<String>,
     /// As for users.
     password_kind: PasswordKind,

@@ -34,15 +34,10 @@ pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, Api
     let refused = |why: std::fmt::Arguments<'_>| Err(ApiError::field("password", why));
     match (kind, stored::read(&text)) {
         (PasswordKind::Clear, _) => Ok(Password::ToHash(text)),
-        (_, Text::Known(kind)) if kind.is_verified() => {
-            let hash = stored::canonical(&text);
-            check_hash(hash).map_err(|error| ApiError::field("password", format_args!("{error}; {ANYHOW}")))?;
-            Ok(Password::Hashed(hash.to_owned()))
-        }
-        (_, Text::Known(kind)) => refused(format_args!(
-            "a hash ({}) of a kind that is not verified in this version: send the password, or an argon2id hash; {ANYHOW}",
-            kind.name()
-        )),
+        (_, Text::Known(_)) => match check_hash(&text) {
+            Ok(_) => Ok(Password::Hashed(stored::canonical(&text).into_owned())),
+            Err(error) => refused(format_args!("{error}; {ANYHOW}")),
+        },
         (_, Text::LikeAHash) => refused(format_args!("built like a hash, but of no kind that is known; {ANYHOW}")),
         (PasswordKind::Hash, _) => refused(format_args!("no hash of a known kind, though password_kind is \"hash\"")),
         (PasswordKind::Auto, Text::Lock) => refused(format_args!(

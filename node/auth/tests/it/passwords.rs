@@ -31,51 +31,82 @@ fn what_a_stored_hash_asks_for_is_bounded() {
     let good = hash_password(b"secret").unwrap();
     let tail = good.rsplitn(3, '$').take(2).collect::<Vec<_>>();
     let with = |head: &str| format!("{head}${}${}", tail[1], tail[0]);
-    assert_eq!(check_hash(&with("$argon2id$v=19$m=19456,t=2,p=1")), Ok(()));
+    assert!(check_hash(&with("$argon2id$v=19$m=19456,t=2,p=1")).is_ok());
     for costly in ["m=1048576,t=2,p=1", "m=19456,t=11,p=1", "m=19456,t=2,p=17"] {
-        assert_eq!(check_hash(&with(&format!("$argon2id$v=19${costly}"))), Err(HashError::TooCostly), "{costly}");
+        assert!(
+            matches!(check_hash(&with(&format!("$argon2id$v=19${costly}"))), Err(HashError::TooCostly(_))),
+            "{costly}"
+        );
     }
-    for other in
-        ["", "plain", "$2b$12$abc", "$argon2i$v=19$m=19456,t=2,p=1$c2FsdHNhbHQ$aGFzaA", "$argon2id$v=19$m=8,t=1,p=1"]
-    {
-        assert_eq!(check_hash(other), Err(HashError::NotArgon2id), "{other}");
+    assert_eq!(["", "plain"].map(check_hash), [Err(HashError::Unknown); 2]);
+    for cut in ["$2b$12$abc", "$argon2i$v=19$m=19456,t=2,p=1$c2FsdHNhbHQ$aGFzaA", "$argon2id$v=19$m=8,t=1,p=1"] {
+        assert!(matches!(check_hash(cut), Err(HashError::Damaged(_))), "{cut}");
     }
-    assert_eq!(check_hash(&good.replace("argon2id", "argon2d")), Err(HashError::NotArgon2id));
+}
+
+#[tokio::test]
+async fn a_hash_is_upgraded_unless_that_could_lock_its_true_password_out() {
+    let verifier = verifier(64);
+    let upgrade = async |stored: &str, password: &str| {
+        let owner = flotilla_model::command::PasswordOwner::User(name::username("demo").unwrap());
+        verifier.upgrade(owner, stored, &password.into()).await.map(|upgrade| upgrade.now)
+    };
+    let new = upgrade(&bcrypt::hash("secret", 4).unwrap(), "secret").await.unwrap();
+    assert_eq!(verify_password(&new, b"secret"), Ok(true));
+    assert_eq!(upgrade(&new, "secret").await, None);
+    let (long, typed) = (bcrypt::hash("x".repeat(80), 4).unwrap(), "x".repeat(72));
+    assert_eq!((verify_password(&long, typed.as_bytes()), upgrade(&long, &typed).await), (Ok(true), None));
+}
+
+#[tokio::test]
+async fn unknown_names_draw_the_hashes_of_known_ones_in_their_shares_and_open_none() {
+    let (cheap, dear) = (bcrypt::hash("secret", 4).unwrap(), bcrypt::hash("secret", 6).unwrap());
+    let hashes = [Some(cheap.clone()), Some(dear.clone()), None, Some(cheap.clone()), Some(cheap)];
+    let state = flotilla_model::State::default();
+    let (one_node, another) = (decoy::Decoys::default(), decoy::Decoys::default());
+    let mut dear_names = 0;
+    for number in 0..1000 {
+        let drawn = one_node.pick(&state, &format!("nobody{number}"), hashes.iter());
+        assert_eq!(drawn, another.pick(&state, &format!("Nobody{number}"), hashes.iter().rev()));
+        dear_names += usize::from(*drawn.unwrap() == dear);
+    }
+    assert!((200..300).contains(&dear_names), "{dear_names}");
+    assert_eq!(verifier(64).refuse(Some(&dear), &"secret".into()).await, Verdict::Wrong);
 }
 
 #[tokio::test]
 async fn the_verifier_tells_right_from_wrong() {
     let verifier = verifier(64);
     let hash = hash_password(b"secret").unwrap();
-    assert_eq!(verifier.verify("demo", 1, Some(&hash), &"secret".into()).await, Verdict::Right);
-    assert_eq!(verifier.verify("demo", 1, Some(&hash), &"other".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("demo", 1, None, &"secret".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("demo", 2, Some("damaged"), &"secret".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("demo", 1, Some(&hash), &Secret::new(vec![b'x'; 5000])).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("demo", 1, &hash, &"secret".into()).await, Verdict::Right);
+    assert_eq!(verifier.verify("demo", 1, &hash, &"other".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.refuse(None, &"secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("demo", 2, "damaged", &"secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("demo", 1, &hash, &Secret::new(vec![b'x'; 5000])).await, Verdict::Wrong);
 }
 
 #[tokio::test]
 async fn a_right_password_is_remembered_for_that_revision_of_that_user_only() {
     let verifier = verifier(64);
     let hash = hash_password(b"secret").unwrap();
-    assert_eq!(verifier.verify("demo", 7, Some(&hash), &"secret".into()).await, Verdict::Right);
+    assert_eq!(verifier.verify("demo", 7, &hash, &"secret".into()).await, Verdict::Right);
     // Remembered: the stored text is not looked at.
-    assert_eq!(verifier.verify("demo", 7, Some("damaged"), &"secret".into()).await, Verdict::Right);
-    assert_eq!(verifier.verify("demo", 8, Some("damaged"), &"secret".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("dem", 7, Some("damaged"), &"secret".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("demo", 7, Some("damaged"), &"Secret".into()).await, Verdict::Wrong);
-    assert_eq!(verifier.verify("demo", 7, None, &"secret".into()).await, Verdict::Wrong, "a user that may not log in");
+    assert_eq!(verifier.verify("demo", 7, "damaged", &"secret".into()).await, Verdict::Right);
+    assert_eq!(verifier.verify("demo", 8, "damaged", &"secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("dem", 7, "damaged", &"secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("demo", 7, "damaged", &"Secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.refuse(None, &"secret".into()).await, Verdict::Wrong, "a user that may not log in");
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_is_remembered_is_forgotten_after_a_minute() {
     let verifier = verifier(64);
     let hash = hash_password(b"secret").unwrap();
-    assert_eq!(verifier.verify("demo", 7, Some(&hash), &"secret".into()).await, Verdict::Right);
+    assert_eq!(verifier.verify("demo", 7, &hash, &"secret".into()).await, Verdict::Right);
     tokio::time::advance(Duration::from_secs(59)).await;
-    assert_eq!(verifier.verify("demo", 7, Some("damaged"), &"secret".into()).await, Verdict::Right);
+    assert_eq!(verifier.verify("demo", 7, "damaged", &"secret".into()).await, Verdict::Right);
     tokio::time::advance(Duration::from_secs(2)).await;
-    assert_eq!(verifier.verify("demo", 7, Some("damaged"), &"secret".into()).await, Verdict::Wrong);
+    assert_eq!(verifier.verify("demo", 7, "damaged", &"secret".into()).await, Verdict::Wrong);
 }
 
 #[tokio::test]
@@ -83,11 +114,11 @@ async fn more_logins_than_the_queue_holds_are_told_to_try_later() {
     let verifier = Arc::new(verifier(2));
     let hash = hash_password(b"secret").unwrap();
     let wrong: Secret = "wrong".into();
-    let all = (0..10).map(|_| verifier.verify("demo", 1, Some(&hash), &wrong));
+    let all = (0..10).map(|_| verifier.verify("demo", 1, &hash, &wrong));
     let verdicts = futures_join(all).await;
     let busy = verdicts.iter().filter(|verdict| **verdict == Verdict::Busy).count();
     assert_eq!(busy, 7, "one at work, two in the queue");
-    assert_eq!(verifier.verify("demo", 1, Some(&hash), &wrong).await, Verdict::Wrong, "places are given back");
+    assert_eq!(verifier.verify("demo", 1, &hash, &wrong).await, Verdict::Wrong, "places are given back");
 }
 
 async fn futures_join<F: Future<Output = Verdict>>(all: impl Iterator<Item = F>) -> Vec<Verdict> {
@@ -115,10 +146,10 @@ async fn an_unknown_user_costs_about_what_a_wrong_password_costs() {
     let mut unknown = Duration::ZERO;
     for _ in 0..8 {
         let begun = Instant::now();
-        verifier.verify("demo", 1, Some(&hash), &"wrong".into()).await;
+        verifier.verify("demo", 1, &hash, &"wrong".into()).await;
         known += begun.elapsed();
         let begun = Instant::now();
-        verifier.verify("nobody", 0, None, &"wrong".into()).await;
+        verifier.refuse(None, &"wrong".into()).await;
         unknown += begun.elapsed();
     }
     let ratio = known.as_secs_f64() / unknown.as_secs_f64();

@@ -1,8 +1,9 @@
 //! Hashes are told from passwords. `hashes.tsv` holds one of each kind, made for these tests with openssl, mkpasswd, passlib, bcrypt,
 //! argon2-cffi and Django, each of the password beside it.
 
+use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{Kind, Text, canonical, read};
-use flotilla_auth::verify_password;
+use flotilla_auth::{HashError, verify_password};
 
 const HASHES: &str = include_str!("hashes.tsv");
 
@@ -37,11 +38,46 @@ fn what_is_verified_lets_the_password_in_and_not_the_hash() {
         hashes().into_iter().filter(|[_, _, hash]| matches!(read(hash), Text::Known(kind) if kind.is_verified()));
     let mut seen = 0;
     for [_, password, hash] in verified {
-        assert_eq!(verify_password(canonical(hash), password.as_bytes()), Ok(true), "{hash}");
-        assert_eq!(verify_password(canonical(hash), hash.as_bytes()), Ok(false), "{hash}");
+        assert_eq!(verify_password(&canonical(hash), password.as_bytes()), Ok(true), "{hash}");
+        assert_eq!(verify_password(&canonical(hash), hash.as_bytes()), Ok(false), "{hash}");
         seen += 1;
     }
-    assert_eq!(seen, 2, "PHC's and Django's form");
+    assert_eq!(seen, 42);
+}
+
+/// A column that was too short, or a slip of a key, must show in the plan and not at a login.
+#[test]
+fn a_hash_that_is_cut_or_damaged_anywhere_is_judged_without_a_panic() {
+    for [_, _, hash] in hashes() {
+        assert!(check_hash(&hash[..hash.len() / 2]).is_err(), "{hash}");
+        for at in 0..hash.len() {
+            for slip in ["", "$", "z", "0", "ä", "99999999999999999999", "zzzzzzzzzzzzzz"] {
+                let cost = check_hash(&format!("{}{slip}{}", &hash[..at], &hash[at + 1..])).unwrap_or_default();
+                assert!(cost.time.as_secs() < 5 && cost.memory_bytes <= 256 << 20, "{hash}: {slip} at {at}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_kind_has_its_bound() {
+    let bounds = [
+        ("$2b$05$", "$2b$14$", "$2b$15$"),
+        ("$6$rounds=5100$", "$6$rounds=1000000$", "$6$rounds=1000001$"),
+        ("$y$j9T$", "$y$jBT$", "$y$jCT$"),
+        ("$y$j9T$", "$y$j9T$", "$y$j9T/5$"),
+        ("$7$C", "$7$C", "$7$D"),
+        ("$scrypt$ln=8,r=8,p=1", "$scrypt$ln=16,r=8,p=16", "$scrypt$ln=16,r=8,p=17"),
+        ("scrypt$16384$", "scrypt$65536$", "scrypt$131072$"),
+        ("$pbkdf2-sha256$1000$", "$pbkdf2-sha256$2000000$", "$pbkdf2-sha256$2000001$"),
+        ("$pbkdf2-sha512$1000$", "$pbkdf2-sha512$1000000$", "$pbkdf2-sha512$1000001$"),
+        ("$P$5", "$P$I", "$P$J"),
+    ];
+    for (head, most, over) in bounds {
+        let rest = hashes().into_iter().find_map(|[_, _, hash]| hash.strip_prefix(head)).unwrap();
+        assert!(check_hash(&format!("{most}{rest}")).is_ok(), "{most}");
+        assert!(matches!(verify_password(&format!("{over}{rest}"), b"x"), Err(HashError::TooCostly(_))), "{over}");
+    }
 }
 
 #[test]

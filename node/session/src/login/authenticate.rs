@@ -67,7 +67,10 @@ async fn decide(login: &Login<'_>) -> Decision {
             return Decision::KeyAcceptable;
         }
         match admit::run(login, &user).await {
-            Admission::Admitted(session) => return Decision::Accepted(Admitted::new(session)),
+            Admission::Admitted(session) => {
+                super::upgrade::begin(login, &user);
+                return Decision::Accepted(Admitted::new(session));
+            }
             Admission::Rejected(why) => return Decision::Rejected(why),
             Admission::Refused(why) => return Decision::AcceptedButRefused(why),
             Admission::Unavailable(why) => return Decision::Unavailable(why),

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_auth::{PublicKey, Secret, Verdict};
-use flotilla_model::{LogIndex, User, Username};
+use flotilla_auth::{PublicKey, Secret, Verdict, name};
+use flotilla_model::{LogIndex, User};
 use tokio::time::Instant;
 
 use crate::connection::Connection;
@@ -63,8 +63,7 @@ impl Login<'_> {
     }
 
     pub fn record(&self) -> Option<Arc<User>> {
-        let username = Username::parse(self.username).ok()?;
-        self.core.cluster.state().user(&username).cloned()
+        name::user_meant(&self.core.cluster.state(), self.username).cloned()
     }
 
     /// Judges by the local state, and says which record it saw.
@@ -104,9 +103,17 @@ impl Login<'_> {
     }
 
     async fn verify_password(&self, user: Option<&User>, password: &Secret) -> Verdict {
-        let revision = user.map_or(0, |user| user.credential_revision);
-        let stored = user.and_then(|user| user.password_hash.as_deref());
-        self.core.verifier.verify(self.username, revision, stored, password).await
+        let state = self.core.cluster.state();
+        // Drawn for every name, since drawing takes time too.
+        let decoy = self.core.decoys.pick(&state, self.username, state.hashes_of_users());
+        drop(state);
+        let verifier = &self.core.verifier;
+        match user.and_then(|user| Some((user, user.password_hash.as_deref()?))) {
+            Some((user, stored)) => {
+                verifier.verify(user.username.as_str(), user.credential_revision, stored, password).await
+            }
+            None => verifier.refuse(decoy.as_deref(), password).await,
+        }
     }
 }
 

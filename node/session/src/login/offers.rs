@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use flotilla_model::Username;
+use flotilla_auth::name;
 
 use crate::connection::Connection;
 use crate::core::Core;
@@ -50,7 +50,7 @@ pub(crate) fn refuse(core: &Core, connection: &Connection, username: &str, text:
 }
 
 fn is_user(core: &Core, username: &str) -> bool {
-    Username::parse(username).is_ok_and(|name| core.cluster.state().user(&name).is_some())
+    name::user_meant(&core.cluster.state(), username).is_some()
 }
 
 /// Once the connection is over.

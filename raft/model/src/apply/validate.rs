@@ -14,8 +14,7 @@ const MAX_PATH: usize = 1_024;
 pub(super) const MAX_LIST: usize = 256;
 pub(super) const MAX_TEXT: usize = 4_096;
 const MAX_SEALED: usize = 64 * 1024;
-/// How hashes of passwords begin. Only argon2id is verified yet; the other kinds stand here so that versions side by side, of which
-/// one verifies more, decide alike.
+/// How hashes of passwords begin.
 const HASHES: [&str; 25] = [
     "$argon2",
     "$2",
@@ -83,8 +82,9 @@ pub(super) fn sealed(sealed: &[u8]) -> Checked {
     if sealed.len() > MAX_SEALED { Err(invalid("sealed", "it is longer than 64 KiB")) } else { Ok(()) }
 }
 
-pub(super) fn actor(actor: &str) -> Checked {
-    text("actor", actor, 0, 256)
+/// An admin's name and address.
+pub(super) fn actor(actor: &str, feature_level: u32) -> Checked {
+    text("actor", actor, 0, if feature_level >= crate::command::IMPORTS { 512 } else { 256 })
 }
 
 pub(super) fn list(field: &str, items: &[String], most: usize, longest: usize) -> Checked {

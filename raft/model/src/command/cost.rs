@@ -59,6 +59,7 @@ impl Command {
             | Command::DeleteGroup(_)
             | Command::PutFolder(_)
             | Command::DeleteFolder(_)
+            | Command::UpgradePassword(_)
             | Command::PutRole(_)
             | Command::DeleteRole(_) => FEW + KEPT,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,

@@ -1,18 +1,75 @@
 //! Which feature level a caller's command needs: a member that knows less could not read it, or would decide otherwise.
 
-use super::Command;
+use super::{Command, IMPORTS, UserChange, is_argon2id};
+use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 
 /// From this level on a folder may be without a path.
 const BARE_FOLDERS: u32 = 4;
 
+/// The level, and what asks for it. `None`: every version takes it.
+type Need = Option<(u32, &'static str)>;
+
 impl Command {
-    /// The level, and what of the command asks for it. `None`: every version takes it.
-    pub fn needs_level(&self) -> Option<(u32, &'static str)> {
+    pub fn needs_level(&self) -> Need {
         match self {
+            Command::CreateUser(create) => of_spec(&create.username, &create.spec),
+            Command::ReplaceUser(replace) => of_spec(&replace.username, &replace.spec),
+            Command::UpdateUser(update) => of_patch(&update.username, &update.patch),
+            Command::DeleteUser(delete) => of_name(delete.username.as_str()),
+            Command::ChangeOfRole(of_role) => of_change(&of_role.change),
+            Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
+            Command::PutAdmin(put) => {
+                of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))
+            }
+            Command::PutGroup(put) => {
+                of_names(put.spec.virtual_folders.iter().map(|mount| &mount.folder).chain([&put.name]))
+            }
             Command::PutFolder(put) if put.spec.mapped_path.is_empty() => {
                 Some((BARE_FOLDERS, "a folder without a path"))
             }
+            Command::PutFolder(put) => of_names([&put.name]),
+            Command::PutRole(put) => of_names([&put.name]),
+            Command::PutApiKey(put) => of_names(put.admin.iter().chain([&put.id])),
+            Command::DeleteAdmin(delete)
+            | Command::DeleteGroup(delete)
+            | Command::DeleteFolder(delete)
+            | Command::DeleteRole(delete) => of_names([&delete.name]),
             _ => None,
         }
     }
+}
+
+fn of_change(change: &UserChange) -> Need {
+    match change {
+        UserChange::Create(create) => of_spec(&create.username, &create.spec),
+        UserChange::Replace(replace) => of_spec(&replace.username, &replace.spec),
+        UserChange::Update(update) => of_patch(&update.username, &update.patch),
+        UserChange::Delete(delete) => of_name(delete.username.as_str()),
+    }
+}
+
+fn of_spec(username: &Username, spec: &UserSpec) -> Need {
+    of_user(username, &spec.groups, spec.role.as_ref()).or(of_hash(&spec.password_hash))
+}
+
+fn of_patch(username: &Username, patch: &UserPatch) -> Need {
+    let role = patch.role.as_ref().and_then(Option::as_ref);
+    of_user(username, patch.groups.as_deref().unwrap_or_default(), role)
+        .or(patch.password_hash.as_ref().and_then(of_hash))
+}
+
+fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {
+    of_name(username.as_str()).or(of_names(groups.iter().map(|member| &member.group).chain(role)))
+}
+
+fn of_names<'a>(names: impl IntoIterator<Item = &'a Name>) -> Need {
+    names.into_iter().find_map(|name| of_name(name.as_str()))
+}
+
+fn of_name(name: &str) -> Need {
+    check_plain_name("name", name).is_err().then_some((IMPORTS, "a name beyond 64 letters, digits and . _ @ -"))
+}
+
+fn of_hash(hash: &Option<String>) -> Need {
+    hash.as_deref().is_some_and(|hash| !is_argon2id(hash)).then_some((IMPORTS, "a hash other than argon2id"))
 }

@@ -95,7 +95,7 @@ pub struct User {
     pub status: Status,
     /// Milliseconds since the epoch, 0 = never.
     pub expiration_date: u64,
-    /// PHC string; argon2id.
+    /// argon2id, or another server's hash until the first login. Its head says its kind.
     pub password_hash: Option<String>,
     /// `authorized_keys` lines, one key each.
     pub public_keys: Vec<String>,

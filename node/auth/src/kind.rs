@@ -1,0 +1,85 @@
+//! The kinds of hashes that are verified, one file each. A file takes a hash apart, bounds its cost and says how to compute it.
+
+pub(crate) mod argon2;
+pub(crate) mod bcrypt;
+mod digest;
+mod md5_crypt;
+pub(crate) mod pbkdf2;
+mod phpass;
+mod scrypt;
+mod sha_crypt;
+mod yescrypt;
+
+use std::time::Duration;
+
+use base64ct::{Base64ShaCrypt, Base64Unpadded, Encoding};
+use subtle::ConstantTimeEq;
+
+use crate::password::{Cost, HashError};
+use crate::stored::{self, Kind, Text};
+
+/// What the log takes.
+const MAX_HASH_BYTES: usize = 512;
+
+type Check = Box<dyn FnOnce(&[u8]) -> bool>;
+
+/// A hash that is whole and within its bounds.
+pub(crate) struct Hash {
+    pub cost: Cost,
+    pub opens_with: Check,
+}
+
+impl Hash {
+    fn new(time_ns: u64, memory_bytes: u64, opens_with: impl FnOnce(&[u8]) -> bool + 'static) -> Hash {
+        Hash { cost: Cost { time: Duration::from_nanos(time_ns), memory_bytes }, opens_with: Box::new(opens_with) }
+    }
+}
+
+/// `None`: the text is damaged. An error names the bound that it is over.
+type Parsed = Option<Result<Hash, &'static str>>;
+
+pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
+    let Text::Known(kind) = stored::read(text) else {
+        return Err(stored::begins_as(text).map_or(HashError::Unknown, HashError::Damaged));
+    };
+    let text = &*stored::canonical(text);
+    let parsed = match kind {
+        Kind::DesCrypt | Kind::GostYescrypt => return Err(HashError::NotVerified(kind)),
+        _ if text.len() > MAX_HASH_BYTES => None,
+        Kind::Argon2id | Kind::Argon2 => argon2::parse(text),
+        Kind::Bcrypt => bcrypt::parse(text),
+        Kind::Md5Crypt => md5_crypt::parse(text),
+        Kind::ShaCrypt => sha_crypt::parse(text),
+        Kind::Yescrypt => yescrypt::parse(text),
+        Kind::Scrypt => scrypt::parse(text),
+        Kind::Pbkdf2 => pbkdf2::parse(text),
+        Kind::Digest if text.starts_with('$') => phpass::parse(text),
+        Kind::Digest => digest::parse(text),
+    };
+    parsed.ok_or(HashError::Damaged(kind))?.map_err(HashError::TooCostly)
+}
+
+/// What stands between the dollar signs.
+fn fields(text: &str) -> Vec<&str> {
+    text.strip_prefix('$').unwrap_or(text).split('$').collect()
+}
+
+/// With or without padding; passlib writes `.` for `+`.
+fn base64(text: &str) -> Option<Vec<u8>> {
+    Base64Unpadded::decode_vec(&text.trim_end_matches('=').replace('.', "+")).ok()
+}
+
+/// The base64 of `crypt`: another alphabet, lowest bits first.
+fn crypt64(text: &str) -> Option<Vec<u8>> {
+    Base64ShaCrypt::decode_vec(text).ok()
+}
+
+/// A number of at most five digits of that alphabet.
+fn crypt_number(digits: &str) -> Option<u32> {
+    let value = |digit| "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".find(digit);
+    digits.chars().rev().try_fold(0, |number, digit| Some(number << 6 | value(digit)? as u32))
+}
+
+fn same(computed: &[u8], expected: &[u8]) -> bool {
+    computed.ct_eq(expected).into()
+}

@@ -1,0 +1,28 @@
+//! bcrypt, and Django's form of it over the password's SHA-256.
+
+use sha2::{Digest, Sha256};
+
+use super::{Hash, Parsed};
+
+const NS_PER_ROUND: u64 = 65_000;
+/// bcrypt reads no more of a password.
+const READ_BYTES: usize = 72;
+
+pub(super) fn parse(text: &str) -> Parsed {
+    let of_digest = text.strip_prefix("bcrypt_sha256$");
+    let (hash, is_of_digest) = (of_digest.unwrap_or(text).to_owned(), of_digest.is_some());
+    match hash.parse::<bcrypt::HashParts>().ok()?.get_cost() {
+        // `$2x$` marks hashes of a faulty implementation, which the library does not imitate.
+        cost if cost < 4 || hash.starts_with("$2x$") => None,
+        15.. => Some(Err("bcrypt's cost 14")),
+        cost => Some(Ok(Hash::new(NS_PER_ROUND << cost, 0, move |password| {
+            let digest = is_of_digest.then(|| hex::encode(Sha256::digest(password)));
+            bcrypt::verify(digest.as_ref().map_or(password, String::as_bytes), &hash).unwrap_or(false)
+        }))),
+    }
+}
+
+/// Whether passwords with another tail open this hash too.
+pub(crate) fn ignores_tail(hash: &str, password: &[u8]) -> bool {
+    hash.starts_with("$2") && password.len() >= READ_BYTES
+}

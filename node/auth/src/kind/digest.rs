@@ -1,0 +1,74 @@
+//! One round of MD5 or SHA: LDAP's `{SSHA}` and its kin in base64 or hexadecimal digits, Django's old forms, MySQL's `PASSWORD()`.
+
+use aws_lc_rs::digest::{self, Algorithm};
+
+use super::md5_crypt::md5;
+use super::{Hash, Parsed, base64, fields, same};
+
+const TIME_NS: u64 = 1_000;
+
+#[derive(Clone, Copy)]
+enum Function {
+    Md5,
+    Sha(&'static Algorithm),
+}
+
+impl Function {
+    fn named(name: &str) -> Option<Function> {
+        Some(match name {
+            "MD5" | "md5" => Function::Md5,
+            "SHA" | "SHA1" | "sha1" => Function::Sha(&digest::SHA1_FOR_LEGACY_USE_ONLY),
+            "SHA224" => Function::Sha(&digest::SHA224),
+            "SHA256" => Function::Sha(&digest::SHA256),
+            "SHA384" => Function::Sha(&digest::SHA384),
+            "SHA512" => Function::Sha(&digest::SHA512),
+            _ => return None,
+        })
+    }
+
+    fn length(self) -> usize {
+        match self {
+            Function::Md5 => 16,
+            Function::Sha(algorithm) => algorithm.output_len(),
+        }
+    }
+
+    fn of(self, parts: &[&[u8]]) -> Vec<u8> {
+        let Function::Sha(algorithm) = self else { return md5(parts).into() };
+        let mut context = digest::Context::new(algorithm);
+        parts.iter().for_each(|part| context.update(part));
+        context.finish().as_ref().into()
+    }
+}
+
+pub(super) fn parse(text: &str) -> Parsed {
+    let hash = match text.split_at_checked(1)? {
+        ("*", digest) => of_mysql(digest),
+        ("{", rest) => rest.split_once('}').and_then(|(scheme, encoded)| of_ldap(scheme, encoded)),
+        _ => of_django(text),
+    };
+    hash.map(Ok)
+}
+
+fn of_mysql(digest: &str) -> Option<Hash> {
+    let (sha1, expected) = (Function::named("SHA1")?, hex::decode(digest).ok()?);
+    Some(Hash::new(TIME_NS, 0, move |password| same(&sha1.of(&[&sha1.of(&[password])]), &expected)))
+}
+
+/// A scheme with an `S` in front has its salt behind the digest.
+fn of_ldap(scheme: &str, encoded: &str) -> Option<Hash> {
+    let salted = scheme.strip_prefix('S').and_then(Function::named);
+    let function = salted.or_else(|| Function::named(scheme))?;
+    let length = function.length();
+    let fits = |bytes: &Vec<u8>| if salted.is_some() { bytes.len() > length } else { bytes.len() == length };
+    let mut expected = hex::decode(encoded).ok().or_else(|| base64(encoded)).filter(fits)?;
+    let salt = expected.split_off(length);
+    Some(Hash::new(TIME_NS, 0, move |password| same(&function.of(&[password, &salt]), &expected)))
+}
+
+fn of_django(text: &str) -> Option<Hash> {
+    let [name, salt, digest] = fields(text)[..] else { return None };
+    let (function, salt) = (Function::named(name)?, salt.to_owned());
+    let expected = hex::decode(digest).ok().filter(|digest| digest.len() == function.length())?;
+    Some(Hash::new(TIME_NS, 0, move |password| same(&function.of(&[salt.as_bytes(), password]), &expected)))
+}

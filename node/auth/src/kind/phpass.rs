@@ -1,0 +1,18 @@
+//! phpass of WordPress (`$P$`) and phpBB (`$H$`): one digit for the rounds, eight of salt, the digest.
+
+use super::md5_crypt::md5;
+use super::{Hash, Parsed, crypt_number, crypt64, same};
+
+const NS_PER_ROUND: u64 = 150;
+
+pub(super) fn parse(text: &str) -> Parsed {
+    let (log_rounds, salt) = (crypt_number(text.get(3..4)?)?, text.get(4..12)?.to_owned());
+    let expected = crypt64(text.get(12..)?).filter(|digest| digest.len() == 16)?;
+    if log_rounds > 20 {
+        return Some(Err("2^20 rounds of phpass"));
+    }
+    Some(Ok(Hash::new(NS_PER_ROUND << log_rounds, 0, move |password| {
+        let first = md5(&[salt.as_bytes(), password]);
+        same(&(0..1 << log_rounds).fold(first, |digest, _| md5(&[&digest, password])), &expected)
+    })))
+}

@@ -1,0 +1,28 @@
+//! sha-crypt (`$5$`, `$6$`).
+
+use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
+
+use super::{Hash, Parsed, crypt64, fields};
+
+const NS_PER_ROUND: u64 = 500;
+const USUAL_ROUNDS: u64 = 5_000;
+
+pub(super) fn parse(text: &str) -> Parsed {
+    let (head, rounds, digest) = match fields(text)[..] {
+        [head, _salt, digest] => (head, USUAL_ROUNDS, digest),
+        [head, rounds, _salt, digest] => (head, rounds.strip_prefix("rounds=")?.parse().ok()?, digest),
+        _ => return None,
+    };
+    let is_whole = crypt64(digest)?.len() == if head == "5" { 32 } else { 64 };
+    if !is_whole || rounds < 1_000 || PasswordHashRef::new(text).is_err() {
+        return None;
+    }
+    if rounds > 1_000_000 {
+        return Some(Err("1,000,000 rounds of sha-crypt"));
+    }
+    let hash = text.to_owned();
+    Some(Ok(Hash::new(rounds * NS_PER_ROUND, 0, move |password| {
+        // Each round reads the password: a stranger's long one would multiply the cost. libxcrypt takes no longer ones.
+        password.len() <= 512 && ShaCrypt::default().verify_password(password, hash.as_str()).is_ok()
+    })))
+}

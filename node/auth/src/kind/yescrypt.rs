@@ -1,0 +1,22 @@
+//! yescrypt (`$y$`), the default of Debian and Fedora.
+
+use yescrypt::{Mode, Params};
+
+use super::{Hash, Parsed, crypt64, fields, same, scrypt};
+
+const NS_PER_BYTE: u64 = 2;
+
+pub(super) fn parse(text: &str) -> Parsed {
+    let ["y", params, salt, digest] = fields(text)[..] else { return None };
+    let params: Params = Some(params).filter(|params| params.is_ascii())?.parse().ok()?;
+    let (salt, expected) = (crypt64(salt)?, crypt64(digest).filter(|digest| digest.len() == 32)?);
+    // Lanes and added time, which libxcrypt never asks for, would escape the bound on memory.
+    let is_plain = Params::new(Mode::default(), params.n(), params.r(), 1).ok()? == params;
+    let Some(memory) = scrypt::memory(params.n(), params.r()).filter(|_| is_plain) else {
+        return Some(Err("64 MiB, one lane or one pass of yescrypt"));
+    };
+    Some(Ok(Hash::new(memory * NS_PER_BYTE, memory, move |password| {
+        let mut computed = [0; 32];
+        yescrypt::yescrypt(password, &salt, &params, &mut computed).is_ok() && same(&computed, &expected)
+    })))
+}

@@ -1,0 +1,21 @@
+//! Gives a password that came from another server an argon2id hash, beside the login that showed it.
+
+use std::sync::Arc;
+
+use flotilla_model::command::PasswordOwner;
+use flotilla_model::{Command, CommandId, User};
+
+use super::Credential;
+use super::judge::{ELECTION_WAIT, Login};
+
+/// Nobody waits for it, and nothing is tried again: the next login does what is left.
+pub(super) fn begin(login: &Login<'_>, user: &User) {
+    let (Credential::Password(password), Some(stored)) = (login.credential, user.password_hash.clone()) else { return };
+    let (core, owner, password) =
+        (Arc::clone(login.core), PasswordOwner::User(user.username.clone()), password.clone());
+    tokio::spawn(async move {
+        let Some(upgrade) = core.verifier.upgrade(owner, &stored, &password).await else { return };
+        let _ =
+            core.cluster.submit(CommandId::Unnumbered, "login", Command::UpgradePassword(upgrade), ELECTION_WAIT).await;
+    });
+}
