@@ -283,16 +283,14 @@ async fn open_sftp(ssh: &Handle<Trusting>) -> Result<RawSftpSession> {
 
 /// Bytes that depend on their offset, so that a misplaced write shows.
 pub fn pattern(offset: u64, length: usize) -> Vec<u8> {
-    let (begin, end) = (offset & !7, offset + length as u64);
-    let mut bytes = Vec::with_capacity(length + 14);
-    // Eight at a time: tests make gigabytes, unoptimised.
-    for at in (begin..end).step_by(8) {
-        let first = ((at >> 3) ^ (at >> 13) ^ at) as u8;
-        let eight = u64::from_le_bytes([first; 8]) ^ 0x0706_0504_0302_0100;
-        bytes.extend_from_slice(&eight.to_le_bytes());
+    // One period, copied: tests make gigabytes, unoptimised.
+    static PERIOD: std::sync::LazyLock<Vec<u8>> =
+        std::sync::LazyLock::new(|| (0..1u32 << 21).map(|at| ((at >> 3) ^ (at >> 13) ^ at) as u8).collect());
+    let mut bytes = Vec::with_capacity(length);
+    while bytes.len() < length {
+        let rest = &PERIOD[(offset as usize + bytes.len()) % PERIOD.len()..];
+        bytes.extend_from_slice(&rest[..rest.len().min(length - bytes.len())]);
     }
-    bytes.drain(..(offset - begin) as usize);
-    bytes.truncate(length);
     bytes
 }
 

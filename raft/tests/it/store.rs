@@ -231,17 +231,24 @@ async fn flipped(largest: &str, open: impl AsyncFn(&Path) -> std::io::Result<Log
     }
     store.purge(log_id(2_000)).await.expect("the purge");
     drop(store);
+    // The store closes its files behind the drop; a copy stays as it is.
+    let (closing, sound) = (sound, dir.path().join("still"));
+    copy(&closing, &sound);
+    let with_used = |file: std::path::PathBuf| {
+        let bytes = std::fs::read(&file).expect("a file");
+        let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
+        (!used.is_empty()).then(|| (file.strip_prefix(&sound).expect("it lies there").to_owned(), used))
+    };
+    let files: Vec<_> = files_of(&sound).into_iter().filter_map(with_used).collect();
+    let db = files.iter().position(|(file, _)| file.ends_with(largest)).expect("the file with the entries");
     let (mut told, mut opened) = (0, 0);
     for turn in 0..120_usize {
         let log = dir.path().join(format!("log{turn}"));
         copy(&sound, &log);
-        let mut files = files_of(&log);
-        files.retain(|file| std::fs::read(file).expect("a file").iter().any(|byte| *byte != 0));
-        let db = files.iter().position(|file| file.ends_with(largest)).expect("the file with the entries");
         // The small files are flipped in a third of the turns.
-        let file = &files[if turn % 3 == 0 { turn / 3 % files.len() } else { db }];
+        let (file, used) = &files[if turn % 3 == 0 { turn / 3 % files.len() } else { db }];
+        let file = &log.join(file);
         let mut bytes = std::fs::read(file).expect("the file");
-        let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         let at = used[turn * 7_919_993 % used.len()];
         bytes[at] ^= 1 << (turn % 8);
         std::fs::write(file, bytes).expect("written");

@@ -86,7 +86,11 @@ fn log_id(term: u64, index: u64) -> LogId {
 fn entry(term: u64, index: u64) -> RaftEntry {
     let mut dice = Dice::new(term << 32 | index);
     let size = if dice.below(16) == 0 { 20_000 } else { 300 };
-    let bytes: Vec<u8> = (0..dice.below(size)).map(|at| (at * (index + term)) as u8).collect();
+    // One period, copied: each entry is made again for each disk that is checked.
+    let length = dice.below(size);
+    let period: Vec<u8> = (0..length.min(256)).map(|at| (at * (index + term)) as u8).collect();
+    let mut bytes = period.repeat(length as usize / 256 + 1);
+    bytes.truncate(length as usize);
     RaftEntry { log_id: log_id(term, index), payload: EntryPayload::Normal(Payload(Bytes::from(bytes))) }
 }
 

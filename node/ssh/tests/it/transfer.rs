@@ -5,16 +5,16 @@ use russh::{ChannelMsg, Disconnect};
 use crate::world::{PASSWORD, World, content, eventually};
 use crate::{client, openssh};
 
-const SIZE: usize = 64 << 20;
+static CONTENT: std::sync::LazyLock<Vec<u8>> = std::sync::LazyLock::new(|| content(64 << 20));
 
 async fn round_trip(extra: &[&str]) {
     let world = World::build().await;
     let (source, target) = (world.scratch("source"), world.scratch("target"));
-    std::fs::write(&source, content(SIZE)).unwrap();
+    std::fs::write(&source, &*CONTENT).unwrap();
     let commands = format!("put {} file\nget file {}\n", source.display(), target.display());
     openssh::run(openssh::sftp(&world, PASSWORD, extra), &commands).await.success();
-    assert!(std::fs::read(world.home("file")).unwrap() == content(SIZE), "stored bytes differ");
-    assert!(std::fs::read(target).unwrap() == content(SIZE), "downloaded bytes differ");
+    assert!(std::fs::read(world.home("file")).unwrap() == *CONTENT, "stored bytes differ");
+    assert!(std::fs::read(target).unwrap() == *CONTENT, "downloaded bytes differ");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -246,7 +246,7 @@ impl Recording {
                         },
                     }
                 }
-                Act::Cut { file, length } if safe(file) => contents.entry(*file).or_default().resize(*length, 0),
+                Act::Cut { file, length } if safe(file) => set_length(contents.entry(*file).or_default(), *length),
                 _ => {}
             }
         }
@@ -255,7 +255,7 @@ impl Recording {
 }
 
 fn put(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
-    content.resize(content.len().max(at + bytes.len()), 0);
+    set_length(content, content.len().max(at + bytes.len()));
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
@@ -277,11 +277,32 @@ fn strings(text: &str, left: char, right: char) -> Vec<Vec<u8>> {
     let mut rest = text;
     while let Some((_, after)) = rest.split_once(left) {
         let Some((inside, behind)) = after.split_once(right) else { break };
-        found
-            .push(inside.split("\\x").skip(1).filter_map(|byte| u8::from_str_radix(byte.get(..2)?, 16).ok()).collect());
+        found.push(unescaped(inside.as_bytes()));
         rest = behind;
     }
     found
+}
+
+/// The bytes that stand there as `\xHH`. Without iterators: there are hundreds of megabytes, and this is not optimised.
+fn unescaped(mut text: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len() / 4);
+    loop {
+        text = match text {
+            [b'\\', b'x', high, low, rest @ ..] => {
+                // Of the digits only the letters have bit 6 set.
+                bytes.push(((*high & 15) + 9 * (*high >> 6)) << 4 | ((*low & 15) + 9 * (*low >> 6)));
+                rest
+            }
+            [_, rest @ ..] => rest,
+            [] => return bytes,
+        };
+    }
+}
+
+/// `Vec::resize` writes a byte at a time when it is not optimised.
+fn set_length(content: &mut Vec<u8>, length: usize) {
+    content.truncate(length);
+    content.append(&mut vec![0; length - content.len()]);
 }
 
 fn text(bytes: &[u8]) -> String {

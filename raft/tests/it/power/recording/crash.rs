@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use super::{Act, Recording, put, torn};
+use super::{Act, Recording, put, set_length, torn};
 use crate::writer::Dice;
 
 /// Disks looked at per point at most.
@@ -239,7 +239,7 @@ fn apply(contents: &mut BTreeMap<usize, Arc<Vec<u8>>>, change: &Pending<'_>, tea
     match (change.act, tear) {
         (Act::Wrote { at, bytes, .. }, None) => put(content, *at, bytes),
         (Act::Wrote { at, bytes, .. }, Some(dice)) => torn(content, *at, bytes, dice),
-        (Act::Cut { length, .. }, _) => content.resize(*length, 0),
+        (Act::Cut { length, .. }, _) => set_length(content, *length),
         _ => {}
     }
 }
