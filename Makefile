@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-needs deploy-check test-boot bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit join-million clean-dev
+.PHONY: help dev build verify fix test test-needs deploy-check test-boot bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -29,13 +29,13 @@ fix:             ## what verify would complain about, as far as tools can mend i
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, python3-venv
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass haproxy:haproxy faketime:faketime /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables; do \
+test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, PostgreSQL, MariaDB, python3-venv
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass haproxy:haproxy faketime:faketime /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo apt-get install -y -qq "$${need[@]}" >/dev/null; \
-	else echo "what the tests need is here: sftp, ssh-keygen, sshpass, haproxy, faketime, sftp-server, strace, logrotate, ip, nft, python3 with venv"; fi
+	else echo "what the tests need is here: sftp, ssh-keygen, sshpass, haproxy, faketime, sftp-server, strace, logrotate, ip, nft, PostgreSQL, MariaDB, python3 with venv"; fi
 
 # Most tests wait for processes: twice as many at once as there are processors.
 test: test-needs ## all tests, against real OpenSSH clients and real processes
@@ -57,6 +57,10 @@ ssh-audit:       ## ssh-audit against a node: fails on anything beyond the decid
 join-million:    ## how long a machine takes to join a cluster with 1,000,000 users (some minutes; 4 GiB of memory)
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/join-million.py $(TARGET)/release/flotilla $(USERS)
+
+import-million:  ## 1,000,000 users from PostgreSQL into three nodes, and out again (some minutes; 10 GiB of memory)
+	$(CARGO) build --release --locked -p flotilla
+	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 
 bench:           ## figures beside OpenSSH in the same run (minutes; ARGS=--quick only tries it)
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen

@@ -53,6 +53,9 @@ pub enum Verb {
     RemoveNode,
     ListHostKeys,
     RotateHostKeys,
+    ImportHostKeys,
+    /// Plans, runs and undoing them.
+    Import,
     /// Version, ping, reflection: any valid token.
     Look,
 }
@@ -75,7 +78,7 @@ impl Verb {
             Verb::Record(_, RecordKind::Folder) => Some("manage_folders"),
             Verb::Record(..) | Verb::CreateToken | Verb::ListTokens | Verb::DeleteToken => Some("*"),
             Verb::ReadEvents => Some("view_events"),
-            Verb::Dump | Verb::Load | Verb::SaveBackup => Some("*"),
+            Verb::Dump | Verb::Load | Verb::Import | Verb::ImportHostKeys | Verb::SaveBackup => Some("*"),
             Verb::Login | Verb::Logout | Verb::Look => None,
             Verb::ListHostKeys => Some("view_status"),
             Verb::CreateJoinToken
@@ -189,6 +192,14 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Membership/RemoveNode", Verb::RemoveNode),
     ("/flotilla.admin.v1.Membership/ListHostKeys", Verb::ListHostKeys),
     ("/flotilla.admin.v1.Membership/RotateHostKeys", Verb::RotateHostKeys),
+    ("/flotilla.admin.v1.Membership/ImportHostKeys", Verb::ImportHostKeys),
+    ("/flotilla.admin.v1.Imports/ListSources", Verb::Import),
+    ("/flotilla.admin.v1.Imports/PreparePlan", Verb::Import),
+    ("/flotilla.admin.v1.Imports/JudgeRows", Verb::Import),
+    ("/flotilla.admin.v1.Imports/ListImported", Verb::Import),
+    ("/flotilla.admin.v1.Imports/FindFolders", Verb::Import),
+    ("/flotilla.admin.v1.Imports/BeginRun", Verb::Import),
+    ("/flotilla.admin.v1.Imports/AdvanceRun", Verb::Import),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Verb::Look),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Look),
 ];

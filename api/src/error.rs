@@ -202,6 +202,7 @@ fn code(refusal: &Refusal) -> Code {
         | Refusal::RootOverlaps { .. }
         | Refusal::InUse { .. }
         | Refusal::Membership(_)
+        | Refusal::Import(_)
         | Refusal::Account(_) => Code::Conflict,
     }
 }

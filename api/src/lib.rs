@@ -12,5 +12,5 @@ pub use access::Verb;
 pub use error::{ApiError, Code};
 pub use rest::openapi;
 pub use server::{ApiServer, CertificateName, Config, Material, REQUESTS, Readiness, Tls, TlsError};
-pub use service::vault::{HostKeyView, Vault};
+pub use service::vault::{BroughtKeys, HostKeyView, Marker, Vault};
 pub use service::{Caller, Service};

@@ -5,7 +5,7 @@ mod connections;
 mod document;
 mod dump;
 mod events;
-mod json;
+pub(crate) mod json;
 mod logins;
 mod page;
 mod quotas;

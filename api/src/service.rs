@@ -9,6 +9,7 @@ pub mod connections;
 mod cuts;
 pub mod events;
 pub(crate) mod identity;
+pub(crate) mod imports;
 pub mod input;
 pub mod logins;
 pub mod membership;
@@ -127,6 +128,8 @@ pub struct Service {
     storages: Vec<(StorageName, PathBuf)>,
     /// Password hashes that are made at one time.
     hashing: tokio::sync::Semaphore,
+    /// One look at a storage's folders at a time: a share that hangs keeps one thread.
+    looking: Arc<tokio::sync::Semaphore>,
     /// Of admins' passwords.
     verifier: Verifier,
     decoys: Decoys,
@@ -146,6 +149,7 @@ impl Service {
             cluster,
             storages,
             hashing,
+            looking: Arc::new(tokio::sync::Semaphore::new(1)),
             verifier,
             decoys: Decoys::default(),
             throttle: Arc::default(),
@@ -278,10 +282,15 @@ impl Service {
         known.collect::<Vec<_>>().join(", ")
     }
 
-    pub(crate) fn default_root(&self, username: &str) -> Result<Root, ApiError> {
+    /// Where users live of whom nothing else is said.
+    pub(crate) fn default_parent(&self) -> Result<&Path, ApiError> {
         let first = self.storages.first().ok_or_else(|| ApiError::new(Code::Internal, "no storage is configured"))?;
+        Ok(&first.1)
+    }
+
+    pub(crate) fn default_root(&self, username: &str) -> Result<Root, ApiError> {
         // By its path: another storage may lie there.
-        self.root_of(&first.1.join(username).to_string_lossy())
+        self.root_of(&self.default_parent()?.join(username).to_string_lossy())
     }
 
     /// A root as this node's absolute path; by storage name where this node does not have it.

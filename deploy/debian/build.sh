@@ -29,7 +29,7 @@ for page in "$top"/docs/*.md; do
     -e 's#`deploy/prometheus/(flotilla\.rules\.yml)?`#`/usr/share/doc/flotilla/examples/flotilla.rules.yml`#g' \
     -e 's#`deploy/grafana/(flotilla\.json)?`#`/usr/share/doc/flotilla/examples/grafana-flotilla.json`#g' \
     -e 's#`deploy/systemd/(flotilla\.service)?`#`/usr/lib/systemd/system/flotilla.service`#g' \
-    -e 's#(`(api|deploy|docs|jepsen|node|proto|raft)/[^`]*`)#\1 (source tree)#g' "$page" >"$doc/$(basename "$page")"
+    -e 's#(`(api|deploy|docs|jepsen|node|proto|raft|sql-import)/[^`]*`)#\1 (source tree)#g' "$page" >"$doc/$(basename "$page")"
 done
 chmod 644 "$doc"/*.md
 date=$(date -R -d "@${SOURCE_DATE_EPOCH:-$(git -C "$top" log -1 --format=%ct 2>/dev/null || date +%s)}")

@@ -10,6 +10,7 @@ mod connect;
 mod events;
 mod failure;
 mod host_key;
+mod import;
 mod login;
 mod output;
 pub(crate) mod progress;
@@ -73,6 +74,9 @@ pub enum AdminCommand {
     /// Users: who may log in, and what they may do.
     #[command(subcommand)]
     User(user::UserCommand),
+    /// Users of another server, with their passwords: from SQL tables, dumps and password files.
+    #[command(subcommand)]
+    Import(Box<import::ImportCommand>),
     /// Sessions of all nodes.
     #[command(subcommand)]
     Session(session::SessionCommand),
@@ -159,6 +163,9 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, Fail
     if let AdminCommand::Backup(command) = command {
         return backup::run(command, &globals).await;
     }
+    if let AdminCommand::Import(command) = command {
+        return import::run(*command, &globals).await;
+    }
     if let AdminCommand::Token(token::TokenCommand::Reset { name, data, out }) = command {
         return token::reset(name, &data, out, globals).await;
     }
@@ -177,7 +184,7 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, Fail
         AdminCommand::Role(command) => records::role(&client, command).await,
         AdminCommand::ApiKey(command) => api_key::run(&client, command).await,
         AdminCommand::Events(arguments) => events::run(&client, arguments, globals.output).await,
-        AdminCommand::Backup(_) => unreachable!("answered above"),
+        AdminCommand::Backup(_) | AdminCommand::Import(_) => unreachable!("answered above"),
         AdminCommand::Ping => cluster::ping(&client).await,
     }
 }

@@ -8,12 +8,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
-use flotilla_api::{HostKeyView, Vault};
+use aws_lc_rs::hmac;
+use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, Done, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, vouched};
 use flotilla_raft::{Desk, Handle, JOIN_VERSION, JoinAnswer, JoinRequest, Welcome, pki};
+use flotilla_ssh::RSA_RISK;
 use sha2::{Digest, Sha256};
 
 use crate::bootstrap::{CA_KEY, HOST_KEYS, parse_host_keys};
@@ -186,9 +188,19 @@ impl NodeDesk {
         Ok((secret.revision, parse_host_keys(&plain)?))
     }
 
-    fn make_host_keys(&self) -> Result<(Command, Vec<HostKeyView>)> {
-        let (revision, _) = self.opened_host_keys()?;
-        let made = flotilla_ssh::generate_host_keys()?;
+    fn make_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>)> {
+        let (revision, present) = self.opened_host_keys()?;
+        let made = match brought {
+            None => flotilla_ssh::generate_host_keys()?,
+            Some(brought) => {
+                let keys = flotilla_ssh::HostKeys::parse(brought.private_keys.iter().map(|key| key.expose()))?;
+                ensure!(
+                    brought.allow_rsa || !keys.has_rsa(),
+                    "{RSA_RISK}. Leave the key out, or say --allow-rsa if a client needs it"
+                );
+                if brought.only { keys } else { keys.beside(present) }
+            }
+        };
         let plain: Vec<u8> = made.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect();
         let sealed = self.keyring.seal(&self.identity.member.cluster_id, HOST_KEYS, &plain)?;
         let put = PutSecret { name: HOST_KEYS.into(), expected_revision: Some(revision), sealed };
@@ -237,8 +249,23 @@ impl Vault for NodeDesk {
         self.opened_host_keys().map(|(_, keys)| shown(&keys)).map_err(|error| format!("{error:#}"))
     }
 
-    fn new_host_keys(&self) -> Result<(Command, Vec<HostKeyView>), String> {
-        self.make_host_keys().map_err(|error| format!("{error:#}"))
+    fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, String> {
+        let cluster_id = &self.identity.member.cluster_id;
+        let key = before.map_or_else(
+            || Ok(rand::random::<[u8; 32]>().into()),
+            |sealed| self.keyring.open(cluster_id, name, sealed),
+        );
+        key.and_then(|key| self.keyring.seal(cluster_id, name, &key)).map_err(|error| format!("{error:#}"))
+    }
+
+    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, String> {
+        let key = self.keyring.open(&self.identity.member.cluster_id, name, sealed_key);
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &key.map_err(|error| format!("{error:#}"))?);
+        Ok(Box::new(move |text| *hmac::sign(&key, text).as_ref().first_chunk().expect("a tag has 32 bytes")))
+    }
+
+    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String> {
+        self.make_host_keys(brought).map_err(|error| format!("{error:#}"))
     }
 
     async fn rotate_cluster_key(&self) -> Result<Command, String> {

@@ -20,6 +20,7 @@ Run it
 Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
   flotilla cluster status          nodes, who leads, how far each is
   flotilla user add NAME           users; also group, folder, role
+  flotilla import --help           users of another server, with their passwords
   flotilla session list            who is connected, on which node
   flotilla quota show NAME         limits and what is used
   flotilla admin add NAME          admins; also token, api-key

@@ -166,8 +166,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         blocking::run(move || {
             let index = meta.last_log_id.map_or(0, |id| id.index);
             let temporary = dir.join(format!("building-{index}"));
+            let began = std::time::Instant::now();
             file::write(&temporary, &meta, &state)?;
             keep(&dir, &current, &meta, &temporary)?;
+            let (ms, users) = (began.elapsed().as_millis() as u64, state.user_count());
+            tracing::info!(event = "snapshot_written", index, users, ms, "a snapshot is written");
             metrics::counter!("flotilla_raft_snapshots_total").increment(1);
             let path = dir.join(format!("{index:020}{SUFFIX}"));
             Ok(Snapshot { meta, snapshot: SnapshotFile::kept(path) })

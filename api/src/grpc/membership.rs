@@ -7,7 +7,8 @@ use tonic::{Request, Response, Status};
 
 use super::Admin;
 use super::reply::{answer, caller, request_id, result};
-use crate::service::vault::HostKeyView;
+use crate::service::Changed;
+use crate::service::vault::{BroughtKeys, HostKeyView};
 
 #[tonic::async_trait]
 impl Membership for Admin {
@@ -73,11 +74,23 @@ impl Membership for Admin {
     ) -> Result<Response<v1::RotateHostKeysResponse>, Status> {
         let caller = caller(&request)?;
         let id = request_id(&request.into_inner().request_id)?;
-        let (changed, keys) = self.service.rotate_host_keys(&caller, id).await?;
-        let host_keys = keys.into_iter().map(host_key).collect();
-        let message = v1::RotateHostKeysResponse { result: Some(result(&changed)), host_keys };
-        Ok(answer(changed.index, message))
+        Ok(replaced(self.service.replace_host_keys(&caller, id, None).await?))
     }
+
+    async fn import_host_keys(
+        &self,
+        request: Request<v1::ImportHostKeysRequest>,
+    ) -> Result<Response<v1::RotateHostKeysResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::ImportHostKeysRequest { private_keys, only, allow_rsa, request_id: id } = request.into_inner();
+        let brought = BroughtKeys { private_keys: private_keys.into_iter().map(Into::into).collect(), only, allow_rsa };
+        Ok(replaced(self.service.replace_host_keys(&caller, request_id(&id)?, Some(brought)).await?))
+    }
+}
+
+fn replaced((changed, keys): (Changed, Vec<HostKeyView>)) -> Response<v1::RotateHostKeysResponse> {
+    let host_keys = keys.into_iter().map(host_key).collect();
+    answer(changed.index, v1::RotateHostKeysResponse { result: Some(result(&changed)), host_keys })
 }
 
 fn host_key(key: HostKeyView) -> v1::HostKey {

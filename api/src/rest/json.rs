@@ -5,7 +5,7 @@ mod shown;
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Filters, Permission};
+use flotilla_model::{Filters, Permission, Username};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -115,6 +115,12 @@ impl Received for UserBody {
     fn receive(body: Value) -> Result<UserBody, ApiError> {
         page::typed(known::strip(body)?)
     }
+}
+
+/// A user as `POST /users` takes it, with its name.
+pub(crate) fn user_of_json(text: &str) -> Result<(Username, UserInput), ApiError> {
+    let body = UserBody::receive(serde_json::from_str(text).map_err(|error| ApiError::field("user_json", error))?)?;
+    Ok((flotilla_auth::name::username(&body.username)?, body.into()))
 }
 
 impl From<FiltersBody> for Filters {

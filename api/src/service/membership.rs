@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
-use flotilla_model::command::{FEATURE_LEVEL, MakeJoinToken, Note, RemoveNode};
+use flotilla_model::command::{FEATURE_LEVEL, IMPORTS, MakeJoinToken, Note, RemoveNode};
 use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
-use super::vault::{HostKeyView, Vault};
+use super::vault::{BroughtKeys, HostKeyView, Vault};
 use super::{Caller, Changed, DEADLINE, Service, checks};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -237,15 +237,21 @@ impl Service {
         Ok((state.applied_index(), keys))
     }
 
-    pub async fn rotate_host_keys(
+    /// By those that were brought, or else by new ones.
+    pub async fn replace_host_keys(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
+        brought: Option<BroughtKeys>,
     ) -> Result<(Changed, Vec<HostKeyView>), ApiError> {
-        caller.may(Verb::RotateHostKeys)?;
+        caller.may(if brought.is_some() { Verb::ImportHostKeys } else { Verb::RotateHostKeys })?;
         self.state(false).await?;
+        if brought.as_ref().is_some_and(|brought| brought.allow_rsa) {
+            self.all_know(IMPORTS, "an RSA host key")?;
+        }
         let internal = |why| ApiError::new(Code::Internal, why);
-        let (command, made) = self.vault()?.new_host_keys().map_err(internal)?;
+        let failed = |why| if brought.is_some() { ApiError::invalid(why) } else { internal(why) };
+        let (command, made) = self.vault()?.new_host_keys(brought.as_ref()).map_err(failed)?;
         let changed = self.change(caller, id, command).await?;
         // A repeated request answers with the keys that are shown, not with those that it would have made.
         let shown = || self.vault()?.host_keys().map_err(internal);

@@ -261,7 +261,7 @@ pub(crate) fn missing(kind: RecordKind, name: &Name) -> ApiError {
 pub(crate) fn named_by(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> NamedBy {
     let mut by = NamedBy::default();
     let seen = |referrer: &&Referrer| match referrer {
-        Referrer::User(name) => caller.role.is_none() || state.user(name).is_some_and(|user| caller.sees(user)),
+        Referrer::User(name) => state.user(name).is_some_and(|user| caller.sees(user)),
         _ => true,
     };
     for referrer in state.referrers(kind, name).filter(seen).take(MAX_NAMED) {

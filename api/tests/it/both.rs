@@ -50,9 +50,8 @@ fn changes(verb: Verb) -> bool {
     match verb {
         Record(act, _) => !matches!(act, Act::Get | Act::List),
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
-        | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys => {
-            true
-        }
+        | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
+        | ImportHostKeys | Import => true,
         GetUser | ListUsers | ListSessions | ListRefusedLogins | ListHeldAddresses | GetQuota | ListScans
         | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Look => false,
     }

@@ -41,7 +41,13 @@ impl Vault for Keys {
     fn host_keys(&self) -> Result<Vec<HostKeyView>, String> {
         Ok(Vec::new())
     }
-    fn new_host_keys(&self) -> Result<(Command, Vec<HostKeyView>), String> {
+    fn sealed_key(&self, name: &str, _: Option<&[u8]>) -> Result<Vec<u8>, String> {
+        Ok(name.into())
+    }
+    fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::Marker, String> {
+        Err("words mark nothing".into())
+    }
+    fn new_host_keys(&self, _: Option<&flotilla_api::BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String> {
         let put = PutSecret { name: "host-keys".into(), expected_revision: None, sealed: vec![1] };
         Ok((Command::PutSecret(put), Vec::new()))
     }
@@ -182,6 +188,9 @@ impl Server {
     }
     pub fn membership(&self) -> v1::membership_client::MembershipClient<Authenticated> {
         v1::membership_client::MembershipClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
+    pub fn imports(&self) -> v1::imports_client::ImportsClient<Authenticated> {
+        v1::imports_client::ImportsClient::with_interceptor(self.channel.clone(), self.bearer())
     }
     pub fn events(&self) -> v1::events_client::EventsClient<Authenticated> {
         v1::events_client::EventsClient::with_interceptor(self.channel.clone(), self.bearer())

@@ -2,6 +2,8 @@
 //! a file or a body become text.
 
 use std::borrow::Cow;
+use std::io::{self, Read};
+use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 pub use flotilla_model::is_hidden;
@@ -37,12 +39,23 @@ pub fn decode_commented(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
+/// A file of at most 1 MiB, decoded as `decode_commented` does it.
+pub fn read_small(file: &Path) -> io::Result<String> {
+    const MOST: usize = 1 << 20;
+    let mut bytes = Vec::new();
+    if std::fs::File::open(file)?.take(MOST as u64 + 1).read_to_end(&mut bytes)? > MOST {
+        return Err(io::Error::other("it is longer than 1 MiB"));
+    }
+    decode_commented(&bytes).map(Cow::into_owned).map_err(io::Error::other)
+}
+
 /// Lines that end with LF, CR LF or CR; blank ones may come twice.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.split(['\n', '\r'])
 }
 
-fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> {
+/// The encoding that a text's first bytes show, and what stands behind its mark.
+pub fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> {
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err(NotText::Utf32);
     }

@@ -41,7 +41,7 @@ impl Interceptor for Bearer {
     }
 }
 
-type Authenticated = InterceptedService<Channel, Bearer>;
+pub(super) type Authenticated = InterceptedService<Channel, Bearer>;
 
 /// Connected to a node; makes the clients of its services.
 pub(super) struct Client {
@@ -107,6 +107,9 @@ impl Client {
     }
     pub(super) fn membership(&self) -> v1::membership_client::MembershipClient<Authenticated> {
         v1::membership_client::MembershipClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
+    pub(super) fn imports(&self) -> v1::imports_client::ImportsClient<Authenticated> {
+        v1::imports_client::ImportsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
     pub(super) fn tokens(&self) -> v1::tokens_client::TokensClient<Authenticated> {
         v1::tokens_client::TokensClient::with_interceptor(self.channel.clone(), self.bearer.clone())

@@ -30,6 +30,13 @@ impl Failure {
     pub(super) fn not_found(text: impl Into<String>) -> Failure {
         Failure { code: NOT_FOUND, unknown: false, text: text.into() }
     }
+    pub(super) fn conflict(text: impl Into<String>) -> Failure {
+        Failure { code: CONFLICT, unknown: false, text: text.into() }
+    }
+    /// With what to do about it.
+    pub(super) fn and(self, advice: &str) -> Failure {
+        Failure { text: format!("{}; {advice}", self.text), ..self }
+    }
     pub(super) fn other(text: impl Into<String>) -> Failure {
         Failure { code: 1, unknown: false, text: text.into() }
     }
@@ -66,6 +73,18 @@ impl Failure {
 /// The answer was lost on the way: tonic makes such statuses itself, out of a transport error.
 fn is_transport(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
+}
+
+/// Whether the same call may go better later, or at another node.
+pub(super) fn may_pass(status: &Status) -> bool {
+    is_transport(status) || matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
+}
+
+impl From<anyhow::Error> for Failure {
+    /// It may quote a file, whose text must not steer the terminal.
+    fn from(error: anyhow::Error) -> Failure {
+        Failure::other(format!("{error:#}").replace(|c| c != '\n' && flotilla_auth::text::is_hidden(c), "\u{fffd}"))
+    }
 }
 
 impl From<Status> for Failure {

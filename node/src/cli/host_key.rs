@@ -1,6 +1,9 @@
 //! `flotilla host-key …`.
 
+use std::path::{Path, PathBuf};
+
 use clap::Subcommand;
+use flotilla_auth::text;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -18,6 +21,18 @@ pub enum HostKeyCommand {
         #[arg(long)]
         yes: bool,
     },
+    /// Takes over the host keys of another server, so that its clients see no warning. Each replaces the present key of its type.
+    Import {
+        /// Private keys, such as /etc/ssh/ssh_host_ed25519_key.
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        /// Drop the present keys of other types.
+        #[arg(long)]
+        only: bool,
+        /// Take an RSA key although the time of its signatures may leak it (RUSTSEC-2023-0071).
+        #[arg(long)]
+        allow_rsa: bool,
+    },
 }
 
 const COLUMNS: &[&str] = &["algorithm", "fingerprint", "public_key"];
@@ -33,14 +48,36 @@ pub(super) async fn run(client: &Client, command: HostKeyCommand) -> Result<Outp
         )),
         HostKeyCommand::Rotate { yes: true } => {
             let request = v1::RotateHostKeysRequest { request_id: client.request_id.clone() };
-            let answer = client.membership().rotate_host_keys(request).await;
-            let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
-            let rows = answer.host_keys.iter().map(shown).collect();
-            let changed =
-                Output::changed("the host keys are replaced, on every node from its next connection on", answer.result);
-            Ok(changed.with(Data::Many(COLUMNS, rows)))
+            Ok(replaced(client.changed(client.membership().rotate_host_keys(request).await)?))
+        }
+        HostKeyCommand::Import { files, only, allow_rsa } => {
+            let private_keys = files.iter().map(|file| private_key(file)).collect::<Result<_, _>>()?;
+            let request =
+                v1::ImportHostKeysRequest { private_keys, only, allow_rsa, request_id: client.request_id.clone() };
+            let answer = client.changed(client.membership().import_host_keys(request).await)?;
+            let risk = answer.host_keys.iter().any(|key| key.algorithm == "ssh-rsa").then_some(flotilla_ssh::RSA_RISK);
+            let others = (answer.host_keys.len() > files.len()).then_some(OTHER_TYPES);
+            Ok(risk.into_iter().chain(others).fold(replaced(answer), Output::noting))
         }
     }
+}
+
+const OTHER_TYPES: &str =
+    "keys of other types stay. A client may prefer one that the old server did not have, and warn: --only drops them";
+
+fn replaced(answer: v1::RotateHostKeysResponse) -> Output {
+    let changed =
+        Output::changed("the host keys are replaced, on every node from its next connection on", answer.result);
+    changed.with(Data::Many(COLUMNS, answer.host_keys.iter().map(shown).collect()))
+}
+
+fn private_key(file: &Path) -> Result<String, Failure> {
+    let bad = |why: &dyn std::fmt::Display| Failure::usage(format!("{}: {why}", file.display()));
+    let pem = text::read_small(file).map_err(|error| bad(&error))?;
+    if !pem.contains("PRIVATE KEY") {
+        return Err(bad(&"no private key; it is in the file without .pub"));
+    }
+    Ok(text::lines(&pem).map(str::trim).filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect())
 }
 
 fn shown(key: &v1::HostKey) -> Value {

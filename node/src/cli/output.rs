@@ -132,7 +132,7 @@ fn flat(name: String, value: &Value, lines: &mut Vec<(String, String)>) {
     }
 }
 
-fn table(columns: &[&str], rows: &[Value]) -> String {
+pub(super) fn table(columns: &[&str], rows: &[Value]) -> String {
     let head: Vec<String> = columns.iter().map(|column| column.to_uppercase()).collect();
     let body = rows.iter().map(|row| columns.iter().map(|column| cell(column, &row[*column])).collect());
     let lines: Vec<Vec<String>> = std::iter::once(head).chain(body).collect();

@@ -47,7 +47,11 @@ impl Bar {
     }
 
     pub(crate) fn bytes(&mut self, stage: &str, done: u64, total: u64) {
-        self.show(&v1::Progress { stage: stage.into(), done, total, unit: "bytes".into(), ..Default::default() });
+        self.count(stage, done, total, "bytes");
+    }
+
+    pub(crate) fn count(&mut self, stage: &str, done: u64, total: u64, unit: &str) {
+        self.show(&v1::Progress { stage: stage.into(), done, total, unit: unit.into(), ..Default::default() });
     }
 
     fn say(&mut self, progress: &v1::Progress) {

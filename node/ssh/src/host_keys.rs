@@ -3,6 +3,9 @@
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 
+/// Why no RSA host key is made, and none is taken unasked.
+pub const RSA_RISK: &str = "an RSA host key may leak to somebody who times very many connections: its signatures do not take constant time (RUSTSEC-2023-0071)";
+
 /// The private keys that this server proves itself with. Not printable.
 #[derive(Clone)]
 pub struct HostKeys(Vec<PrivateKey>);
@@ -20,10 +23,12 @@ pub struct ExportedKey {
 pub enum HostKeyError {
     #[error("host key {number} cannot be read: {reason}")]
     Unreadable { number: usize, reason: String },
-    #[error("host key {number} is protected by a passphrase")]
+    #[error("host key {number} is protected by a passphrase: `ssh-keygen -p -N '' -f COPY` takes it off a copy")]
     Encrypted { number: usize },
     #[error("host key {number} is of type {algorithm}, which is not supported")]
     Unsupported { number: usize, algorithm: String },
+    #[error("host key {number} has the type of an earlier one: a server shows one key of each type")]
+    Twice { number: usize },
     #[error("there is no host key")]
     Missing,
     #[error("host key cannot be made: {0}")]
@@ -40,12 +45,26 @@ pub fn generate_host_keys() -> Result<HostKeys, HostKeyError> {
 }
 
 impl HostKeys {
-    /// Reads OpenSSH private keys, one in each text.
+    /// Reads private keys, one in each text: in OpenSSH's own form, or in PEM as it wrote them before 7.8.
     pub fn parse<T: AsRef<[u8]>>(pems: impl IntoIterator<Item = T>) -> Result<Self, HostKeyError> {
         let keys: Result<Vec<_>, _> =
             pems.into_iter().enumerate().map(|(at, pem)| parse_one(at + 1, pem.as_ref())).collect();
         let keys = keys?;
+        if let Some(at) = (0..keys.len()).find(|at| has_type_of(&keys[..*at], &keys[*at])) {
+            return Err(HostKeyError::Twice { number: at + 1 });
+        }
         if keys.is_empty() { Err(HostKeyError::Missing) } else { Ok(HostKeys(keys)) }
+    }
+
+    /// With those of `others` whose types are not here.
+    pub fn beside(mut self, mut others: HostKeys) -> HostKeys {
+        others.0.retain(|other| !has_type_of(&self.0, other));
+        self.0.append(&mut others.0);
+        self
+    }
+
+    pub fn has_rsa(&self) -> bool {
+        self.0.iter().any(|key| key.algorithm().is_rsa())
     }
 
     /// The private keys as OpenSSH PEM.
@@ -86,15 +105,24 @@ fn secret(bytes: &[u8]) -> flotilla_auth::Secret {
     flotilla_auth::Secret::new(bytes)
 }
 
+fn has_type_of(keys: &[PrivateKey], key: &PrivateKey) -> bool {
+    keys.iter().any(|other| other.algorithm() == key.algorithm())
+}
+
 fn parse_one(number: usize, pem: &[u8]) -> Result<PrivateKey, HostKeyError> {
-    let unreadable =
-        |error: russh::keys::ssh_key::Error| HostKeyError::Unreadable { number, reason: error.to_string() };
-    let key = PrivateKey::from_openssh(pem).map_err(unreadable)?;
-    if key.is_encrypted() {
-        return Err(HostKeyError::Encrypted { number });
-    }
+    let unreadable = |error: &dyn std::fmt::Display| HostKeyError::Unreadable { number, reason: error.to_string() };
+    let pem = std::str::from_utf8(pem).map_err(|error| unreadable(&error))?;
+    let key = russh::keys::decode_secret_key(pem, None).map_err(|error| match error {
+        russh::keys::Error::KeyIsEncrypted => HostKeyError::Encrypted { number },
+        other => unreadable(&other),
+    })?;
     match key.algorithm() {
         Algorithm::Ed25519 | Algorithm::Ecdsa { .. } => Ok(key),
+        // As long as a user's key must be.
+        Algorithm::Rsa { .. } => {
+            let blob = key.public_key().to_bytes().map_err(|error| unreadable(&error))?;
+            flotilla_auth::PublicKey::from_blob(&blob).map(|_| key).map_err(|error| unreadable(&error))
+        }
         other => Err(HostKeyError::Unsupported { number, algorithm: other.as_str().to_owned() }),
     }
 }
@@ -117,18 +145,19 @@ mod tests {
         assert!(made.known_hosts("localhost", 2022)[0].starts_with("[localhost]:2022 ssh-ed25519 "));
     }
 
-    /// Signing with RSA leaks the key by its time (RUSTSEC-2023-0071).
     #[test]
-    fn rsa_host_keys_are_refused() {
+    fn short_rsa_host_keys_are_refused() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("key");
         let made = std::process::Command::new("ssh-keygen")
-            .args(["-q", "-t", "rsa", "-b", "2048", "-N", "", "-f"])
+            .args(["-q", "-t", "rsa", "-b", "1024", "-N", "", "-f"])
             .arg(&file)
             .status();
         assert!(made.expect("ssh-keygen runs").success());
         let pem = std::fs::read(&file).expect("it was made");
-        assert!(matches!(HostKeys::parse([pem]), Err(HostKeyError::Unsupported { number: 1, .. })));
+        assert!(
+            matches!(HostKeys::parse([pem]), Err(HostKeyError::Unreadable { number: 1, reason }) if reason.contains("2048"))
+        );
     }
 
     #[test]

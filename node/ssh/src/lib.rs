@@ -23,6 +23,6 @@ mod turned_away;
 mod plain_tests;
 
 pub use config::{Algorithms, Config, Limits, Listen, ProxyProtocol, Reloadable};
-pub use host_keys::{ExportedKey, HostKeyError, HostKeys, generate_host_keys};
+pub use host_keys::{ExportedKey, HostKeyError, HostKeys, RSA_RISK, generate_host_keys};
 pub use penalties::PenaltyRules;
 pub use server::{Error, Handle, SshServer};

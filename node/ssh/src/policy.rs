@@ -46,8 +46,8 @@ const MACS: &[mac::Name] = &[mac::HMAC_SHA512_ETM, mac::HMAC_SHA256_ETM];
 const OLDER_MACS: &[mac::Name] = &[mac::HMAC_SHA256, mac::HMAC_SHA512];
 /// Plain `zlib` would run before the login; none at all is offered.
 const COMPRESSION: &[compression::Name] = &[compression::NONE];
-/// Host keys, and what user keys may sign with (russh announces the same list). RSA is for users only, since signing with it leaks by
-/// its time (RUSTSEC-2023-0071): no such host key is read. `ssh-rsa`, with SHA-1, is in no list.
+/// Host keys, and what user keys may sign with (russh announces the same list). An RSA host key is
+/// there only where an operator brought one (`RSA_RISK`). `ssh-rsa`, with SHA-1, is in no list.
 const KEYS: &[Algorithm] = &[
     Algorithm::Ed25519,
     Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 },

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Crates from low to high; a crate uses only what stands before it. The test crate may use anything and is used by nothing.
-const ORDER: [&str; 13] = [
+const ORDER: [&str; 14] = [
     "flotilla-model",
     "flotilla-proto",
     "flotilla-cluster",
@@ -15,13 +15,14 @@ const ORDER: [&str; 13] = [
     "flotilla-sftp",
     "flotilla-ssh",
     "flotilla-api",
+    "flotilla-sql-import",
     "flotilla",
     "flotilla-check",
     "flotilla-jepsen",
 ];
 
 /// What a crate must not use: the invariants of absence.
-const ABSENT: [(&str, &[&str]); 10] = [
+const ABSENT: [(&str, &[&str]); 11] = [
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
     ("flotilla-cluster", &["openraft", "sled", "tonic"]),
     ("flotilla-raft", &["russh", "axum", "flotilla-vfs"]),
@@ -31,7 +32,8 @@ const ABSENT: [(&str, &[&str]); 10] = [
     ("flotilla-sftp", &["russh"]),
     ("flotilla-ssh", &["openraft", "flotilla-raft"]),
     ("flotilla-api", &["openraft", "flotilla-raft", "flotilla-vfs", "russh"]),
-    ("flotilla", &["openraft", "sled"]),
+    ("flotilla-sql-import", &["flotilla-cluster", "flotilla-vfs", "tonic"]),
+    ("flotilla", &["openraft", "sled", "sqlx"]),
 ];
 
 pub(crate) fn root() -> PathBuf {
@@ -117,7 +119,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 
 pub(crate) fn all_sources() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for folder in ["proto", "raft", "node", "api", "jepsen"] {
+    for folder in ["proto", "raft", "node", "api", "sql-import", "jepsen"] {
         sources(&root().join(folder), &mut found);
     }
     assert!(found.len() > 50, "the walk found too little: {}", found.len());

@@ -4632,6 +4632,1132 @@ pub mod groups_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A source with its last run.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportSource {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Names that all its runs have brought.
+    #[prost(uint64, tag = "2")]
+    pub users: u64,
+    /// The log index at which the run began.
+    #[prost(uint64, tag = "3")]
+    pub run: u64,
+    /// SHA-256 of its plan.
+    #[prost(bytes = "vec", tag = "4")]
+    pub plan: ::prost::alloc::vec::Vec<u8>,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "5")]
+    pub begun_at: u64,
+    #[prost(enumeration = "import_source::Phase", tag = "6")]
+    pub phase: i32,
+    #[prost(uint64, tag = "7")]
+    pub to_create: u64,
+    #[prost(uint64, tag = "8")]
+    pub created: u64,
+    #[prost(uint64, tag = "9")]
+    pub changed: u64,
+    /// Users that an undo has deleted or put back, and those that it left.
+    #[prost(uint64, tag = "10")]
+    pub undone: u64,
+    #[prost(uint64, tag = "11")]
+    pub left: u64,
+}
+/// Nested message and enum types in `ImportSource`.
+pub mod import_source {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Phase {
+        Unspecified = 0,
+        Staging = 1,
+        Changing = 2,
+        Done = 3,
+        Undoing = 4,
+        Undone = 5,
+    }
+    impl Phase {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "PHASE_UNSPECIFIED",
+                Self::Staging => "PHASE_STAGING",
+                Self::Changing => "PHASE_CHANGING",
+                Self::Done => "PHASE_DONE",
+                Self::Undoing => "PHASE_UNDOING",
+                Self::Undone => "PHASE_UNDONE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+                "PHASE_STAGING" => Some(Self::Staging),
+                "PHASE_CHANGING" => Some(Self::Changing),
+                "PHASE_DONE" => Some(Self::Done),
+                "PHASE_UNDOING" => Some(Self::Undoing),
+                "PHASE_UNDONE" => Some(Self::Undone),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSourcesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSourcesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub sources: ::prost::alloc::vec::Vec<ImportSource>,
+}
+/// For which cluster, source and moment a plan holds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanBase {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub source: ::prost::alloc::string::String,
+    /// The run whose result stood; 0: none.
+    #[prost(uint64, tag = "3")]
+    pub follows: u64,
+    /// The key of the password marks. Only nodes can open it.
+    #[prost(bytes = "vec", tag = "4")]
+    pub sealed_key: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreparePlanRequest {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreparePlanResponse {
+    #[prost(message, optional, tag = "1")]
+    pub base: ::core::option::Option<PlanBase>,
+    /// Users without a home get a folder of their name here.
+    #[prost(string, tag = "2")]
+    pub default_parent: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JudgeRowsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub base: ::core::option::Option<PlanBase>,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<judge_rows_request::Row>,
+}
+/// Nested message and enum types in `JudgeRowsRequest`.
+pub mod judge_rows_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Row {
+        /// A user as POST /api/v2/users takes it. Its password is a hash, or left out while it is not hashed yet.
+        #[prost(string, tag = "1")]
+        pub user_json: ::prost::alloc::string::String,
+        /// SHA-256 of the password's text at the source; empty: no password.
+        #[prost(bytes = "vec", tag = "2")]
+        pub password_digest: ::prost::alloc::vec::Vec<u8>,
+        /// The row wins over what was done by hand.
+        #[prost(bool, tag = "3")]
+        pub overwrite: bool,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RowVerdict {
+    #[prost(enumeration = "row_verdict::Kind", tag = "1")]
+    pub kind: i32,
+    /// Of a conflict or a refusal.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// Of a change: what differs, whether that ends sessions, and the user's revision.
+    #[prost(string, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub cuts: bool,
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
+    #[prost(bytes = "vec", tag = "6")]
+    pub password_mark: ::prost::alloc::vec::Vec<u8>,
+}
+/// Nested message and enum types in `RowVerdict`.
+pub mod row_verdict {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unspecified = 0,
+        Create = 1,
+        Change = 2,
+        Unchanged = 3,
+        Conflict = 4,
+        Refused = 5,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::Create => "KIND_CREATE",
+                Self::Change => "KIND_CHANGE",
+                Self::Unchanged => "KIND_UNCHANGED",
+                Self::Conflict => "KIND_CONFLICT",
+                Self::Refused => "KIND_REFUSED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_CREATE" => Some(Self::Create),
+                "KIND_CHANGE" => Some(Self::Change),
+                "KIND_UNCHANGED" => Some(Self::Unchanged),
+                "KIND_CONFLICT" => Some(Self::Conflict),
+                "KIND_REFUSED" => Some(Self::Refused),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JudgeRowsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub verdicts: ::prost::alloc::vec::Vec<RowVerdict>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListImportedRequest {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListImportedResponse {
+    /// May be empty although pages follow.
+    #[prost(message, repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<list_imported_response::Imported>,
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `ListImportedResponse`.
+pub mod list_imported_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Imported {
+        #[prost(string, tag = "1")]
+        pub username: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "2")]
+        pub revision: u64,
+        #[prost(bool, tag = "3")]
+        pub edited_by_hand: bool,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindFoldersRequest {
+    /// At most 1000 absolute paths.
+    #[prost(string, repeated, tag = "1")]
+    pub paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindFoldersResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub folders: ::prost::alloc::vec::Vec<find_folders_response::Folder>,
+}
+/// Nested message and enum types in `FindFoldersResponse`.
+pub mod find_folders_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Folder {
+        /// Empty: it lies in none.
+        #[prost(string, tag = "1")]
+        pub storage: ::prost::alloc::string::String,
+        /// Absent: it lies in no storage, or the storage did not answer in time.
+        #[prost(bool, optional, tag = "2")]
+        pub exists: ::core::option::Option<bool>,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BeginRunRequest {
+    #[prost(message, optional, tag = "1")]
+    pub base: ::core::option::Option<PlanBase>,
+    /// SHA-256 of the plan.
+    #[prost(bytes = "vec", tag = "2")]
+    pub plan: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub to_create: u64,
+}
+/// A row that is written.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedRow {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// As it was judged, with the hash of a new password. Empty: the user is disabled.
+    #[prost(string, tag = "2")]
+    pub user_json: ::prost::alloc::string::String,
+    /// As the verdict gave them.
+    #[prost(bytes = "vec", tag = "3")]
+    pub password_mark: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AdvanceRunRequest {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub run: u64,
+    #[prost(enumeration = "advance_run_request::Step", tag = "3")]
+    pub step: i32,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "4")]
+    pub rows: ::prost::alloc::vec::Vec<PlannedRow>,
+}
+/// Nested message and enum types in `AdvanceRunRequest`.
+pub mod advance_run_request {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Step {
+        Unspecified = 0,
+        /// Creates the rows' users, hidden.
+        Stage = 1,
+        /// Says which rows' users are no longer at their revisions. Changes nothing.
+        Check = 2,
+        /// Shows all staged users at one moment.
+        Show = 3,
+        /// Changes the rows' users.
+        Change = 4,
+        Finish = 5,
+        /// Undoes a part of the run: repeat it until the phase is PHASE_UNDONE.
+        Undo = 6,
+        /// The same of all runs of the source.
+        UndoAll = 7,
+    }
+    impl Step {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "STEP_UNSPECIFIED",
+                Self::Stage => "STEP_STAGE",
+                Self::Check => "STEP_CHECK",
+                Self::Show => "STEP_SHOW",
+                Self::Change => "STEP_CHANGE",
+                Self::Finish => "STEP_FINISH",
+                Self::Undo => "STEP_UNDO",
+                Self::UndoAll => "STEP_UNDO_ALL",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "STEP_UNSPECIFIED" => Some(Self::Unspecified),
+                "STEP_STAGE" => Some(Self::Stage),
+                "STEP_CHECK" => Some(Self::Check),
+                "STEP_SHOW" => Some(Self::Show),
+                "STEP_CHANGE" => Some(Self::Change),
+                "STEP_FINISH" => Some(Self::Finish),
+                "STEP_UNDO" => Some(Self::Undo),
+                "STEP_UNDO_ALL" => Some(Self::UndoAll),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunResponse {
+    #[prost(message, optional, tag = "1")]
+    pub source: ::core::option::Option<ImportSource>,
+    /// Why users no longer fit the plan, by name.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub misfits: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Nodes that have not confirmed the cut of their sessions.
+    #[prost(uint64, repeated, tag = "3")]
+    pub unconfirmed_nodes: ::prost::alloc::vec::Vec<u64>,
+}
+/// Generated client implementations.
+pub mod imports_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// All need the permission "\*". Every call may be repeated and does nothing twice, so none has a request id.
+    #[derive(Debug, Clone)]
+    pub struct ImportsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ImportsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ImportsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ImportsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ImportsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn list_sources(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSourcesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSourcesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/ListSources",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "ListSources"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// What a plan begins from. Changes nothing.
+        pub async fn prepare_plan(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreparePlanRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreparePlanResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/PreparePlan",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "PreparePlan"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// What a run would do with each row, judged beside the users that are here. Changes nothing.
+        pub async fn judge_rows(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JudgeRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::JudgeRowsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/JudgeRows",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "JudgeRows"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The enabled users that a source has brought.
+        pub async fn list_imported(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListImportedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListImportedResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/ListImported",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "ListImported"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Whether the node that answers has these folders.
+        pub async fn find_folders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindFoldersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindFoldersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/FindFolders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "FindFolders"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Opens a run, or finds the one of the same plan.
+        pub async fn begin_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BeginRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/BeginRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "BeginRun"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn advance_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AdvanceRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/AdvanceRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "AdvanceRun"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod imports_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ImportsServer.
+    #[async_trait]
+    pub trait Imports: std::marker::Send + std::marker::Sync + 'static {
+        async fn list_sources(
+            &self,
+            request: tonic::Request<super::ListSourcesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSourcesResponse>,
+            tonic::Status,
+        >;
+        /// What a plan begins from. Changes nothing.
+        async fn prepare_plan(
+            &self,
+            request: tonic::Request<super::PreparePlanRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreparePlanResponse>,
+            tonic::Status,
+        >;
+        /// What a run would do with each row, judged beside the users that are here. Changes nothing.
+        async fn judge_rows(
+            &self,
+            request: tonic::Request<super::JudgeRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::JudgeRowsResponse>,
+            tonic::Status,
+        >;
+        /// The enabled users that a source has brought.
+        async fn list_imported(
+            &self,
+            request: tonic::Request<super::ListImportedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListImportedResponse>,
+            tonic::Status,
+        >;
+        /// Whether the node that answers has these folders.
+        async fn find_folders(
+            &self,
+            request: tonic::Request<super::FindFoldersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindFoldersResponse>,
+            tonic::Status,
+        >;
+        /// Opens a run, or finds the one of the same plan.
+        async fn begin_run(
+            &self,
+            request: tonic::Request<super::BeginRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status>;
+        async fn advance_run(
+            &self,
+            request: tonic::Request<super::AdvanceRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status>;
+    }
+    /// All need the permission "\*". Every call may be repeated and does nothing twice, so none has a request id.
+    #[derive(Debug)]
+    pub struct ImportsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ImportsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ImportsServer<T>
+    where
+        T: Imports,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Imports/ListSources" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSourcesSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::ListSourcesRequest>
+                    for ListSourcesSvc<T> {
+                        type Response = super::ListSourcesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSourcesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::list_sources(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSourcesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/PreparePlan" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreparePlanSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::PreparePlanRequest>
+                    for PreparePlanSvc<T> {
+                        type Response = super::PreparePlanResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreparePlanRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::prepare_plan(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreparePlanSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/JudgeRows" => {
+                    #[allow(non_camel_case_types)]
+                    struct JudgeRowsSvc<T: Imports>(pub Arc<T>);
+                    impl<T: Imports> tonic::server::UnaryService<super::JudgeRowsRequest>
+                    for JudgeRowsSvc<T> {
+                        type Response = super::JudgeRowsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JudgeRowsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::judge_rows(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JudgeRowsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/ListImported" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListImportedSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::ListImportedRequest>
+                    for ListImportedSvc<T> {
+                        type Response = super::ListImportedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListImportedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::list_imported(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListImportedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/FindFolders" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindFoldersSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::FindFoldersRequest>
+                    for FindFoldersSvc<T> {
+                        type Response = super::FindFoldersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindFoldersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::find_folders(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindFoldersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/BeginRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct BeginRunSvc<T: Imports>(pub Arc<T>);
+                    impl<T: Imports> tonic::server::UnaryService<super::BeginRunRequest>
+                    for BeginRunSvc<T> {
+                        type Response = super::RunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BeginRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::begin_run(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BeginRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/AdvanceRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdvanceRunSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::AdvanceRunRequest>
+                    for AdvanceRunSvc<T> {
+                        type Response = super::RunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdvanceRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::advance_run(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdvanceRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ImportsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Imports";
+    impl<T> tonic::server::NamedService for ImportsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Attempts from one address, under one name, by one method, for one cause, at one node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RefusedLogin {
@@ -5275,6 +6401,20 @@ pub struct RotateHostKeysRequest {
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportHostKeysRequest {
+    /// Private keys without a passphrase, one of each type: OpenSSH's own form, or PEM.
+    #[prost(string, repeated, tag = "1")]
+    pub private_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Present keys of other types are dropped.
+    #[prost(bool, tag = "2")]
+    pub only: bool,
+    /// An RSA key is taken although its signatures may leak it by their time (RUSTSEC-2023-0071).
+    #[prost(bool, tag = "3")]
+    pub allow_rsa: bool,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RotateHostKeysResponse {
     #[prost(message, optional, tag = "1")]
@@ -5531,6 +6671,33 @@ pub mod membership_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Takes over the host keys of another server, each in the place of the present one of its type.
+        pub async fn import_host_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Membership/ImportHostKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Membership", "ImportHostKeys"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5591,6 +6758,14 @@ pub mod membership_server {
         async fn rotate_host_keys(
             &self,
             request: tonic::Request<super::RotateHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        >;
+        /// Takes over the host keys of another server, each in the place of the present one of its type.
+        async fn import_host_keys(
+            &self,
+            request: tonic::Request<super::ImportHostKeysRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RotateHostKeysResponse>,
             tonic::Status,
@@ -5929,6 +7104,51 @@ pub mod membership_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RotateHostKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Membership/ImportHostKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportHostKeysSvc<T: Membership>(pub Arc<T>);
+                    impl<
+                        T: Membership,
+                    > tonic::server::UnaryService<super::ImportHostKeysRequest>
+                    for ImportHostKeysSvc<T> {
+                        type Response = super::RotateHostKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportHostKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Membership>::import_host_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportHostKeysSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -13,6 +13,7 @@ mod cut;
 mod delete_token;
 mod delete_user;
 mod expire;
+mod import;
 mod init_cluster;
 mod issue_token;
 mod kept;
@@ -43,6 +44,7 @@ mod validate;
 
 pub(crate) use account::MAX_ENDED;
 pub(crate) use admit_node::MOST_NODES;
+pub use import::Difference;
 pub(crate) use once::{MOST_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MOST as MOST_SECRETS;
 use scope::Scope;
@@ -127,5 +129,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::ChangeOfRoleSeen(command) => change_of_role::seen(scope, command),
         Command::RaiseFeatureLevel(to) => raise_feature_level::apply(scope, *to),
         Command::UpgradePassword(command) => upgrade_password::apply(scope, command),
+        Command::BeginRun(command) => import::begin(scope, command),
+        Command::AdvanceRun(command) => import::advance(scope, command),
     }
 }

@@ -2,6 +2,7 @@
 
 mod account;
 mod cost;
+mod import;
 mod kept;
 mod level;
 mod membership;
@@ -13,6 +14,7 @@ mod user;
 
 pub use account::*;
 pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
+pub use import::*;
 pub use kept::*;
 pub use membership::*;
 pub use node::*;
@@ -98,6 +100,8 @@ pub enum Command {
     /// Proposed once all members know what apply does at that level.
     RaiseFeatureLevel(u32),
     UpgradePassword(UpgradePassword),
+    BeginRun(BeginRun),
+    AdvanceRun(AdvanceRun),
 }
 
 /// The highest feature level that this program knows.

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Note;
 use crate::{
-    AccountId, CutReason, Epoch, FieldChange, LogIndex, NodeId, RecordKind, SessionId, StorageName, Username, WallTime,
+    AccountId, CutReason, Epoch, FieldChange, LogIndex, Name, NodeId, RecordKind, RunCounts, SessionId, StorageName,
+    Username, WallTime,
 };
 
 /// One event with its place in the history.
@@ -136,4 +137,18 @@ pub enum Fact {
         root: String,
         force: bool,
     },
+    /// Stands for the creation and deletion of all users of a run.
+    Import {
+        source: Name,
+        moment: RunMoment,
+        counts: RunCounts,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunMoment {
+    Begun,
+    Shown,
+    Finished,
+    Undone,
 }

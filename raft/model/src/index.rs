@@ -2,7 +2,10 @@
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::{Account, AccountId, Epoch, LogIndex, Name, NodeId, RecordKind, Root, Session, Token, User, Username};
+use crate::rights::allow_changes;
+use crate::{
+    Account, AccountId, Epoch, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
+};
 
 /// Sessions of one user in one epoch of a node, dead epochs included until swept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -13,11 +16,12 @@ pub struct SlotCount {
     pub marked_slots: u32,
 }
 
-/// How many users have an account's root as their home, and how many of them with a limit.
+/// How many users have an account's root as their home, how many of them with a limit, and how many may change something there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccountUsers {
     pub users: u32,
     pub limited: u32,
+    pub writing: u32,
 }
 
 /// A user's session by age within an epoch: name, node, epoch, index of its open, number.
@@ -62,6 +66,8 @@ pub struct Indices {
     pub tokens_by_hash: OrdMap<[u8; 32], String>,
     /// Tokens of admins by expiry.
     pub tokens_by_admin: OrdSet<(Name, u64, String)>,
+    /// How many origins name a source.
+    pub source_users: OrdMap<Name, u32>,
 }
 
 impl Indices {
@@ -102,10 +108,10 @@ impl Indices {
         let belongs = |user: &User| user.role.clone().map(|role| (user.account, role));
         let (was, is) = (before.and_then(belongs), after.and_then(belongs));
         if was != is {
-            was.into_iter().for_each(|key| self.count_role(key, u32::wrapping_sub));
-            is.into_iter().for_each(|key| self.count_role(key, u32::wrapping_add));
+            was.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_sub));
+            is.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_add));
         }
-        let place = |user: &User| (user.account, user.limits().is_none());
+        let place = |user: &User| (user.account, user.limits().is_none(), allow_changes(&user.permissions));
         if before.map(place) == after.map(place) {
             return;
         }
@@ -149,16 +155,15 @@ impl Indices {
         }
     }
 
-    fn count_role(&mut self, key: (AccountId, Name), change: fn(u32, u32) -> u32) {
-        match change(self.role_users.get(&key).copied().unwrap_or_default(), 1) {
-            0 => _ = self.role_users.remove(&key),
-            count => _ = self.role_users.insert(key, count),
-        }
+    pub fn origin(&mut self, before: Option<&Origin>, after: Option<&Origin>) {
+        before.into_iter().for_each(|row| count(&mut self.source_users, row.source.clone(), u32::wrapping_sub));
+        after.into_iter().for_each(|row| count(&mut self.source_users, row.source.clone(), u32::wrapping_add));
     }
 
     fn count_user(&mut self, user: &User, change: fn(u32, u32) -> u32) {
         let mut count = self.account_users.get(&user.account).copied().unwrap_or_default();
         count.users = change(count.users, 1);
+        count.writing = change(count.writing, allow_changes(&user.permissions).into());
         if !user.limits().is_none() {
             count.limited = change(count.limited, 1);
         }
@@ -178,6 +183,13 @@ impl Indices {
             (Some(account), None) => _ = self.accounts_by_root.remove(&account.root),
             _ => {}
         }
+    }
+}
+
+fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: K, change: fn(u32, u32) -> u32) {
+    match change(counts.get(&key).copied().unwrap_or_default(), 1) {
+        0 => _ = counts.remove(&key),
+        count => _ = counts.insert(key, count),
     }
 }
 

@@ -18,7 +18,7 @@ pub use event::Event;
 pub use ids::*;
 pub(crate) use record::change;
 pub use record::*;
-pub use reply::{AccountDone, AccountRefusal, Done, MembershipRefusal, Refusal, Reply, SlotHolder};
+pub use reply::{AccountDone, AccountRefusal, Done, ImportRefusal, MembershipRefusal, Refusal, Reply, SlotHolder};
 
 mod apply;
 pub mod codec;
@@ -33,6 +33,7 @@ pub mod snapshot;
 pub mod state;
 mod table;
 
+pub use apply::Difference;
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};
 pub use snapshot::{Restore, SnapshotError};

@@ -1,5 +1,7 @@
 //! Queries: what others may ask of the state.
 
+mod imports;
+
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -39,16 +41,20 @@ impl State {
     pub fn was_removed(&self, node: NodeId) -> bool {
         node.0 > 0 && node <= self.last_node() && self.node(node).is_none()
     }
+    /// Users that an import has staged are not seen here, nor in the count and the list.
     pub fn user(&self, username: &Username) -> Option<&Arc<User>> {
-        self.users.get(username)
+        self.users.get(username).filter(|_| self.hidden_by(username).is_none())
     }
     pub fn user_count(&self) -> usize {
-        self.users.len()
+        self.users.len() - self.hidden_count()
     }
     /// Users in order of name, after `after` if given.
     pub fn users_after<'a>(&'a self, after: Option<&Username>) -> impl Iterator<Item = &'a Arc<User>> + use<'a> {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
-        self.users.range((from, Bound::Unbounded))
+        let all_are_shown = self.hidden_count() == 0;
+        self.users
+            .range((from, Bound::Unbounded))
+            .filter(move |user| all_are_shown || self.hidden_by(&user.username).is_none())
     }
     /// An item for each row of a user.
     pub fn hashes_of_users(&self) -> impl ExactSizeIterator<Item = &Option<String>> {

@@ -10,6 +10,7 @@ pub mod kept;
 pub mod node;
 pub mod session;
 pub mod settings;
+mod source;
 pub mod user;
 mod user_fields;
 
@@ -23,4 +24,5 @@ pub use kept::*;
 pub use node::*;
 pub use session::*;
 pub use settings::*;
+pub use source::*;
 pub use user::*;

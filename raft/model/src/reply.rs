@@ -29,6 +29,11 @@ pub enum Done {
     /// Nothing to do: already so, or a leader's duty overtaken by a later entry.
     Nothing,
     Account(AccountDone),
+    /// An import staged the users before this one, which does not fit.
+    StagedUpTo {
+        username: Username,
+        why: String,
+    },
 }
 
 /// What an accepted account command did. Owned by the escrow rules.
@@ -128,6 +133,25 @@ pub enum Refusal {
     HomeOfOthers { role: Name, home: String, why: String },
     #[error("this request id was used before, for another change: nothing was done; take a new id for each change")]
     RequestReused,
+    #[error("{0}")]
+    Import(#[from] ImportRefusal),
+}
+
+/// Why an import, or something in its way, was refused. `name` is the source's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ImportRefusal {
+    #[error(
+        "a run of {name} is open: finish it with `flotilla import apply` and its plan, or end it with `flotilla import undo {name}`"
+    )]
+    RunOpen { name: Name },
+    #[error("{name} was imported or undone since this plan was made: make a new plan")]
+    Overtaken { name: Name },
+    #[error("the run is not shown: {staged} of its {of} new users are staged")]
+    NotShown { staged: u64, of: u64 },
+    #[error("user {username} is being imported from {name}: see `flotilla import list`")]
+    BeingImported { username: Username, name: Name },
+    #[error("a cluster has at most {most} sources: import under the name of one that is there")]
+    TooManySources { most: u32 },
 }
 
 impl Refusal {

@@ -12,6 +12,11 @@ use crate::Permission;
 /// Absolute, canonical paths with what may be done there.
 pub type Permissions = BTreeMap<String, Vec<Permission>>;
 
+/// Whether anything but listing and downloading is allowed anywhere.
+pub fn allow_changes(permissions: &Permissions) -> bool {
+    permissions.values().flatten().any(|held| !matches!(held, Permission::List | Permission::Download))
+}
+
 /// How an entry names something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {

@@ -107,6 +107,8 @@ impl State {
         rows[usize::from(Group::TABLE)] = self.groups.len() as u64;
         rows[usize::from(Folder::TABLE)] = self.folders.len() as u64;
         rows[usize::from(Role::TABLE)] = self.roles.len() as u64;
+        rows[usize::from(Source::TABLE)] = self.sources.len() as u64;
+        rows[usize::from(Origin::TABLE)] = self.origins.len() as u64;
         rows[usize::from(EVENTS)] = self.history.window.len() as u64;
         if let Some(changes) = &self.history.changes {
             rows[usize::from(CHANGES_BEFORE)] = 1;
@@ -135,6 +137,8 @@ impl State {
             .chain(rows_of::<AnsweredNumber>(self))
             .chain(rows_of::<DeadEpoch>(self))
             .chain(events)
+            .chain(rows_of::<Source>(self))
+            .chain(rows_of::<Origin>(self))
             .chain(rows_of::<MarkedRequest>(self))
             .chain(before)
             .chain(changes)
@@ -207,6 +211,8 @@ impl Restore {
             }
             HOMES => each(rows, |row: LeftHome| self.state.history.homes.put(row)),
             MarkedRequest::TABLE => self.table::<MarkedRequest>(rows),
+            Source::TABLE => self.table::<Source>(rows),
+            Origin::TABLE => self.table::<Origin>(rows),
             Admin::TABLE => self.table::<Admin>(rows),
             Group::TABLE => self.table::<Group>(rows),
             Folder::TABLE => self.table::<Folder>(rows),

@@ -29,6 +29,8 @@ pub struct State {
     pub(crate) groups: Table<Group>,
     pub(crate) folders: Table<Folder>,
     pub(crate) roles: Table<Role>,
+    pub(crate) sources: Table<Source>,
+    pub(crate) origins: Table<Origin>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

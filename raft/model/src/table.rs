@@ -150,8 +150,8 @@ macro_rules! row {
 }
 
 use crate::{
-    Account, AccountId, AnsweredNumber, AnsweredRequest, DeadEpoch, Epoch, MarkedRequest, Node, NodeId, RequestId,
-    SealedSecret, Session, SessionId, Storage, StorageName, Token, User, Username,
+    Account, AccountId, AnsweredNumber, AnsweredRequest, DeadEpoch, Epoch, MarkedRequest, Name, Node, NodeId, Origin,
+    RequestId, SealedSecret, Session, SessionId, Source, Storage, StorageName, Token, User, Username,
 };
 
 row!(Node, 1, nodes, NodeId, |row| row.id);
@@ -164,4 +164,6 @@ row!(Token, 7, tokens, String, |row| row.name.clone(), indexed by Indices::token
 row!(AnsweredRequest, 8, answered_requests, RequestId, |row| row.id);
 row!(AnsweredNumber, 9, answered_numbers, (Epoch, u64), |row| (row.epoch, row.number));
 row!(DeadEpoch, 10, dead_epochs, Epoch, |row| row.epoch);
+row!(Source, 13, sources, Name, |row| row.name.clone());
+row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indices::origin, 1);
 row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);

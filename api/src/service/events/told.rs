@@ -2,7 +2,7 @@
 
 use flotilla_model::FieldChange;
 use flotilla_model::command::Note;
-use flotilla_model::event::Fact;
+use flotilla_model::event::{Fact, RunMoment};
 
 /// A fact in words.
 pub(super) struct Told {
@@ -91,6 +91,17 @@ impl Told {
             Noted(Note::LeadershipMoves { to: None }) => told("transfer_asked", "cluster", &"", vec![]),
             Noted(Note::NodeDrains { node }) => told("drain_asked", "node", node, vec![]),
             Noted(Note::AddressReleased { range }) => told("address_released", "address", range, vec![]),
+            Import { source, moment, counts } => {
+                let (kind, counts): (_, &[_]) = match moment {
+                    RunMoment::Begun => ("import_begun", &[]),
+                    RunMoment::Shown => ("import_shown", &[("created", counts.created)]),
+                    RunMoment::Finished => {
+                        ("import_finished", &[("created", counts.created), ("changed", counts.changed)])
+                    }
+                    RunMoment::Undone => ("import_undone", &[("undone", counts.undone), ("left", counts.left)]),
+                };
+                told(kind, "import", source, counts.iter().map(|(what, count)| (*what, count.to_string())).collect())
+            }
             ScanAsked { account, root, force } => {
                 let details = vec![("root", root.clone()), ("force", force.to_string())];
                 told("scan_asked", "account", account, details)

@@ -210,6 +210,15 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
                 server.membership().rotate_host_keys(v1::RotateHostKeysRequest { request_id: once.into() }).await;
             answer.map(|answer| done(answer.into_inner().result))
         }
+        ImportHostKeys => {
+            let request = v1::ImportHostKeysRequest { request_id: once.into(), ..Default::default() };
+            server.membership().import_host_keys(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        Import => {
+            let base = Some(v1::PlanBase { cluster_id: "local".into(), source: name.into(), ..Default::default() });
+            let begun = server.imports().begin_run(v1::BeginRunRequest { base, plan: vec![0; 32], to_create: 0 }).await;
+            begun.map(|answer| answer.into_inner().source.map(|source| source.run).into())
+        }
         Dump | Load => return None,
     };
     Some(answer)

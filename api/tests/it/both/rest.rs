@@ -58,7 +58,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
             call(Method::POST, "/loaddata", name, roles)
         }
         GetQuota | CreateToken | ListTokens | DeleteToken | SaveBackup | CreateJoinToken | TransferLeadership
-        | DrainNode | RemoveNode | ListHostKeys | RotateHostKeys => None,
+        | DrainNode | RemoveNode | ListHostKeys | RotateHostKeys | ImportHostKeys | Import => None,
     }
 }
 

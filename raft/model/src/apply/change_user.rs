@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::cut::{self, Surplus};
 use super::{Scope, account, narrowing, root, validate};
 use crate::event::Fact;
-use crate::{CutReason, Done, Effect, LogIndex, NodeId, Refusal, Reply, User, UserSpec, Username, change};
+use crate::{CutReason, Done, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username, change};
 
 /// The user's row, if it is as the caller expects.
 pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<LogIndex>) -> Result<Arc<User>, Refusal> {
-    let user = scope.get::<User>(username).ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
+    let user =
+        scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
     match expected {
         Some(expected) if expected != user.revision => {
             Err(Refusal::RevisionMismatch { expected, actual: user.revision })
@@ -19,15 +20,20 @@ pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<Lo
     }
 }
 
+/// Whether a user may be so, beside all others. `before` is its present row.
+pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+    validate::user(spec)?;
+    validate::references(state, spec)?;
+    root::check(state, before, spec)
+}
+
 pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Reply {
-    validate::user(&spec)?;
-    validate::references(scope, &spec)?;
+    check(scope.state, Some(before), &spec)?;
     let was = before.spec();
     if was == spec {
         return Ok(answer(scope, before, BTreeSet::new()));
     }
     let changes = change::changes(Some(&was.fields()), Some(&spec.fields()));
-    root::check(scope.state, Some(before), &spec)?;
     let mut after = changed(scope, before, spec);
     let mut nodes = cut(scope, before, &mut after);
     scope.put(after.clone());

@@ -1,29 +1,31 @@
 //! Creates a user and makes or joins the account of its home.
 
-use super::{Scope, account, root, validate};
+use super::{Scope, account, change_user, root};
 use crate::command::CreateUser;
 use crate::event::Fact;
-use crate::{Done, Effect, Refusal, Reply, User, change};
+use crate::{Done, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username, change};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &CreateUser) -> Reply {
     let username = command.username.clone();
-    if scope.state.user(&username).is_some() {
-        return Err(Refusal::UserExists { username });
-    }
-    validate::user(&command.spec)?;
-    validate::references(scope, &command.spec)?;
-    root::check(scope.state, None, &command.spec)?;
-    let user = User::create(
-        username.clone(),
-        command.spec.clone(),
-        root::account(scope, &command.spec.home),
-        scope.index,
-        scope.wall,
-    );
-    scope.put(user.clone());
-    account::user_changed(scope, None, Some(&user));
+    write(scope, &username, command.spec.clone())?;
     let changes = change::changes(None, Some(&command.spec.fields()));
     scope.event(Fact::UserCreated { username: username.clone(), changes });
     scope.effect(Effect::User(username));
     Ok(Done::Revision(scope.index))
+}
+
+pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) -> Result<(), Refusal> {
+    let username = username.clone();
+    if scope.get::<User>(&username).is_some() {
+        return Err(match scope.state.hidden_by(&username) {
+            Some(source) => ImportRefusal::BeingImported { username, name: source.name.clone() }.into(),
+            None => Refusal::UserExists { username },
+        });
+    }
+    change_user::check(scope.state, None, &spec)?;
+    let account = root::account(scope, &spec.home);
+    let user = User::create(username, spec, account, scope.index, scope.wall);
+    scope.put(user.clone());
+    account::user_changed(scope, None, Some(&user));
+    Ok(())
 }

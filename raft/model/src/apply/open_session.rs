@@ -32,7 +32,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession)
 
 fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result<Arc<User>, Refusal> {
     let username = &command.username;
-    let user = scope.get::<User>(username).ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
+    let user =
+        scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
     if moved(&user, command, scope.index) {
         return Err(Refusal::UserChanged { username: username.clone() });
     }

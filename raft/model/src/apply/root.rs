@@ -1,22 +1,28 @@
-//! Roots and accounts: no root contains, or lies in, the root of a limited account (`PROTOCOL.md` 4.1).
+//! Roots and accounts: no root lies in the root of a limited account, and none contains one unless its users only read
+//! (`PROTOCOL.md` 4.1). So nothing is stored in a limited account that it is not charged for.
 
 use imbl::OrdMap;
 
 use super::{Scope, raise_feature_level};
+use crate::command::IMPORTS;
 use crate::history::LeftHome;
 use crate::index::AccountUsers;
-use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username};
+use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username, rights};
 
 /// Refuses a home that would overlap. `before` is the user's present row: what only that user brings about does not count.
 pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     let members = |account: &AccountId| others(state, before, *account);
     let same = state.indices.accounts_by_root.get(&spec.home).map(members).unwrap_or_default();
     let limited = spec.is_limited() || same.limited > 0;
-    let in_the_way = |account: &AccountId| {
+    let writing = same.writing > 0 || rights::allow_changes(&spec.permissions);
+    let own = AccountUsers { users: 1, limited: limited.into(), writing: writing.into() };
+    let readers_may = state.feature_level() >= IMPORTS;
+    let in_the_way = |(other, account): &(Root, AccountId)| {
         let others = members(account);
-        others.limited > 0 || (limited && others.users > 0)
+        let (outer, inner) = if other.contains(&spec.home) { (others, own) } else { (own, others) };
+        others.users > 0 && (outer.limited > 0 || inner.limited > 0 && (outer.writing > 0 || !readers_may))
     };
-    match overlapping(state, &spec.home).find(|(_, account)| in_the_way(account)) {
+    match overlapping(state, &spec.home).find(in_the_way) {
         None => Ok(()),
         Some((other, _)) => Err(Refusal::RootOverlaps { root: spec.home.to_string(), other: other.to_string() }),
     }
@@ -27,6 +33,7 @@ fn others(state: &State, before: Option<&User>, account: AccountId) -> AccountUs
     let mut count = state.indices.account_users.get(&account).copied().unwrap_or_default();
     if let Some(user) = before.filter(|user| user.account == account) {
         count.users -= 1;
+        count.writing -= u32::from(rights::allow_changes(&user.permissions));
         count.limited -= u32::from(!user.limits().is_none());
     }
     count

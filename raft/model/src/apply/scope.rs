@@ -17,6 +17,8 @@ pub(super) struct Scope<'a> {
     pub wall: WallTime,
     /// Who asked for the current command.
     pub actor: String,
+    /// Facts are dropped: one event tells of many.
+    is_quiet: bool,
     events: Vec<Event>,
     effects: Vec<Effect>,
 }
@@ -28,7 +30,7 @@ impl<'a> Scope<'a> {
         state.meta.time = time;
         state.meta.applied_index = index;
         let (events, effects) = (Vec::new(), Vec::new());
-        Scope { state, meter, index, time, wall: entry.wall, actor: String::new(), events, effects }
+        Scope { state, meter, index, time, wall: entry.wall, actor: String::new(), is_quiet: false, events, effects }
     }
 
     pub fn finish(mut self, replies: Vec<Reply>, most_rows_by_a_command: u64) -> Applied {
@@ -57,8 +59,18 @@ impl<'a> Scope<'a> {
         self.meter.rows() < HEAVY_ROWS
     }
 
+    pub fn without_events<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
+        let was_quiet = std::mem::replace(&mut self.is_quiet, true);
+        let done = act(self);
+        self.is_quiet = was_quiet;
+        done
+    }
+
     /// Appends to the public history.
     pub fn event(&mut self, fact: Fact) {
+        if self.is_quiet {
+            return;
+        }
         let window = self.state.settings.as_ref().map_or(1, |settings| settings.event_window);
         let (event, rows) = self.state.history.append(self.index, self.wall, &self.actor, fact, window);
         self.meter.write(12, &event.number, Some(&event.hash));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scope;
-use crate::{Filters, Group, MemberOf, Membership, Permission, Refusal, Role, UserPatch, UserSpec};
+use crate::{Filters, MemberOf, Membership, Permission, Refusal, State, UserPatch, UserSpec};
 
 const MAX_KEYS: usize = 64;
 const MAX_KEY: usize = 8_192;
@@ -148,11 +148,11 @@ fn groups(groups: &[MemberOf]) -> Checked {
 }
 
 /// That the groups and the role of a user are there.
-pub(super) fn references(scope: &Scope<'_>, spec: &UserSpec) -> Checked {
-    if let Some(one) = spec.groups.iter().find(|one| scope.get::<Group>(&one.group).is_none()) {
+pub(super) fn references(state: &State, spec: &UserSpec) -> Checked {
+    if let Some(one) = spec.groups.iter().find(|one| state.groups.get(&one.group).is_none()) {
         return Err(invalid("groups", format_args!("group {} does not exist", one.group)));
     }
-    match spec.role.as_ref().filter(|role| scope.get::<Role>(role).is_none()) {
+    match spec.role.as_ref().filter(|role| state.roles.get(role).is_none()) {
         Some(role) => Err(invalid("role", format_args!("role {role} does not exist"))),
         None => Ok(()),
     }

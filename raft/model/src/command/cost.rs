@@ -49,6 +49,7 @@ impl Command {
             | Command::UpdateUser(_)
             | Command::ReplaceUser(_)
             | Command::DeleteUser(_)
+            | Command::AdvanceRun(_)
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,

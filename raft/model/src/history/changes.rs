@@ -58,6 +58,7 @@ impl Fact {
             | RecordCreated { .. }
             | RecordUpdated { .. }
             | StorageAdopted { .. }
+            | Import { .. }
             | Noted(_) => true,
             // Every admin may end their own login, as often as they log in.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_made_name(name),

@@ -14,6 +14,7 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     state.tokens.rows().for_each(|row| anew.token(None, Some(row)));
     state.admins.rows().for_each(|row| Row::index(&mut anew, None, Some(&**row)));
     state.groups.rows().for_each(|row| Row::index(&mut anew, None, Some(&**row)));
+    state.origins.rows().for_each(|row| anew.origin(None, Some(row)));
     let kept = &state.indices;
     let agree = |what: &'static str, same: bool| holds("indices_agree", same, || what.to_owned());
     agree("sessions by age", kept.sessions_by_age == anew.sessions_by_age)?;
@@ -27,6 +28,8 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     agree("referrers", kept.referrers == anew.referrers)?;
     agree("tokens by hash", kept.tokens_by_hash == anew.tokens_by_hash)?;
     agree("tokens by admin", kept.tokens_by_admin == anew.tokens_by_admin)?;
+    agree("users by source", kept.source_users == anew.source_users)?;
+    agree("hidden users", state.user_count() == state.users_after(None).count())?;
     let orphan = state.users.rows().find(|user| state.account_by_root(&user.home).is_none_or(|a| a.id != user.account));
     holds("indices_agree", orphan.is_none(), || format!("account of {:?}", orphan.map(|user| &user.username)))
 }

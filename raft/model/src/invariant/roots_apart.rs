@@ -1,13 +1,15 @@
-//! No root contains, or lies in, the root of a limited account (4.1).
+//! No root lies in the root of a limited account, and none contains one unless its users only read (4.1).
 
 use super::{Violation, holds};
-use crate::State;
+use crate::{AccountId, State, rights};
 
 /// Of roots that are some user's home. In order of names a root's descendants follow it without a gap.
 pub fn roots_apart(state: &State) -> Result<(), Violation> {
     let used = &state.indices.used_roots;
+    let is_written =
+        |account: &AccountId| state.users_of_account(*account).any(|user| rights::allow_changes(&user.permissions));
     state.indices.limited_roots.keys().try_for_each(|limited| {
-        let above = limited.ancestors().find(|above| used.contains_key(above));
+        let above = limited.ancestors().find(|above| used.get(above).is_some_and(is_written));
         let inside = used.range(limited.first_inside()..).next().filter(|(other, _)| limited.contains(other));
         let other = above.or_else(|| inside.map(|(other, _)| other.clone()));
         holds("roots_apart", other.is_none(), || format!("{limited} and {other:?}"))

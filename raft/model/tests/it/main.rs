@@ -8,6 +8,7 @@ mod ended_epochs;
 mod escrow;
 mod golden;
 mod history;
+mod imports;
 mod live_scans;
 mod membership;
 mod once;

@@ -1,0 +1,232 @@
+//! `flotilla.admin.v1.Imports`.
+
+use flotilla_auth::name;
+use flotilla_model::command::{ImportedUser, RunStep};
+use flotilla_model::{Name, Origin, Phase, Source, State, check_plain_name};
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::advance_run_request::Step;
+use flotilla_proto::admin::v1::imports_server::Imports;
+use flotilla_proto::admin::v1::row_verdict::Kind;
+use tonic::{Request, Response, Status};
+
+use super::Admin;
+use super::reply::{answer, caller, page_after, page_token};
+use crate::error::ApiError;
+use crate::rest::json::user_of_json;
+use crate::service::imports::{Advanced, PlanBase, Verdict, stale, verdict};
+use crate::service::logins::numbers;
+use crate::service::vault::Marker;
+
+/// Of page tokens.
+const LIST: &str = "imported";
+const MOST_ROWS: usize = 1_000;
+/// Origins that one page looks at.
+const PAGE: usize = 5_000;
+/// Slices of an undo that one call proposes.
+const SLICES: usize = 5;
+
+#[tonic::async_trait]
+impl Imports for Admin {
+    async fn list_sources(
+        &self,
+        request: Request<v1::ListSourcesRequest>,
+    ) -> Result<Response<v1::ListSourcesResponse>, Status> {
+        let state = self.service.import_state(&caller(&request)?)?;
+        let sources = state.sources().map(|source| shown(&state, source)).collect();
+        Ok(answer(state.applied_index(), v1::ListSourcesResponse { sources }))
+    }
+
+    async fn prepare_plan(
+        &self,
+        request: Request<v1::PreparePlanRequest>,
+    ) -> Result<Response<v1::PreparePlanResponse>, Status> {
+        let state = self.service.import_state(&caller(&request)?)?;
+        let PlanBase { cluster_id, source, follows, sealed_key } =
+            self.service.plan_base(&state, source(&request.get_ref().source)?)?;
+        let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
+        let default_parent = self.service.default_parent()?.display().to_string();
+        Ok(answer(state.applied_index(), v1::PreparePlanResponse { base, default_parent }))
+    }
+
+    async fn judge_rows(
+        &self,
+        request: Request<v1::JudgeRowsRequest>,
+    ) -> Result<Response<v1::JudgeRowsResponse>, Status> {
+        let state = self.service.import_state(&caller(&request)?)?;
+        let request = request.into_inner();
+        let base = plan_base(request.base)?;
+        let marker = self.service.marker(&base)?;
+        let refused = |error: ApiError| v1::RowVerdict {
+            kind: Kind::Refused.into(),
+            reason: error.message,
+            ..Default::default()
+        };
+        let mut verdicts = Vec::new();
+        for row in bounded("rows", request.rows)? {
+            verdicts.push(self.judged(&state, &base.source, &marker, row).await.unwrap_or_else(refused));
+            tokio::task::consume_budget().await;
+        }
+        Ok(answer(state.applied_index(), v1::JudgeRowsResponse { verdicts }))
+    }
+
+    async fn list_imported(
+        &self,
+        request: Request<v1::ListImportedRequest>,
+    ) -> Result<Response<v1::ListImportedResponse>, Status> {
+        let state = self.service.import_state(&caller(&request)?)?;
+        let source = source(&request.get_ref().source)?;
+        let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
+        let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
+        let users = page.iter().filter(|origin| origin.source == source).filter_map(|origin| {
+            let user = state.user(&origin.username).filter(|user| user.status == flotilla_model::Status::Enabled)?;
+            let (username, revision) = (user.username.to_string(), user.revision);
+            Some(v1::list_imported_response::Imported {
+                username,
+                revision,
+                edited_by_hand: revision != origin.revision,
+            })
+        });
+        let next_page_token =
+            page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
+        Ok(answer(state.applied_index(), v1::ListImportedResponse { users: users.collect(), next_page_token }))
+    }
+
+    async fn find_folders(
+        &self,
+        request: Request<v1::FindFoldersRequest>,
+    ) -> Result<Response<v1::FindFoldersResponse>, Status> {
+        let index = self.service.import_state(&caller(&request)?)?.applied_index();
+        let found = self.service.find_folders(bounded("paths", request.into_inner().paths)?).await;
+        let folders = found.into_iter().map(|(storage, exists)| v1::find_folders_response::Folder {
+            storage: storage.map(String::from).unwrap_or_default(),
+            exists,
+        });
+        Ok(answer(index, v1::FindFoldersResponse { folders: folders.collect() }))
+    }
+
+    async fn begin_run(&self, request: Request<v1::BeginRunRequest>) -> Result<Response<v1::RunResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::BeginRunRequest { base, plan, to_create } = request.into_inner();
+        let base = plan_base(base)?;
+        let (source, plan) =
+            (base.source.clone(), plan.try_into().map_err(|_| ApiError::field("plan", "not 32 bytes"))?);
+        self.service.begin_run(&caller, base, plan, to_create).await?;
+        Ok(self.run(&source, Advanced::default()))
+    }
+
+    async fn advance_run(&self, request: Request<v1::AdvanceRunRequest>) -> Result<Response<v1::RunResponse>, Status> {
+        let caller = caller(&request)?;
+        let state = self.service.import_state(&caller)?;
+        let request = request.into_inner();
+        let (source, step) = (source(&request.source)?, request.step());
+        let steps = self.steps(&source, step, bounded("rows", request.rows)?).await?;
+        let advanced = match step {
+            Step::Check => Advanced {
+                misfits: steps.iter().filter_map(|step| stale(&state, step)).collect(),
+                ..Advanced::default()
+            },
+            _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
+        };
+        Ok(self.run(&source, advanced))
+    }
+}
+
+impl Admin {
+    async fn judged(
+        &self,
+        state: &State,
+        source: &Name,
+        marker: &Marker,
+        row: v1::judge_rows_request::Row,
+    ) -> Result<v1::RowVerdict, ApiError> {
+        let (username, input) = user_of_json(&row.user_json)?;
+        // With the name, so that two users with one password have two marks.
+        let mark = (!row.password_digest.is_empty())
+            .then(|| marker(&[&row.password_digest, username.as_str().as_bytes()].concat()));
+        let user = self.service.imported(username, input, mark).await?;
+        let of = |kind: Kind| v1::RowVerdict {
+            kind: kind.into(),
+            password_mark: mark.map(Vec::from).unwrap_or_default(),
+            ..Default::default()
+        };
+        Ok(match verdict(state, source, &user, row.overwrite)? {
+            Verdict::Create => of(Kind::Create),
+            Verdict::Unchanged => of(Kind::Unchanged),
+            Verdict::Conflict(reason) => v1::RowVerdict { reason, ..of(Kind::Conflict) },
+            Verdict::Change { difference, revision } => {
+                v1::RowVerdict { fields: difference.fields, cuts: difference.cuts, revision, ..of(Kind::Change) }
+            }
+        })
+    }
+
+    async fn steps(&self, source: &Name, step: Step, rows: Vec<v1::PlannedRow>) -> Result<Vec<RunStep>, ApiError> {
+        use futures::future::try_join_all;
+        Ok(match step {
+            Step::Unspecified => return Err(ApiError::field("step", "missing")),
+            Step::Stage => {
+                self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned(row))).await?)
+            }
+            Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
+            Step::Show => vec![RunStep::Show],
+            Step::Finish => vec![RunStep::Finish],
+            Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; SLICES],
+        })
+    }
+
+    async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
+        Ok(match row.user_json.as_str() {
+            "" => RunStep::Disable { username: name::username(&row.username)?, revision: row.revision },
+            _ => RunStep::Change { user: Box::new(self.planned(row).await?), revision: row.revision },
+        })
+    }
+
+    async fn planned(&self, row: &v1::PlannedRow) -> Result<ImportedUser, ApiError> {
+        let (username, input) = user_of_json(&row.user_json)?;
+        self.service.imported(username, input, row.password_mark[..].try_into().ok()).await
+    }
+
+    fn run(&self, source: &Name, advanced: Advanced) -> Response<v1::RunResponse> {
+        let state = self.service.local_state();
+        let source = state.source(source).map(|source| shown(&state, source));
+        let unconfirmed_nodes = numbers(&advanced.unconfirmed);
+        answer(state.applied_index(), v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes })
+    }
+}
+
+fn source(text: &str) -> Result<Name, ApiError> {
+    check_plain_name("source", text)?;
+    Ok(Name::parse(text)?)
+}
+
+fn plan_base(base: Option<v1::PlanBase>) -> Result<PlanBase, ApiError> {
+    let v1::PlanBase { cluster_id, source: name, follows, sealed_key } = base.unwrap_or_default();
+    Ok(PlanBase { cluster_id, source: source(&name)?, follows, sealed_key })
+}
+
+fn bounded<T>(field: &str, items: Vec<T>) -> Result<Vec<T>, ApiError> {
+    if items.len() > MOST_ROWS { Err(ApiError::field(field, format_args!("more than {MOST_ROWS}"))) } else { Ok(items) }
+}
+
+fn shown(state: &State, source: &Source) -> v1::ImportSource {
+    use v1::import_source::Phase as Shown;
+    let phase = match source.phase {
+        Phase::Staging => Shown::Staging,
+        Phase::Changing => Shown::Changing,
+        Phase::Done => Shown::Done,
+        Phase::Undoing { .. } => Shown::Undoing,
+        Phase::Undone => Shown::Undone,
+    };
+    v1::ImportSource {
+        name: source.name.to_string(),
+        users: state.imported_count(&source.name).into(),
+        run: source.run,
+        plan: source.plan.into(),
+        begun_at: source.begun_at,
+        phase: phase.into(),
+        to_create: source.to_create,
+        created: source.counts.created,
+        changed: source.counts.changed,
+        undone: source.counts.undone,
+        left: source.counts.left,
+    }
+}

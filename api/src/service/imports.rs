@@ -1,0 +1,53 @@
+//! Imports. Sources are read elsewhere, by the command line: a node judges rows for a plan, and proposes the steps of a run.
+
+mod plan;
+mod run;
+
+use std::sync::Arc;
+
+use flotilla_model::command::{IMPORTS, ImportedUser};
+use flotilla_model::{LogIndex, Name, PasswordMark, State, Username};
+
+pub(crate) use self::plan::{Verdict, verdict};
+pub(crate) use self::run::{Advanced, stale};
+use super::checks::PasswordKind;
+use super::input::UserInput;
+use super::{Caller, Service};
+use crate::access::Verb;
+use crate::error::{ApiError, Code};
+
+/// For which cluster, source and moment a plan holds.
+pub(crate) struct PlanBase {
+    pub cluster_id: String,
+    pub source: Name,
+    pub follows: LogIndex,
+    pub sealed_key: Vec<u8>,
+}
+
+impl Service {
+    /// The state for who may import. The caller was judged behind a barrier, so it is as new as the call.
+    pub(crate) fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
+        caller.may(Verb::Import)?;
+        self.all_know(IMPORTS, "an import")?;
+        Ok(self.local_state())
+    }
+
+    /// Checked like any other user. Its password is a hash: the tool makes those, and no node spends minutes on them.
+    pub(crate) async fn imported(
+        &self,
+        username: Username,
+        input: UserInput,
+        password: Option<PasswordMark>,
+    ) -> Result<ImportedUser, ApiError> {
+        let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
+        Ok(ImportedUser { username, spec, password })
+    }
+}
+
+fn cluster_id(state: &State) -> &str {
+    state.settings().map_or("", |settings| &settings.cluster_id)
+}
+
+fn plan_anew(why: String) -> ApiError {
+    ApiError::new(Code::Conflict, format!("{why}: make a new plan"))
+}

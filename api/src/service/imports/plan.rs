@@ -1,0 +1,85 @@
+//! What a plan asks of a node. Nothing here changes anything.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_auth::name;
+use flotilla_model::command::ImportedUser;
+use flotilla_model::{
+    Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, StorageName, WallTime,
+};
+
+use super::{PlanBase, cluster_id, plan_anew};
+use crate::error::{ApiError, Code};
+use crate::service::vault::Marker;
+use crate::service::{Service, wall_ms};
+
+/// How long a storage may take to say which folders it has.
+const LOOK: Duration = Duration::from_secs(5);
+
+pub(crate) enum Verdict {
+    Create,
+    Change { difference: Difference, revision: LogIndex },
+    Unchanged,
+    Conflict(String),
+}
+
+impl Service {
+    /// A source's first key travels in its plan, sealed, and enters the log with the run.
+    pub(crate) fn plan_base(&self, state: &State, source: Name) -> Result<PlanBase, ApiError> {
+        let last = state.source(&source);
+        if last.is_some_and(|last| last.is_open()) {
+            return Err(Refusal::from(ImportRefusal::RunOpen { name: source }).into());
+        }
+        let key_name = Source::key_name(&source);
+        let sealed_key = self.vault()?.sealed_key(&key_name, state.secret(&key_name).map(|key| &key.sealed[..]));
+        Ok(PlanBase {
+            cluster_id: cluster_id(state).to_owned(),
+            follows: last.map_or(0, |last| last.standing_run()),
+            sealed_key: sealed_key.map_err(|why| ApiError::new(Code::Internal, why))?,
+            source,
+        })
+    }
+
+    pub(crate) fn marker(&self, base: &PlanBase) -> Result<Marker, ApiError> {
+        self.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(plan_anew)
+    }
+
+    /// For each path its storage, and whether a folder is there. Nothing outside the storages is looked at.
+    pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, Option<bool>)> {
+        let storages: Vec<_> = paths.iter().map(|path| self.root_of(path).ok().map(|root| root.storage)).collect();
+        let inside: Vec<_> =
+            paths.into_iter().zip(&storages).map(|(path, storage)| storage.as_ref().and(Some(path))).collect();
+        let look = async {
+            let turn = Arc::clone(&self.looking).acquire_owned().await.ok()?;
+            let look = move || {
+                let _turn = turn;
+                Vec::from_iter(inside.into_iter().map(|path| Some(Path::new(&path?).is_dir())))
+            };
+            tokio::task::spawn_blocking(look).await.ok()
+        };
+        let found = tokio::time::timeout(LOOK, look).await.ok().flatten().unwrap_or_default();
+        storages.into_iter().zip(found.into_iter().chain(std::iter::repeat(None))).collect()
+    }
+}
+
+/// `overwrite`: the row wins over what was done by hand.
+pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
+    let standing = state.standing(source, &user.username);
+    let wins = overwrite && !matches!(standing, Standing::OfSource(_));
+    if let Some(why) = standing.conflict().filter(|_| !wins) {
+        return Ok(Verdict::Conflict(why));
+    }
+    let difference = state.judge_import(user, WallTime(wall_ms()))?;
+    Ok(match name::user_meant(state, user.username.as_str()) {
+        None => Verdict::Create,
+        Some(twin) if twin.username != user.username => match state.standing(source, &twin.username) {
+            // The source has renamed it.
+            Standing::InStep => Verdict::Create,
+            _ => Verdict::Conflict(format!("user {} is here, and the names differ only by case", twin.username)),
+        },
+        Some(_) if difference.fields.is_empty() && standing == Standing::InStep => Verdict::Unchanged,
+        Some(here) => Verdict::Change { difference, revision: here.revision },
+    })
+}

@@ -1,0 +1,106 @@
+//! Proposes the steps of a run. They are conditional by themselves, so they carry no ids and fill no table of replies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_cluster::Submitted;
+use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, RunStep, STAGED_AT_ONCE};
+use flotilla_model::{Command, CommandId, Done, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime};
+use futures::{StreamExt, TryStreamExt};
+
+use super::{PlanBase, cluster_id, plan_anew};
+use crate::error::ApiError;
+use crate::service::{AT_ONCE, Caller, DEADLINE, Service, asked, wall_ms};
+
+#[derive(Default)]
+pub(crate) struct Advanced {
+    /// Why users no longer fit the plan, by name.
+    pub misfits: BTreeMap<String, String>,
+    pub unconfirmed: Vec<NodeId>,
+}
+
+impl Service {
+    pub(crate) async fn begin_run(
+        &self,
+        caller: &Caller,
+        base: PlanBase,
+        plan: [u8; 32],
+        to_create: u64,
+    ) -> Result<(), ApiError> {
+        let state = self.import_state(caller)?;
+        if base.cluster_id != cluster_id(&state) {
+            return Err(plan_anew(format!(
+                "the plan was made for cluster {}, and this is {}",
+                base.cluster_id,
+                cluster_id(&state)
+            )));
+        }
+        let sealed_key =
+            self.vault()?.sealed_key(&Source::key_name(&base.source), Some(&base.sealed_key)).map_err(plan_anew)?;
+        let begin = BeginRun { source: base.source, plan, follows: base.follows, to_create, sealed_key };
+        self.propose(caller, Command::BeginRun(begin)).await?.reply?;
+        Ok(())
+    }
+
+    /// What an earlier try has staged does not enter the log again.
+    pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<ImportedUser>) -> Vec<RunStep> {
+        let state = self.local_state();
+        users.retain(|user| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
+        users.chunks(STAGED_AT_ONCE).map(|users| RunStep::Stage(users.to_vec())).collect()
+    }
+
+    /// Proposes steps side by side, and waits for the nodes that must cut sessions.
+    pub(crate) async fn advance_run(
+        &self,
+        caller: &Caller,
+        source: &Name,
+        run: LogIndex,
+        steps: Vec<RunStep>,
+    ) -> Result<Advanced, ApiError> {
+        let propose = |step: RunStep| async move {
+            let changed = changed_by(&step).map(|(username, _)| username.clone());
+            let command = Command::AdvanceRun(AdvanceRun { source: source.clone(), run, step });
+            self.propose(caller, command).await.map(|submitted| (changed, submitted.reply))
+        };
+        let mut answers = futures::stream::iter(steps.into_iter().map(propose)).buffer_unordered(AT_ONCE);
+        let (mut misfits, mut nodes) = (BTreeMap::new(), BTreeSet::new());
+        while let Some(answer) = answers.try_next().await? {
+            nodes.extend(answer.0.iter().flat_map(|username| self.local_state().nodes_to_confirm(username)));
+            match answer {
+                (_, Ok(Done::Revoked { nodes: cut, .. })) => nodes.extend(cut),
+                (_, Ok(Done::StagedUpTo { username, why })) => _ = misfits.insert(username.into(), why),
+                (_, Ok(_)) => {}
+                (None, Err(refusal)) | (_, Err(refusal @ Refusal::Import(_))) => return Err(refusal.into()),
+                (Some(username), Err(Refusal::RevisionMismatch { .. })) => {
+                    _ = misfits.insert(username.into(), CHANGED.into())
+                }
+                (Some(username), Err(refusal)) => _ = misfits.insert(username.into(), refusal.to_string()),
+            }
+        }
+        Ok(Advanced { misfits, unconfirmed: self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await })
+    }
+
+    async fn propose(&self, caller: &Caller, command: Command) -> Result<Submitted, ApiError> {
+        Ok(self.cluster.submit(CommandId::Unnumbered, &caller.actor(), command, asked::within(DEADLINE)).await?)
+    }
+}
+
+const CHANGED: &str = "it was changed or deleted here";
+
+fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
+    match step {
+        RunStep::Change { user, revision } => Some((&user.username, *revision)),
+        RunStep::Disable { username, revision } => Some((username, *revision)),
+        _ => None,
+    }
+}
+
+/// The user whose planned change would be refused now, and why.
+pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
+    let (username, revision) = changed_by(step)?;
+    let why = match step {
+        _ if state.user(username).is_none_or(|user| user.revision != revision) => CHANGED.to_owned(),
+        RunStep::Change { user, .. } => state.judge_import(user, WallTime(wall_ms())).err()?.to_string(),
+        _ => return None,
+    };
+    Some((username.to_string(), why))
+}

@@ -1,0 +1,98 @@
+//! The weeks of a change-over: the same command again, edits by hand, plans that came too late, the way back.
+
+use std::os::unix::fs::PermissionsExt;
+
+use super::{HASH, Operator, PASSWORD, with_verdict};
+
+const PLAN: &str = "import csv old.csv --password-format clear";
+
+impl Operator {
+    fn source_has(&self, rows: &str) {
+        self.write("old.csv", format!("login,password,comment\n{}", rows.replace('#', HASH).replace(' ', "\n")));
+    }
+
+    /// Users without what tells when they were written.
+    async fn settings(&self) -> Vec<serde_json::Value> {
+        let mut users = self.users().await;
+        users
+            .iter_mut()
+            .for_each(|user| ["revision", "updated_at"].into_iter().for_each(|field| _ = user[field].take()));
+        users
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_same_command_again_changes_what_changed_and_cuts_nobody_for_nothing() {
+    let operator = Operator::of(3).await;
+    let sync = async |more: &str| operator.json(&format!("{PLAN} --apply {more}")).await;
+    operator.source_has("ann,#, bob,first-secret, cid,first-secret, dan,#, eve,#, fay,#,");
+    sync("").await;
+    let plan = operator.0.folder().join("old.plan");
+    assert!(!std::fs::read_to_string(&plan).unwrap().contains("first-secret"));
+    assert_eq!(plan.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    let staying = [operator.login(2, "ann", PASSWORD).await, operator.login(3, "bob", "first-secret").await];
+    let cid = operator.login(2, "cid", "first-secret").await;
+    operator.until_upgraded("ann").await;
+    let users = operator.users().await;
+    assert_eq!((sync("").await["counts"]["unchanged"].as_u64(), operator.users().await), (Some(6), users));
+
+    operator.run(0, "user update dan --max-sessions 3").await;
+    operator.run(0, "user remove eve").await;
+    let before = operator.settings().await;
+    operator.source_has("ann,#,new bob,first-secret,new cid,second-secret, dan,#,new eve,#, gus,#, demo,#,");
+    let plan = sync("").await;
+    let verdicts = ["change", "conflict", "disable", "create"].map(|verdict| with_verdict(&plan, verdict).join(" "));
+    assert_eq!(verdicts, ["ann bob cid", "dan demo eve", "fay", "gus"]);
+    assert!(cid.raw.stat("/").await.is_err(), "its password was taken away");
+    operator.login(3, "cid", "second-secret").await.leave().await;
+    assert_eq!(operator.get("users/fay").await["status"], 0);
+    assert_eq!(sync("").await["counts"]["unchanged"], 4);
+    operator.hears(0, "import undo old", "5 users deleted or put back").await;
+    assert_eq!(operator.settings().await, before);
+    for session in staying {
+        session.raw.stat("/").await.expect("never cut");
+    }
+
+    sync("--overwrite dan --overwrite eve").await;
+    assert_eq!(with_verdict(&sync("").await, "conflict"), ["demo"]);
+    let before = operator.users().await;
+    operator.source_has("");
+    operator.hears(4, &format!("{PLAN} --apply"), "Is it the right table?").await;
+    assert_eq!(operator.users().await, before);
+    operator.run(0, "import undo old --all").await;
+    assert_eq!(operator.users().await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_that_no_longer_fits_is_refused_and_leaves_nothing() {
+    let operator = Operator::of(1).await;
+    operator.source_has("ann,#,");
+    operator.run(0, &format!("{PLAN} --plan early.plan")).await;
+    operator.run(0, &format!("{PLAN} --apply")).await;
+    operator.hears(0, "import apply old.plan", "applied before").await;
+    operator.hears(4, "import apply early.plan", "since this plan was made").await;
+    operator.hears(1, &format!("{PLAN} --plan old.csv"), "is no plan").await;
+    operator.source_has("ann,#,new bob,#, cid,#,");
+    operator.write("password", PASSWORD);
+    for by_hand in ["user add cid --password-file password", "user update ann --max-sessions 1"] {
+        operator.run(0, PLAN).await;
+        operator.run(0, by_hand).await;
+        let before = operator.users().await;
+        operator.hears(4, "import apply old.plan", "Nothing is imported: make a new plan").await;
+        assert_eq!(
+            (operator.users().await, operator.json("import list").await[0]["open"].as_bool()),
+            (before, Some(false))
+        );
+    }
+    let plan = std::fs::read_to_string(operator.0.folder().join("old.plan")).unwrap();
+    drop(operator);
+    let elsewhere = Operator::of(1).await;
+    for (text, code, why) in [
+        (&*plan, 4, "was made for cluster"),
+        (&plan.replace("bob", "rob"), 1, "edited"),
+        (&plan[..plan.len() / 2], 1, "cut off"),
+    ] {
+        elsewhere.write("old.plan", text);
+        elsewhere.hears(code, "import apply old.plan", why).await;
+    }
+}

@@ -1,0 +1,32 @@
+-- The user table of SFTPGo 0.9.6. The password of u-KIND is clear-KIND-1.
+DROP SCHEMA IF EXISTS "sftpgo09" CASCADE;
+CREATE SCHEMA "sftpgo09";
+SET search_path TO "sftpgo09";
+CREATE TABLE "users" ("id" serial NOT NULL PRIMARY KEY, "username" varchar(255) NOT NULL UNIQUE, "password" varchar(255) NULL, "public_keys" text NULL, "home_dir" varchar(255) NOT NULL, "uid" integer NOT NULL, "gid" integer NOT NULL, "max_sessions" integer NOT NULL, "quota_size" bigint NOT NULL, "quota_files" integer NOT NULL, "permissions" text NOT NULL, "used_quota_size" bigint NOT NULL, "used_quota_files" integer NOT NULL, "last_quota_update" bigint NOT NULL, "upload_bandwidth" integer NOT NULL, "download_bandwidth" integer NOT NULL, "expiration_date" bigint NOT NULL, "last_login" bigint NOT NULL, "status" integer NOT NULL, "filters" text NULL, "filesystem" text NULL, "virtual_folders" text NULL);
+CREATE TABLE "schema_version" ("id" serial NOT NULL PRIMARY KEY, "version" integer NOT NULL);
+INSERT INTO "schema_version" ("version") VALUES (2);
+INSERT INTO "users" ("username","password","public_keys","home_dir","uid","gid","max_sessions","quota_size","quota_files","permissions","used_quota_size","used_quota_files","last_quota_update","upload_bandwidth","download_bandwidth","expiration_date","last_login","status","filters","filesystem","virtual_folders") VALUES
+('u-argon2id','$argon2id$v=19$m=65536,t=1,p=2$XYgwPfcZLVkIyI5EgTcDrw$Tayou3USBi4JvLsK8vuTZOykG7GwvzvbSOLRlK8iGNM',NULL,'/srv/sftp/u-argon2id',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-bcrypt-2a','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-bcrypt-2a',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-bcrypt-72','$2a$10$xDoKz1uhGNhnzSr3xtQebeY1k41.jAejaN.zSmQg/QmdXrbXYuY9.',NULL,'/srv/sftp/u-bcrypt-72',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-sftpgo-pbkdf2-sha1','$pbkdf2-sha1$150000$b29e71e255c9$KS9+J4SqS7t9ZrAVo5MUva4YAzA=',NULL,'/srv/sftp/u-sftpgo-pbkdf2-sha1',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-sftpgo-pbkdf2-sha256','$pbkdf2-sha256$150000$8e32278a4265$n3kAYghi537K9M3+dinGc2RJ1DUATpxPCRyMZp103Oo=',NULL,'/srv/sftp/u-sftpgo-pbkdf2-sha256',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-sftpgo-pbkdf2-sha512','$pbkdf2-sha512$150000$26cbbe16bfbe$aptHkGJf4BALuLXimnaqg8r4FDPn+wKX9ZC9ZpZIOjrmjJDsTTmd1MGBt5FA+ItR0q5q7j1zcBQHMGLgjM+r/g==',NULL,'/srv/sftp/u-sftpgo-pbkdf2-sha512',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-md5crypt','$1$NgSPkLGY$gZ252iwevZ5HctmL5GVPi.',NULL,'/srv/sftp/u-md5crypt',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-apr1','$apr1$5ncyol2a$aBIONLJHWPjyaqvsebrJa1',NULL,'/srv/sftp/u-apr1',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-sha512crypt','$6$N55udBzmhVyVEqeO$RdExKFD0yYd.CnINgIa50OekGx7jt83DlaY1AHIvqYvPSTsY36vQ.6k9me4A1urA5MONcALXKdUB42ECSDGjQ0',NULL,'/srv/sftp/u-sha512crypt',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-key-only',NULL,'["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q fixture"]','/srv/sftp/u-key-only',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,'[{"virtual_path":"/vdir","mapped_path":"/srv/shared"}]'),
+('u-key-and-password','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG','["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q fixture","ssh-rsa broken"]','/srv/sftp/u-key-and-password',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-no-credential',NULL,NULL,'/srv/sftp/u-no-credential',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-disabled','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-disabled',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,0,NULL,NULL,NULL),
+('u-expired','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-expired',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,1577836800000,0,1,NULL,NULL,NULL),
+('u-quota','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-quota',1001,1002,2,1048576,100,'{"/":["*"]}',4096,3,1577836800000,128,256,0,0,1,NULL,NULL,NULL),
+('u-perms-list','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-perms-list',0,0,0,0,0,'["list","download"]',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-perms-map','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-perms-map',0,0,0,0,0,'{"/":["list","download"],"/in":["list","upload","overwrite","create_dirs"],"/in/deep":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('u-filters','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-filters',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,'{"allowed_ip":["127.0.0.0/8","192.0.2.0/24"],"denied_ip":["192.0.2.66/32"],"denied_login_methods":["password"],"file_extensions":[{"path":"/","allowed_extensions":[".jpg",".PNG"],"denied_extensions":[".zip"]}]}',NULL,NULL),
+('u-s3','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-s3',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,'{"provider":1,"s3config":{"bucket":"b","key_prefix":"u-s3/","region":"us-east-1","access_key":"AKID","access_secret":"$aes$not-decryptable-here","endpoint":"http://127.0.0.1:18333","storage_class":""}}',NULL),
+('u-gcs','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/u-gcs',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,'{"provider":2,"gcsconfig":{"bucket":"b","credentials":"e30=","key_prefix":"","storage_class":""}}',NULL),
+('u-bad-json','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG','not json','/srv/sftp/u-bad-json',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,'{','[]',NULL),
+('ünï code','$2b$10$9XFvkd8TpqBg6xAL7jbYqOIn40BcCn0cmh8dtr8fSZa8s78sMut9O',NULL,'/srv/sftp/ünï code',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('quote''d','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/quote''d',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL),
+('aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa','$2a$10$9clPmOyeII1CTgw/aOc47O865i4Q1wVNdMewR/5Z97eQzVZXp9aMG',NULL,'/srv/sftp/long',0,0,0,0,0,'{"/":["*"]}',0,0,0,0,0,0,0,1,NULL,NULL,NULL);

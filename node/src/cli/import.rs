@@ -1,0 +1,147 @@
+//! `flotilla import …`: plan from a source, apply the plan, undo it.
+
+mod apply;
+mod link;
+mod missing;
+mod options;
+mod plan;
+mod report;
+mod undo;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Subcommand, ValueEnum};
+use flotilla_sql_import::mapping::Mapping;
+use flotilla_sql_import::plan::{Plan, Verdict};
+use flotilla_sql_import::source::{Format, Source};
+use flotilla_sql_import::suggest;
+
+use self::link::Link;
+use self::options::{FromFile, FromSql, Options};
+use super::Globals;
+use super::failure::Failure;
+use super::output::Output;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum ImportCommand {
+    /// Plans an import from PostgreSQL, MySQL, MariaDB or SQLite. Planning writes nothing but a plan file.
+    Sql(FromSql),
+    /// Plans an import from a CSV file with a header.
+    Csv(FromFile),
+    /// Plans an import from a JSON dump of SFTPGo.
+    Sftpgo(FromFile),
+    /// Plans an import from passwd and shadow, ProFTPD's AuthUserFile or pureftpd.passwd.
+    Passwd {
+        /// The file with the hashes.
+        #[arg(long, value_name = "FILE")]
+        shadow: Option<PathBuf>,
+        /// System accounts below this uid are skipped.
+        #[arg(long, default_value_t = 1000)]
+        min_uid: u32,
+        #[command(flatten)]
+        from: FromFile,
+    },
+    /// Plans an import from the users.conf of an SFTP container.
+    UsersConf(FromFile),
+    /// Plans an import from a folder with a file of keys, or a home with .ssh/authorized_keys, for each user.
+    Keys(FromFile),
+    /// Plans an import from an account file of Tahoe-LAFS.
+    #[command(alias = "tahoe")]
+    Accounts(FromFile),
+    /// Lists the verdict on every row of a plan.
+    Show {
+        /// The plan file.
+        plan: PathBuf,
+        /// Only rows with these verdicts.
+        #[arg(long, value_delimiter = ',')]
+        verdict: Vec<Verdict>,
+    },
+    /// Carries a plan out: all new users appear at one moment. After a break it goes on where it was.
+    Apply {
+        /// The plan file.
+        plan: PathBuf,
+        /// Go on without the rows that are refused.
+        #[arg(long)]
+        skip_refused: bool,
+    },
+    /// Undoes a source's last run, finished or not. Files stay, and so do users that were edited by hand since.
+    Undo {
+        /// As `import list` names it.
+        source: String,
+        /// Undo all its runs.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Lists the sources with their last runs, and which of those are open.
+    List,
+}
+
+pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Output, Failure> {
+    let (from, format) = match command {
+        ImportCommand::Show { plan, verdict } => {
+            return Ok(report::all_rows(&Plan::open(&plan)?, &verdict, globals.output)?);
+        }
+        ImportCommand::Apply { plan, skip_refused } => {
+            return apply::run(&Plan::open(&plan)?, &mut Link::connect(globals).await?, skip_refused).await;
+        }
+        ImportCommand::Undo { source, all } => {
+            return undo::run(&mut Link::connect(globals).await?, &source, all).await;
+        }
+        ImportCommand::List => return Ok(report::sources(&Link::connect(globals).await?.sources().await?)),
+        ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
+        ImportCommand::Csv(from) => (from, Format::Csv),
+        ImportCommand::Sftpgo(from) => (from, Format::SftpgoDump),
+        ImportCommand::Passwd { shadow, min_uid, from } => (from, Format::Passwd { shadow, min_uid }),
+        ImportCommand::UsersConf(from) => (from, Format::UsersConf),
+        ImportCommand::Keys(from) => (from, Format::KeyFolder),
+        ImportCommand::Accounts(from) => (from, Format::TahoeAccounts),
+    };
+    let mapping = from.options.mapping(Mapping { encoding: from.encoding, ..Mapping::default() })?;
+    from_source(name_of(&from.path), Source::File(from.path, format), mapping, &from.options, globals).await
+}
+
+async fn from_sql(
+    FromSql { url_file, preset, table, query, options }: FromSql,
+    globals: &Globals,
+) -> Result<Output, Failure> {
+    let url =
+        flotilla_auth::text::read_small(&url_file).map_err(|error| Failure::usage(format!("--url-file: {error}")))?;
+    let name = preset
+        .and_then(|preset| preset.to_possible_value())
+        .map_or_else(|| name_of(&url_file), |preset| preset.get_name().into());
+    let mapping = options.mapping(Mapping { table, query, ..Mapping::default() })?;
+    from_source(name, Source::Sql { url: url.trim().to_owned(), preset }, mapping, &options, globals).await
+}
+
+async fn from_source(
+    name: String,
+    source: Source,
+    mapping: Mapping,
+    options: &Options,
+    globals: &Globals,
+) -> Result<Output, Failure> {
+    if options.suggest {
+        return Ok(Output::line(suggest::mapping(&source, mapping).await?.trim_end().to_owned()));
+    }
+    let name = options.source.clone().unwrap_or(name);
+    let path = options.plan.clone().unwrap_or_else(|| format!("{name}.plan").into());
+    let mut link = Link::connect(globals).await?;
+    if options.apply {
+        apply::finish_open_run(&mut link, &name, &path).await?;
+    }
+    let plan = plan::make(&mut link, &name, &path, (source, mapping), options).await?;
+    report::summary(&plan, &path)?.print(globals.output);
+    if options.apply {
+        return Ok(Output::noted(apply::run(&plan, &mut link, false).await?.notes));
+    }
+    apply::check_refused(&plan, false)?;
+    Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", path.display())))
+}
+
+/// A file's name as a source's.
+fn name_of(path: &Path) -> String {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let plain = stem.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+    let name: String = plain.trim_matches('-').chars().take(64).collect();
+    if name.is_empty() { "users".into() } else { name }
+}

@@ -1,0 +1,115 @@
+//! Carries a plan out: stage, check, show, change, finish. Until the show nothing is seen, and a plan that no longer fits leaves nothing.
+
+use std::path::Path;
+
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::advance_run_request::Step;
+use flotilla_proto::admin::v1::import_source::Phase;
+use flotilla_sql_import::plan::{Entry, Head, Plan, Verdict};
+
+use super::link::{Link, batch};
+use super::{report, undo};
+use crate::cli::failure::Failure;
+use crate::cli::output::Output;
+use crate::cli::progress::Bar;
+
+const NEW: &[Verdict] = &[Verdict::Create];
+const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
+/// Users that a message names.
+const MOST_NAMED: usize = 10;
+
+pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Result<Output, Failure> {
+    check_refused(plan, skip_refused)?;
+    let Head { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
+    let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
+    if to_create + to_change == 0 {
+        // No run is begun, so the last one that did something can still be undone.
+        return Ok(Output::done(format!("{source}: the plan changes nothing")));
+    }
+    let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });
+    let begin = v1::BeginRunRequest { base, plan: plan.digest.into(), to_create };
+    let mut run = link.call(async |mut node| node.begin_run(begin.clone()).await).await?.source.unwrap_or_default();
+    if run.phase() == Phase::Done {
+        return Ok(report::run(link, &run, "this plan was applied before"));
+    }
+    if run.phase() == Phase::Staging {
+        stage_and_show(plan, link, &mut run).await?;
+    }
+    let misfits = send(plan, link, &mut run, Step::Change).await?;
+    link.advance(&mut run, Step::Finish, Vec::new()).await?;
+    let done = format!("{} users created, {} changed", run.created, run.changed);
+    if misfits.is_empty() {
+        return Ok(report::run(link, &run, &done));
+    }
+    let left = to_change.saturating_sub(run.changed);
+    Err(Failure::conflict(format!(
+        "{done}; {left} changed here meanwhile and were left alone ({}): make a new plan",
+        misfits.join("; ")
+    )))
+}
+
+pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), Failure> {
+    match plan.summary.count(&[Verdict::Refused]) {
+        refused if refused == 0 || skip_refused || plan.head.skip_refused => Ok(()),
+        refused => Err(Failure::conflict(format!(
+            "{refused} of {} rows are refused, and nothing is changed: mend them, or say --skip-refused",
+            plan.summary.rows_read
+        ))),
+    }
+}
+
+/// What a timer's last call left open, if its plan is still there.
+pub(super) async fn finish_open_run(link: &mut Link, source: &str, path: &Path) -> Result<(), Failure> {
+    let is_open =
+        |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
+    let Some(open) = link.sources().await?.into_iter().find(is_open) else { return Ok(()) };
+    if let Some(plan) = Plan::open(path).ok().filter(|plan| open.plan == plan.digest) {
+        eprintln!("finished the open run first: {}", run(&plan, link, true).await?.notes.join("; "));
+    }
+    Ok(())
+}
+
+async fn stage_and_show(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource) -> Result<(), Failure> {
+    for step in [Step::Stage, Step::Check] {
+        let misfits = send(plan, link, run, step).await?;
+        // Otherwise a second tool with the same plan is ahead, and the changes are its own.
+        if !misfits.is_empty() && run.phase() == Phase::Staging {
+            undo::to_the_end(link, run, Step::Undo).await?;
+            let why = misfits.join("; ");
+            return Err(Failure::conflict(format!(
+                "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
+            )));
+        }
+    }
+    link.advance(run, Step::Show, Vec::new()).await.map(drop)
+}
+
+/// Sends the entries that a step concerns. Names some that no longer fit; before the show the first of those ends it.
+async fn send(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource, step: Step) -> Result<Vec<String>, Failure> {
+    let (verdicts, stage) = match step {
+        Step::Stage => (NEW, "staging"),
+        Step::Check => (CHANGED, "checking"),
+        _ => (CHANGED, "changing"),
+    };
+    let total = plan.summary.count(verdicts);
+    let mut rows = plan.entries(verdicts)?.take(total as usize).map(|entry| entry.map(planned));
+    let (mut bar, mut sent, mut misfits) = (Bar::new(format!("import of {}", run.name)), 0, Vec::new());
+    while (misfits.is_empty() || step == Step::Change)
+        && let Some(rows) = batch(&mut rows, |row| row.user_json.len() + row.username.len())?
+    {
+        sent += rows.len() as u64;
+        misfits.extend(link.advance(run, step, rows).await?);
+        misfits.truncate(MOST_NAMED);
+        bar.count(stage, sent, total, "users");
+    }
+    Ok(misfits)
+}
+
+fn planned(Entry { username, user, password_mark, revision, .. }: Entry) -> v1::PlannedRow {
+    v1::PlannedRow {
+        username,
+        user_json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
+        password_mark,
+        revision,
+    }
+}

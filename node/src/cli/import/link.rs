@@ -1,0 +1,96 @@
+//! Calls that outlast a node or a leader. Every call of an import may be repeated.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::advance_run_request::Step;
+use flotilla_proto::admin::v1::imports_client::ImportsClient;
+use tonic::{Response, Status};
+
+use crate::cli::Globals;
+use crate::cli::connect::{Authenticated, Client};
+use crate::cli::failure::{Failure, may_pass};
+
+/// For how long one call is repeated.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(250);
+/// Rows of one call, and the bytes behind which it takes no further one: a node reads 1 MiB.
+const BATCH_ROWS: usize = 500;
+const BATCH_BYTES: usize = 512 << 10;
+
+pub(super) struct Link {
+    client: Client,
+    globals: Globals,
+    /// Nodes that have not confirmed cuts of any step so far.
+    pub unconfirmed: BTreeSet<u64>,
+}
+
+impl Link {
+    pub async fn connect(globals: &Globals) -> Result<Link, Failure> {
+        Ok(Link { client: Client::connect(globals).await?, globals: globals.clone(), unconfirmed: BTreeSet::new() })
+    }
+
+    pub async fn call<T>(
+        &mut self,
+        call: impl AsyncFn(ImportsClient<Authenticated>) -> Result<Response<T>, Status>,
+    ) -> Result<T, Failure> {
+        let begun = Instant::now();
+        loop {
+            match call(self.client.imports()).await {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(status) if !may_pass(&status) => return Err(status.into()),
+                Err(status) if begun.elapsed() > PATIENCE => {
+                    return Err(Failure::from(status).and("the same command again goes on from here"));
+                }
+                Err(_) => self.turn_to_next_node().await,
+            }
+        }
+    }
+
+    async fn turn_to_next_node(&mut self) {
+        tokio::time::sleep(PAUSE).await;
+        if let Some((first, others)) = self.globals.endpoint.as_deref().and_then(|all| all.split_once(',')) {
+            self.globals.endpoint = Some(format!("{others},{first}"));
+        }
+        if let Ok(client) = Client::connect(&self.globals).await {
+            self.client = client;
+        }
+    }
+
+    pub async fn sources(&mut self) -> Result<Vec<v1::ImportSource>, Failure> {
+        Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
+    }
+
+    /// Takes a step and brings `run` up to date. Says which users no longer fit, and why.
+    pub async fn advance(
+        &mut self,
+        run: &mut v1::ImportSource,
+        step: Step,
+        rows: Vec<v1::PlannedRow>,
+    ) -> Result<Vec<String>, Failure> {
+        let request = v1::AdvanceRunRequest { source: run.name.clone(), run: run.run, step: step.into(), rows };
+        let answer = self.call(async |mut node| node.advance_run(request.clone()).await).await?;
+        self.unconfirmed.extend(answer.unconfirmed_nodes);
+        if let Some(now) = answer.source.filter(|now| now.run == run.run) {
+            *run = now;
+        }
+        Ok(answer.misfits.into_iter().map(|(username, why)| format!("{username}: {why}")).collect())
+    }
+}
+
+/// As many items as one call takes; `None` at their end.
+pub(super) fn batch<T>(
+    items: &mut impl Iterator<Item = anyhow::Result<T>>,
+    size: impl Fn(&T) -> usize,
+) -> anyhow::Result<Option<Vec<T>>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < BATCH_ROWS
+        && bytes < BATCH_BYTES
+        && let Some(item) = items.next().transpose()?
+    {
+        bytes += size(&item);
+        batch.push(item);
+    }
+    Ok(Some(batch).filter(|batch| !batch.is_empty()))
+}

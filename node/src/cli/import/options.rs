@@ -1,0 +1,150 @@
+//! The options of the verbs that plan.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use flotilla_sql_import::mapping::{DateOrder, Mapping, PasswordFormat};
+use flotilla_sql_import::source::Preset;
+
+use crate::cli::failure::Failure;
+
+const MAPPING: &str = "Mapping";
+const RUN: &str = "Plan and run";
+
+#[derive(Args, Clone, Debug)]
+pub struct FromSql {
+    /// File with the database's URL: postgres://USER:PASSWORD@HOST/DATABASE, mysql://… or sqlite:FILE.
+    #[arg(long, value_name = "FILE")]
+    pub url_file: PathBuf,
+    /// Whose tables these are.
+    #[arg(long)]
+    pub preset: Option<Preset>,
+    /// The table or view of the users; SCHEMA.TABLE too.
+    #[arg(long, conflicts_with = "query")]
+    pub table: Option<String>,
+    /// A SELECT that gives a row for each user.
+    #[arg(long)]
+    pub query: Option<String>,
+    #[command(flatten)]
+    pub options: Options,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct FromFile {
+    /// What is read.
+    pub path: PathBuf,
+    /// Of a file that is neither UTF-8 nor UTF-16, such as windows-1252.
+    #[arg(long)]
+    pub encoding: Option<String>,
+    #[command(flatten)]
+    pub options: Options,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct Options {
+    /// Print a first mapping and plan nothing. Needs no cluster.
+    #[arg(long, conflicts_with = "apply", help_heading = MAPPING)]
+    pub suggest: bool,
+    /// A mapping in TOML. The options below go before it.
+    #[arg(long, value_name = "FILE", help_heading = MAPPING)]
+    map: Option<PathBuf>,
+    /// Which column holds a field, where its name does not tell.
+    #[arg(long, value_name = "FIELD=COLUMN", value_parser = pair, help_heading = MAPPING)]
+    field: Vec<(String, String)>,
+    /// One value for all users, such as home_dir=/srv/files/%username%.
+    #[arg(long, value_name = "FIELD=VALUE", value_parser = pair, help_heading = MAPPING)]
+    set: Vec<(String, String)>,
+    /// The unit of a field's bare numbers, such as quota_size=MiB or expiration_date=days.
+    #[arg(long, value_name = "FIELD=UNIT", value_parser = pair, help_heading = MAPPING)]
+    unit: Vec<(String, String)>,
+    /// Homes at or below the folder FROM get the same place below TO. No file is moved.
+    #[arg(long, value_name = "FROM=TO", value_parser = pair, help_heading = MAPPING)]
+    home: Vec<(String, String)>,
+    /// A file or folder with further public keys, such as /home/%username%/.ssh/authorized_keys.
+    #[arg(long, value_name = "PATH", help_heading = MAPPING)]
+    keys: Option<String>,
+    /// What the password texts are that do not say it themselves.
+    #[arg(long, value_name = "FORMATS", value_delimiter = ',', help_heading = MAPPING)]
+    password_format: Vec<PasswordFormat>,
+    /// A user whose password cannot be taken over comes without one.
+    #[arg(long, help_heading = MAPPING)]
+    no_password_for_unknown: bool,
+    /// Of dates such as 01/02/2027.
+    #[arg(long, help_heading = MAPPING)]
+    date_order: Option<DateOrder>,
+    /// Fields and settings to leave behind, such as uid,gid or filters.file_patterns.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
+    without: Vec<String>,
+
+    /// The name under which later runs find these users. Default: the preset's, else the file's.
+    #[arg(long, value_name = "NAME", help_heading = RUN)]
+    pub source: Option<String>,
+    /// Where the plan is written. Default: SOURCE.plan.
+    #[arg(long, value_name = "FILE", help_heading = RUN)]
+    pub plan: Option<PathBuf>,
+    /// Carry the plan out at once: for a timer.
+    #[arg(long, help_heading = RUN)]
+    pub apply: bool,
+    /// Go on without the rows that are refused. Otherwise they end the command with 4.
+    #[arg(long, help_heading = RUN)]
+    pub skip_refused: bool,
+    /// What becomes of users that the source no longer has.
+    #[arg(long, value_enum, default_value_t, help_heading = RUN)]
+    pub missing: Missing,
+    /// How many missing users may be disabled. Default: 100 or a tenth, whichever is more, and never all.
+    #[arg(long, value_name = "USERS", help_heading = RUN)]
+    pub disable_at_most: Option<u64>,
+    /// For this user the source wins over what was done by hand; * for all.
+    #[arg(long, value_name = "NAME", help_heading = RUN)]
+    overwrite: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Missing {
+    #[default]
+    Disable,
+    Keep,
+}
+
+impl Options {
+    /// `of_source`: what the options of the source's own kind say.
+    pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, Failure> {
+        let of_file = self
+            .map
+            .as_deref()
+            .map(Mapping::read)
+            .transpose()
+            .map_err(|error| Failure::usage(format!("--map {error:#}")))?;
+        let said = Mapping {
+            date_order: self.date_order,
+            keys: self.keys.clone(),
+            password_formats: self.password_format.clone(),
+            no_password_for_unknown: self.no_password_for_unknown,
+            without: self.without.clone(),
+            homes: self.home.iter().cloned().collect(),
+            ..of_source
+        };
+        let mut mapping = said.over(of_file.unwrap_or_default());
+        for (field, value) in self.set.iter().cloned() {
+            let rule = mapping.fields.entry(field).or_default();
+            (rule.column, rule.value) = (None, Some(value));
+        }
+        for (field, column) in self.field.iter().cloned() {
+            mapping.fields.entry(field).or_default().column = Some(column);
+        }
+        for (field, unit) in self.unit.iter().cloned() {
+            mapping.fields.entry(field).or_default().unit = Some(unit);
+        }
+        Ok(mapping)
+    }
+
+    pub(super) fn overwrites(&self, username: &str) -> bool {
+        self.overwrite.iter().any(|name| name == "*" || name == username)
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let pair =
+        text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("expected two parts with = between them")?;
+    Ok((pair.0.to_owned(), pair.1.to_owned()))
+}

@@ -1,0 +1,154 @@
+//! Makes a plan: reads the source, has a node judge each row, hashes new clear passwords.
+
+use std::path::Path;
+
+use anyhow::Context;
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::row_verdict::Kind;
+use flotilla_sql_import::mapping::Mapping;
+use flotilla_sql_import::plan::{Entry, Head, Plan, Verdict, Writer, folder_of};
+use flotilla_sql_import::row::{Outcome, Password, Row, User};
+use flotilla_sql_import::source::Source;
+use flotilla_sql_import::summary::Summary;
+use flotilla_sql_import::survey::Survey;
+use futures::{StreamExt, TryStreamExt};
+use serde_json::value::RawValue;
+
+use super::link::{Link, batch};
+use super::missing;
+use super::options::Options;
+use crate::cli::failure::Failure;
+use crate::cli::progress::Bar;
+
+pub(super) async fn make(
+    link: &mut Link,
+    name: &str,
+    path: &Path,
+    (source, mapping): (Source, Mapping),
+    options: &Options,
+) -> Result<Plan, Failure> {
+    let prepared =
+        link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
+    let base = prepared.base.unwrap_or_default();
+    let mut bar = Bar::new(format!("plan of {name}"));
+    let mut survey = Survey::new(folder_of(path), prepared.default_parent)?;
+    let layout =
+        source.read(mapping, &mut |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"))).await?;
+    let (seen, rows) = survey.finish()?;
+
+    let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
+    let mut file =
+        Writer::create(path, &Head { source, cluster_id, follows, sealed_key, skip_refused: options.skip_refused })?;
+    let mut summary = Summary::of(layout, seen.rows);
+    let mut rows = rows.map(|row| row.map(|row| seen.judged(row)));
+    while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
+        let judged = judge(link, &base, rows, options).await?;
+        judged.iter().for_each(|judged| judged.count(&mut summary));
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut entries = futures::stream::iter(judged).map(Judged::entry).buffered(cores);
+        while let Some(entry) = entries.try_next().await? {
+            file.add(&entry, &mut summary)?;
+            bar.count("judging", summary.counts.values().sum(), seen.rows, "rows");
+        }
+    }
+    missing::plan(link, name, &seen, options, |entry| file.add(&entry, &mut summary)).await?;
+    find_homes(link, &mut summary).await?;
+    Ok(file.finish(&summary)?)
+}
+
+fn user_of(row: &Row) -> Option<&User> {
+    if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
+}
+
+/// A row with a node's word on it, which is empty where the row is no user.
+struct Judged(Row, v1::RowVerdict);
+
+async fn judge(
+    link: &mut Link,
+    base: &v1::PlanBase,
+    rows: Vec<Row>,
+    options: &Options,
+) -> Result<Vec<Judged>, Failure> {
+    let asked = |row: &Row| {
+        let user = user_of(row)?;
+        let password_digest = user.password.as_ref().map(Password::digest).unwrap_or_default();
+        Some(v1::judge_rows_request::Row {
+            user_json: user.json(),
+            password_digest,
+            overwrite: options.overwrites(&row.username),
+        })
+    };
+    let request = v1::JudgeRowsRequest { base: Some(base.clone()), rows: rows.iter().filter_map(asked).collect() };
+    let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
+    let judged = |row: Row| {
+        let said = user_of(&row).and_then(|_| verdicts.next());
+        Judged(row, said.unwrap_or_default())
+    };
+    Ok(rows.into_iter().map(judged).collect())
+}
+
+impl Judged {
+    fn has_new_password(&self) -> bool {
+        self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
+    }
+
+    fn count(&self, summary: &mut Summary) {
+        let Some(user) = user_of(&self.0) else { return };
+        user.home.iter().for_each(|home| summary.note_home(home));
+        // A first plan often refuses all homes, and shall show the kinds of hashes all the same.
+        if self.has_new_password() || self.1.kind() == Kind::Refused {
+            summary.note_password(user.password.as_ref());
+        }
+    }
+
+    async fn entry(self) -> anyhow::Result<Entry> {
+        let has_new_password = self.has_new_password();
+        let Judged(Row { number, username, outcome }, said) = self;
+        let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
+        let (mut user, verdict) = match (outcome, said.kind()) {
+            (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
+            (Outcome::Skipped(why), _) => return Ok(entry(Verdict::Skipped, why)),
+            (_, Kind::Refused | Kind::Unspecified) => return Ok(entry(Verdict::Refused, with_advice(said.reason))),
+            (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, said.reason)),
+            (Outcome::User(user), Kind::Unchanged) => return Ok(entry(Verdict::Unchanged, user.notes.join("; "))),
+            (Outcome::User(user), Kind::Create) => (user, Verdict::Create),
+            (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
+        };
+        if let Some(Password::Clear(text)) =
+            user.password.take_if(|password| has_new_password && matches!(password, Password::Clear(_)))
+        {
+            let hash = tokio::task::spawn_blocking(move || flotilla_auth::hash_password(text.as_bytes())).await?;
+            user.password = Some(Password::Hash(hash.with_context(|| format!("row {number}"))?));
+        }
+        let json = RawValue::from_string(user.json())?;
+        let changes =
+            (!said.fields.is_empty()).then(|| said.fields.join(", ") + if said.cuts { " (ends sessions)" } else { "" });
+        let reason = Vec::from_iter(changes.into_iter().chain(user.notes)).join("; ");
+        Ok(Entry {
+            revision: said.revision,
+            password_mark: said.password_mark,
+            user: Some(json),
+            ..entry(verdict, reason)
+        })
+    }
+}
+
+/// A node's refusal begins with the field. It knows nothing of this command's options.
+fn with_advice(reason: String) -> String {
+    match reason.split_once(": ") {
+        Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),
+        Some((field, why)) if why.starts_with("not served") => {
+            format!("{reason}; `--without {field}` brings the user all the same")
+        }
+        _ => reason,
+    }
+}
+
+async fn find_homes(link: &mut Link, summary: &mut Summary) -> Result<(), Failure> {
+    let request = v1::FindFoldersRequest { paths: summary.homes.keys().cloned().collect() };
+    let found = link.call(async |mut node| node.find_folders(request.clone()).await).await?;
+    for (homes, folder) in summary.homes.values_mut().zip(found.folders) {
+        (homes.storage, homes.exists) = (Some(folder.storage).filter(|name| !name.is_empty()), folder.exists);
+    }
+    Ok(())
+}

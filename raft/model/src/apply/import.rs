@@ -1,0 +1,85 @@
+//! A run of an import: begun, staged, shown at one index, its changes made, finished; or undone.
+
+mod change;
+mod judge;
+mod stage;
+mod undo;
+
+pub use self::judge::Difference;
+use super::{Scope, put_secret};
+use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep};
+use crate::event::{Fact, RunMoment};
+use crate::{Done, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
+
+/// Each has a secret, and all secrets are sealed anew in one command.
+const MOST_SOURCES: usize = super::MOST_SECRETS / 2;
+
+pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
+    let name = command.source.clone();
+    let last = scope.get::<Source>(&name);
+    match &last {
+        Some(last) if last.plan == command.plan && !matches!(last.phase, Phase::Undoing { .. } | Phase::Undone) => {
+            return Ok(Done::Revision(last.run));
+        }
+        Some(last) if last.is_open() => return Err(ImportRefusal::RunOpen { name }.into()),
+        _ if last.as_ref().map_or(0, |last| last.standing_run()) != command.follows => {
+            return Err(ImportRefusal::Overtaken { name }.into());
+        }
+        Some(_) => {}
+        None => make_room(scope)?,
+    }
+    let key = PutSecret { name: Source::key_name(&name), expected_revision: None, sealed: command.sealed_key.clone() };
+    scope.without_events(|scope| put_secret::apply(scope, &key))?;
+    let source = Source {
+        name,
+        run: scope.index,
+        follows: command.follows,
+        plan: command.plan,
+        begun_at: scope.wall.0,
+        phase: Phase::Staging,
+        to_create: command.to_create,
+        counts: RunCounts::default(),
+    };
+    tell(scope, source, RunMoment::Begun)
+}
+
+/// Forgets a source without users, where there are too many.
+fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
+    if scope.state.sources.len() < MOST_SOURCES {
+        return Ok(());
+    }
+    let unused = scope.state.sources().find(|row| !row.is_open() && scope.state.imported_count(&row.name) == 0);
+    let name = unused.ok_or(ImportRefusal::TooManySources { most: MOST_SOURCES as u32 })?.name.clone();
+    scope.remove::<SealedSecret>(&Source::key_name(&name));
+    scope.remove::<Source>(&name);
+    Ok(())
+}
+
+pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
+    let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
+    let row = scope.get::<Source>(&command.source).filter(|row| row.run == command.run).ok_or_else(overtaken)?;
+    let source = Source::clone(&row);
+    match (&row.phase, &command.step) {
+        (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
+        (Phase::Undoing { .. } | Phase::Undone, _) => Err(overtaken().into()),
+        (Phase::Staging, RunStep::Stage(users)) => stage::users(scope, source, users),
+        (Phase::Staging, RunStep::Show) if row.counts.created == row.to_create => {
+            let counts = RunCounts { hidden: 0, ..row.counts };
+            tell(scope, Source { phase: Phase::Changing, counts, ..source }, RunMoment::Shown)
+        }
+        (Phase::Staging, _) => Err(ImportRefusal::NotShown { staged: row.counts.created, of: row.to_create }.into()),
+        (Phase::Changing, RunStep::Change { user, revision }) => change::user(scope, source, user, *revision),
+        (Phase::Changing, RunStep::Disable { username, revision }) => {
+            change::disable(scope, source, username, *revision)
+        }
+        (Phase::Changing, RunStep::Finish) => tell(scope, Source { phase: Phase::Done, ..source }, RunMoment::Finished),
+        (Phase::Changing, RunStep::Stage(_) | RunStep::Show) | (Phase::Done, _) => Ok(Done::Nothing),
+    }
+}
+
+/// One event for all users of a run: an event for each would push everything else out of the history.
+fn tell(scope: &mut Scope<'_>, source: Source, moment: RunMoment) -> Reply {
+    scope.event(Fact::Import { source: source.name.clone(), moment, counts: source.counts });
+    scope.put(source);
+    Ok(Done::Revision(scope.index))
+}

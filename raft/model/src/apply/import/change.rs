@@ -1,0 +1,42 @@
+//! Changes an existing user as an administrator would, and keeps what an undo needs.
+
+use super::judge::spec_to_store;
+use crate::apply::{Scope, change_user, validate};
+use crate::command::ImportedUser;
+use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, Status, UserSpec, Username};
+
+pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {
+    let username = &wanted.username;
+    if scope.state.has_written(&source, username) {
+        return Ok(Done::Nothing);
+    }
+    let user = change_user::expect(scope, username, Some(revision))?;
+    let standing = scope.state.standing(&source.name, username);
+    if let Standing::OfSource(other) = &standing {
+        return Err(validate::invalid("username", format_args!("it comes from the source {other}")));
+    }
+    let spec = spec_to_store(scope.state, wanted)?;
+    let kept_password = spec.password_hash == user.password_hash;
+    let done = change_user::apply(scope, &user, spec)?;
+    let (created, password) =
+        scope.state.origin(username).map_or((0, None), |origin| (origin.created, origin.password));
+    let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..user.spec() };
+    scope.put(Origin {
+        username: username.clone(),
+        source: source.name.clone(),
+        run: source.run,
+        created,
+        revision: scope.state.user(username).map_or(0, |user| user.revision),
+        password: wanted.password,
+        before: Some(Box::new(Before { spec, kept_password, password, standing })),
+    });
+    source.counts.changed += 1;
+    scope.put(source);
+    Ok(done)
+}
+
+pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {
+    let spec = UserSpec { status: Status::Disabled, ..change_user::expect(scope, username, None)?.spec() };
+    let password = scope.state.origin(username).and_then(|origin| origin.password);
+    user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision)
+}

@@ -1,0 +1,58 @@
+//! What an import would do with a user, by apply's own rules. A plan asks here, and changes nothing.
+
+use crate::apply::{change_user, narrowing, validate};
+use crate::command::ImportedUser;
+use crate::{Name, Refusal, Standing, State, User, UserSpec, Username, WallTime, change};
+
+/// Between a stored user and the source's.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Difference {
+    pub fields: Vec<String>,
+    /// The change takes something away, so it ends sessions.
+    pub cuts: bool,
+}
+
+impl State {
+    pub fn standing(&self, source: &Name, username: &Username) -> Standing {
+        match (self.users.get(username), self.origin(username)) {
+            (None, Some(origin)) if origin.source == *source => Standing::DeletedByHand,
+            (None, _) => Standing::Free,
+            (Some(_), None) => Standing::MadeByHand,
+            (Some(_), Some(origin)) if origin.source != *source => Standing::OfSource(origin.source.clone()),
+            (Some(user), Some(origin)) if user.revision == origin.revision => Standing::InStep,
+            (Some(_), Some(_)) => Standing::EditedByHand,
+        }
+    }
+
+    /// Whether the user fits beside all that are here, and how it differs from the one of its name.
+    pub fn judge_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
+        let before = self.users.get(&wanted.username);
+        change_user::check(self, before.map(|user| &**user), &wanted.spec)?;
+        let Some(before) = before else { return Ok(Difference::default()) };
+        // A clear text is hashed only once it is known to be new.
+        let unhashed = |_| UserSpec { password_hash: Some("new".into()), ..wanted.spec.clone() };
+        let (was, is) = (before.spec(), spec_to_store(self, wanted).unwrap_or_else(unhashed));
+        if was == is {
+            return Ok(Difference::default());
+        }
+        let fields =
+            change::changes(Some(&was.fields()), Some(&is.fields())).into_iter().map(|one| one.field).collect();
+        let after = before.with(is, before.account);
+        let cuts = narrowing::reason(before, &after, wall, self.feature_level()).is_some();
+        Ok(Difference { fields, cuts: cuts || narrowing::lowers_sessions(before, &after) })
+    }
+}
+
+/// The stored hash stays while the source's text is the one that it was made of: it may have been upgraded since, and the old one would
+/// cut the user's sessions.
+pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
+    let has_it = |user: &User| {
+        let origin = state.origin(&user.username);
+        origin.is_some_and(|origin| origin.password == wanted.password && user.credential_revision <= origin.revision)
+    };
+    match state.users.get(&wanted.username).filter(|user| has_it(user)) {
+        Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..wanted.spec.clone() }),
+        None if wanted.password.is_some() == wanted.spec.password_hash.is_some() => Ok(wanted.spec.clone()),
+        None => Err(validate::invalid("password", "a new one needs its hash and its mark")),
+    }
+}

@@ -1,0 +1,90 @@
+//! Undoes a run in slices: deletes the users that it created, puts back those that it changed, leaves what was edited by hand since.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::apply::{Scope, account, change_user, delete_user};
+use crate::command::DeleteUser;
+use crate::event::RunMoment;
+use crate::{Before, Done, Origin, Phase, Reply, Source, Standing, User};
+
+/// A slice takes no further user beyond so many rows. One without sessions touches fewer than 100.
+const SLICE_ROWS: u64 = 1_800;
+
+pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Reply {
+    let (all, mut after) = match &source.phase {
+        Phase::Undone if !all || scope.state.imported_count(&source.name) == 0 => return Ok(Done::Nothing),
+        Phase::Undoing { all: was_all, after } if *was_all || !all => (*was_all, after.clone()),
+        _ => {
+            (source.counts.undone, source.counts.left) = (0, 0);
+            (all, None)
+        }
+    };
+    let (begun, mut nodes) = (scope.meter.rows(), BTreeSet::new());
+    loop {
+        let Some(origin) = scope.state.origins_after(after.as_ref()).next().cloned() else {
+            let follows = if all { 0 } else { source.follows };
+            super::tell(scope, Source { phase: Phase::Undone, follows, ..source }, RunMoment::Undone)?;
+            break;
+        };
+        let is_meant = origin.source == source.name && (all || origin.run == source.run);
+        // Cutting a user's sessions may take all the rows of a command.
+        let has_sessions = is_meant && scope.state.slots_in_use(&origin.username) > 0;
+        if scope.meter.rows() - begun > if has_sessions { 0 } else { SLICE_ROWS } {
+            scope.put(Source { phase: Phase::Undoing { all, after }, ..source });
+            break;
+        }
+        scope.meter.touch(1);
+        if is_meant && let Some(Done::Revoked { nodes: cut, .. }) = one(scope, &mut source, &origin, all) {
+            nodes.extend(cut);
+        }
+        after = Some(origin.username.clone());
+    }
+    Ok(Done::Revoked { revision: scope.index, nodes: nodes.into_iter().collect() })
+}
+
+/// `None`: the user is left as it is.
+fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -> Option<Done> {
+    let user = scope.get::<User>(&origin.username).filter(|user| user.revision == origin.revision);
+    let done = user.and_then(|user| match &origin.before {
+        _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
+        before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, &user),
+        Some(before) if !all || before.standing == Standing::MadeByHand => put_back(scope, origin, &user, before),
+        _ => None,
+    });
+    if all {
+        scope.remove::<Origin>(&origin.username);
+    }
+    *if done.is_some() { &mut source.counts.undone } else { &mut source.counts.left } += 1;
+    done
+}
+
+/// Nobody has seen the user: nothing is cut, and its home was never its own.
+fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> Done {
+    scope.remove::<Origin>(&user.username);
+    scope.remove::<User>(&user.username);
+    scope.without_events(|scope| account::user_changed(scope, Some(user), None));
+    source.counts.hidden -= 1;
+    Done::Nothing
+}
+
+fn delete(scope: &mut Scope<'_>, user: &User) -> Option<Done> {
+    scope.remove::<Origin>(&user.username);
+    let delete = DeleteUser { username: user.username.clone(), expected_revision: None };
+    scope.without_events(|scope| delete_user::apply(scope, &delete)).ok()
+}
+
+fn put_back(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &Before) -> Option<Done> {
+    let mut spec = before.spec.clone();
+    if before.kept_password {
+        spec.password_hash.clone_from(&user.password_hash);
+    }
+    let done = change_user::apply(scope, user, spec).ok()?;
+    let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
+    match before.standing {
+        Standing::MadeByHand => _ = scope.remove::<Origin>(&user.username),
+        Standing::InStep => scope.put(as_before(scope.state.user(&user.username)?.revision)),
+        _ => scope.put(as_before(0)),
+    }
+    Some(done)
+}

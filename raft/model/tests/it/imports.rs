@@ -1,0 +1,207 @@
+//! Imports: all or none is seen, steps may come twice, an undo puts back what was there.
+
+use flotilla_model::command::*;
+use flotilla_model::*;
+
+use crate::world::{World, kept, name, open_many, spec};
+
+const OLD_HASH: &str = "$1$old";
+
+fn world() -> World {
+    let mut world = World::new(3);
+    world.run(Command::RaiseFeatureLevel(IMPORTS)).unwrap();
+    world
+}
+
+fn user(username: &str) -> ImportedUser {
+    let spec = UserSpec { password_hash: Some(OLD_HASH.into()), quota_size: 100, ..spec(username) };
+    ImportedUser { username: name(username), spec, password: Some([1; 16]) }
+}
+
+fn batch(number: usize) -> RunStep {
+    RunStep::Stage((0..STAGED_AT_ONCE).map(|at| user(&format!("u{number}-{at}"))).collect())
+}
+
+impl World {
+    fn source(&self) -> &Source {
+        self.state.source(&kept("old")).unwrap()
+    }
+
+    fn begin(&mut self, plan: u8, to_create: u64) -> Reply {
+        let follows = self.state.source(&kept("old")).map_or(0, |source| source.standing_run());
+        self.run(Command::BeginRun(BeginRun {
+            source: kept("old"),
+            plan: [plan; 32],
+            follows,
+            to_create,
+            sealed_key: vec![1],
+        }))
+    }
+
+    /// Behind each step the invariants hold, and a node that starts from a snapshot has the same state.
+    fn step(&mut self, step: RunStep) -> Reply {
+        let reply = self.run(Command::AdvanceRun(AdvanceRun { source: kept("old"), run: self.source().run, step }));
+        invariant::check_all(&self.state).unwrap();
+        assert!(State::from_snapshot(self.state.to_snapshot()).unwrap() == self.state);
+        reply
+    }
+
+    fn import(&mut self, new: &[&str], changed: Vec<ImportedUser>) {
+        self.begin(self.index as u8, new.len() as u64).unwrap();
+        self.step(RunStep::Stage(new.iter().map(|name| user(name)).collect())).unwrap();
+        self.step(RunStep::Show).unwrap();
+        for user in changed {
+            let revision = self.state.user(&user.username).unwrap().revision;
+            let change = RunStep::Change { user: Box::new(user), revision };
+            self.step(change.clone()).unwrap();
+            assert_eq!(self.step(change), Ok(Done::Nothing));
+        }
+        self.step(RunStep::Finish).unwrap();
+    }
+
+    fn undo(&mut self, all: bool) {
+        assert!((0..20).any(|_| self.step(RunStep::Undo { all }) == Ok(Done::Nothing)), "it ends");
+    }
+
+    fn specs(&self) -> Vec<(Username, UserSpec)> {
+        self.state.users_after(None).map(|user| (user.username.clone(), user.spec())).collect()
+    }
+
+    fn upgrade(&mut self, username: &str, was: &str, now: &str) {
+        self.run(Command::UpgradePassword(UpgradePassword::new(PasswordOwner::User(name(username)), was, now.into())))
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_run_that_is_cut_behind_any_step_shows_all_or_none_and_goes_on_or_leaves_nothing() {
+    let steps = [batch(0), batch(1), batch(2), RunStep::Show, RunStep::Finish];
+    for (cut, goes_on) in (0..=steps.len()).flat_map(|cut| [(cut, true), (cut, false)]) {
+        let mut world = world();
+        let events = world.state.last_event_number();
+        let begun = world.begin(1, 300);
+        steps[..cut].iter().for_each(|step| _ = world.step(step.clone()).unwrap());
+        assert_eq!(world.specs().len(), if cut > 3 { 300 } else { 0 });
+        if goes_on {
+            assert_eq!(world.begin(1, 300), begun);
+            steps.iter().for_each(|step| _ = world.step(step.clone()).unwrap());
+            assert_eq!((world.specs().len(), world.state.last_event_number()), (300, events + 3));
+        } else {
+            world.undo(false);
+            assert!(world.step(batch(0)).is_err(), "a step that comes late");
+            assert_eq!((world.state.hashes_of_users().len(), world.state.accounts().count()), (0, 0));
+            assert!(world.state.last_event_number() <= events + 4);
+        }
+    }
+}
+
+#[test]
+fn a_staged_user_holds_its_name_and_is_nobody_yet() {
+    let mut world = world();
+    world.create("taken", spec("elsewhere"));
+    world.begin(1, 2).unwrap();
+    let staged = world.step(RunStep::Stage(vec![user("ann"), user("taken")]));
+    assert!(matches!(staged, Ok(Done::StagedUpTo { username, .. }) if username == name("taken")));
+    let (Command::OpenSession(open), at) = (world.open_command("taken"), world.index) else { unreachable!() };
+    let (id, open) =
+        (world.id(1), OpenSession { username: name("ann"), incarnation: at, credential_revision: at, ..open });
+    let nobody = Err(Refusal::UserNotFound { username: name("ann") });
+    assert_eq!(world.run_as(id, Command::OpenSession(open)), nobody);
+    assert_eq!(world.update("ann", UserPatch::default()), nobody);
+    let by_hand = world.run(Command::CreateUser(CreateUser { username: name("ann"), spec: spec("x") }));
+    assert!(matches!(by_hand, Err(Refusal::Import(ImportRefusal::BeingImported { .. }))));
+    assert_eq!(world.step(RunStep::Show), Err(ImportRefusal::NotShown { staged: 1, of: 2 }.into()));
+    assert_eq!(world.begin(2, 1), Err(ImportRefusal::RunOpen { name: kept("old") }.into()));
+}
+
+#[test]
+fn an_upgraded_password_is_no_change_to_sessions_revisions_or_the_next_run() {
+    let mut world = world();
+    world.import(&["ann"], vec![]);
+    let session = world.open(1, "ann").unwrap();
+    let before = User::clone(world.state.user(&name("ann")).unwrap());
+    world.upgrade("ann", OLD_HASH, "$argon2id$first");
+    assert!(world.last.events.is_empty());
+    world.upgrade("ann", OLD_HASH, "$argon2id$second");
+    let password_hash = Some("$argon2id$first".to_owned());
+    assert_eq!(**world.state.user(&name("ann")).unwrap(), User { password_hash: password_hash.clone(), ..before });
+    assert_eq!(world.state.judge_import(&user("ann"), WallTime(0)), Ok(Difference::default()));
+    let mut described = user("ann");
+    described.spec.description = "new".into();
+    world.import(&[], vec![described]);
+    world.undo(false);
+    assert_eq!((world.cut(session), &world.specs()[0].1.password_hash), (None, &password_hash));
+    let other = world.state.judge_import(&ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
+    assert_eq!(other, Ok(Difference { fields: vec!["password".into()], cuts: true }));
+}
+
+#[test]
+fn an_undo_puts_back_what_was_there_and_leaves_edits_by_hand() {
+    let mut world = world();
+    world.create("own", spec("own"));
+    world.import(&["ann", "bob"], vec![]);
+    let before = world.specs();
+    world.import(
+        &["cid"],
+        vec![ImportedUser { spec: spec("moved"), password: Some([2; 16]), ..user("ann") }, user("own")],
+    );
+    // As many as are cut one by one: apply asserts the bound on rows.
+    ["ann", "cid"].into_iter().for_each(|user| open_many(&mut world, user, 360, |_| {}));
+    world.undo(false);
+    assert_eq!(world.specs(), before);
+    assert!(world.state.live_sessions().all(|session| world.cut(session.id).is_some()));
+    world.update("bob", UserPatch { max_sessions: Some(3), ..UserPatch::default() }).unwrap();
+    let standings = ["ann", "bob", "cid", "own"].map(|user| world.state.standing(&kept("old"), &name(user)));
+    assert_eq!(standings, [Standing::InStep, Standing::EditedByHand, Standing::Free, Standing::MadeByHand]);
+    world.undo(true);
+    assert_eq!(Vec::from_iter(world.specs().into_iter().map(|user| user.0)), ["bob", "own"].map(name));
+    assert_eq!((world.source().counts.undone, world.source().counts.left), (1, 1));
+}
+
+/// Three users at any of three depths, in any order.
+#[test]
+fn only_a_reader_without_a_quota_stands_above_a_quota() {
+    let kinds = (0..12).map(|n| (["a", "a/b", "a/b/c"][n / 4], n & 1 == 1, n & 2 == 2)).collect::<Vec<_>>();
+    let spec_of = |(home, limited, writes): (&str, bool, bool)| UserSpec {
+        quota_size: limited.into(),
+        permissions: [
+            ("/".into(), vec![Permission::List]),
+            ("/in".into(), Vec::from_iter(writes.then_some(Permission::Delete))),
+        ]
+        .into(),
+        ..spec(home)
+    };
+    let above =
+        |outer: (&str, bool, bool), inner: (&str, bool, bool)| outer.0 < inner.0 && (outer.1 || inner.1 && outer.2);
+    for picks in (0..12 * 12 * 12).map(|n| [n / 144, n / 12 % 12, n % 12]) {
+        let (mut world, mut there) = (world(), Vec::new());
+        for (username, kind) in ["x", "y", "z"].into_iter().zip(picks.map(|pick| kinds[pick])) {
+            // As a reader first, where that fits: a later right or quota is judged too.
+            let made = world.run(Command::CreateUser(CreateUser {
+                username: name(username),
+                spec: spec_of((kind.0, false, false)),
+            }));
+            let replace = ReplaceUser {
+                username: name(username),
+                expected_revision: None,
+                spec: spec_of(kind),
+                keep_password: false,
+            };
+            let fits = there.iter().all(|other| !above(*other, kind) && !above(kind, *other));
+            assert_eq!(world.run(Command::ReplaceUser(replace)).is_ok(), fits, "{kind:?} beside {there:?}");
+            there.extend(made.ok().map(|_| if fits { kind } else { (kind.0, false, false) }));
+            invariant::check_all(&world.state).unwrap();
+        }
+    }
+}
+
+#[test]
+fn what_an_older_member_could_not_read_or_verify_waits_for_the_level() {
+    let create = |username, spec| {
+        Command::CreateUser(CreateUser { username: name(username), spec }).needs_level().map(|need| need.0)
+    };
+    assert_eq!(create("ann", spec("a")), None);
+    assert_eq!(create("zoë", spec("a")), Some(IMPORTS));
+    assert_eq!(create("ann", user("ann").spec), Some(IMPORTS));
+    assert_eq!(create("ann", UserSpec { role: Some(kept("far east")), ..spec("a") }), Some(IMPORTS));
+}

@@ -1,0 +1,94 @@
+//! Where a source hands in its table: binds the mapping to the columns, then passes each row on.
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::fields::{self, FIELDS, Field, Type};
+use crate::mapping::{Mapping, Rule};
+use crate::row::{Bound, Mapper, Outcome, Row};
+
+/// How a source was read.
+#[derive(Debug, Default)]
+pub struct Layout {
+    /// With all that was guessed.
+    pub mapping: Mapping,
+    pub unused_columns: Vec<String>,
+    /// What the source holds beside its users.
+    pub notes: Vec<String>,
+}
+
+pub(crate) struct Intake<'a> {
+    pub layout: Layout,
+    mapper: Mapper,
+    take: &'a mut dyn FnMut(Row) -> Result<()>,
+}
+
+impl<'a> Intake<'a> {
+    pub fn new(mapping: Mapping, take: &'a mut dyn FnMut(Row) -> Result<()>) -> Self {
+        Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), take }
+    }
+
+    /// `known`: what is known of such a source; the operator's word goes before it.
+    pub fn begin(&mut self, columns: &[impl AsRef<str>], known: Mapping) -> Result<()> {
+        let columns: Vec<String> = columns.iter().map(|column| column.as_ref().to_owned()).collect();
+        let mut mapping = std::mem::take(&mut self.layout.mapping).over(known);
+        if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
+            bail!("{unknown:?} is no field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
+        }
+        let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
+        let free: Vec<String> = columns.iter().filter(|column| !is_named(column)).cloned().collect();
+        for field in FIELDS.iter().filter(|field| !mapping.leaves_behind(field.name)) {
+            let Some(rule) = completed(field, mapping.fields.get(field.name), &free) else { continue };
+            let at = rule.column.as_ref().map(|name| position(&columns, name).context(field.name)).transpose()?;
+            self.mapper.fields.push(Bound { field, rule, at });
+        }
+        mapping.fields =
+            self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
+        ensure!(
+            mapping.fields.contains_key("username"),
+            "which column holds the names? Say --field username=COLUMN, with one of: {}",
+            columns.join(", ")
+        );
+        let unserved = mapping.unserved.iter().filter(|name| !mapping.leaves_behind(name));
+        self.mapper.unserved =
+            unserved.filter_map(|name| Some((name.clone(), position(&columns, name).ok()?))).collect();
+        let unused = columns.into_iter().enumerate().filter(|(at, name)| !self.mapper.reads(*at) && !name.is_empty());
+        self.layout.unused_columns = unused.map(|(_, name)| name).collect();
+        self.layout.mapping = mapping;
+        Ok(())
+    }
+
+    /// A cell for each column; NULL is empty.
+    pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
+        let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
+        (self.take)(self.mapper.row(&self.layout.mapping, number, &cells))
+    }
+
+    /// A row that its source has judged already. Only its name is read, where it has one.
+    pub fn left(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
+        // A line that did not split may hold a password.
+        let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
+        (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
+    }
+}
+
+/// `None`: the source has nothing for this field.
+fn completed(field: &Field, said: Option<&Rule>, columns: &[String]) -> Option<Rule> {
+    let mut rule = said.cloned().unwrap_or_default();
+    if rule.column.is_none() && rule.value.is_none() {
+        rule.column = Some(field.guess(columns)?.clone());
+    }
+    if field.read_as == Type::Size && rule.unit.is_none() {
+        rule.unit = rule.column.as_deref().and_then(fields::unit_in).map(Into::into);
+    }
+    Some(rule)
+}
+
+fn position(columns: &[String], name: &str) -> Result<usize> {
+    let found: Vec<usize> =
+        (0..columns.len()).filter(|at| fields::plain(&columns[*at]) == fields::plain(name)).collect();
+    match found[..] {
+        [at] => Ok(at),
+        [] => bail!("there is no column {name:?}, only: {}", columns.join(", ")),
+        _ => bail!("several columns are called {name:?}: rename all but one"),
+    }
+}

@@ -1,0 +1,171 @@
+//! The plan file: JSON lines. A head, an entry for each row, then the summary with the SHA-256 of all before it.
+//! It holds hashes of passwords, so only its owner reads it. It gets its name when it is whole.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
+use tempfile::NamedTempFile;
+
+use crate::summary::Summary;
+
+/// The first line, with the form's version.
+const MARK: &str = "{\"flotilla_plan\":1}\n";
+/// How an entry's line begins.
+const ENTRY: &str = "{\"row\":";
+
+/// For which cluster, source and moment the plan holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Head {
+    pub source: String,
+    pub cluster_id: String,
+    pub follows: u64,
+    #[serde(with = "hex")]
+    pub sealed_key: Vec<u8>,
+    pub skip_refused: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    Refused,
+    /// Made, edited or deleted by hand, or of another source: left alone
+    Conflict,
+    /// No longer at the source
+    Disable,
+    Change,
+    Create,
+    Skipped,
+    Unchanged,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Entry {
+    /// `None`: the source has no row of this user.
+    pub row: Option<u64>,
+    pub username: String,
+    pub verdict: Verdict,
+    pub reason: String,
+    /// Of the user that is changed.
+    pub revision: u64,
+    #[serde(with = "hex")]
+    pub password_mark: Vec<u8>,
+    /// What is written.
+    pub user: Option<Box<RawValue>>,
+}
+
+impl Entry {
+    pub fn new(row: Option<u64>, username: String, verdict: Verdict, reason: String) -> Entry {
+        Entry { row, username, verdict, reason, revision: 0, password_mark: Vec::new(), user: None }
+    }
+}
+
+pub(crate) fn write_line(out: &mut impl Write, value: &impl Serialize) -> Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(value)?;
+    line.push(b'\n');
+    out.write_all(&line)?;
+    Ok(line)
+}
+
+/// The folder that a file lies in.
+pub fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."))
+}
+
+pub struct Writer {
+    out: BufWriter<NamedTempFile>,
+    digest: Sha256,
+    path: PathBuf,
+}
+
+impl Writer {
+    /// It will replace an earlier plan, and no other file.
+    pub fn create(path: &Path, head: &Head) -> Result<Writer> {
+        let may_go = |found: std::fs::Metadata| found.is_file() && (found.len() == 0 || behind_mark(path).is_ok());
+        ensure!(
+            path.metadata().ok().is_none_or(may_go),
+            "{} is there and is no plan: give another --plan",
+            path.display()
+        );
+        let mut out = BufWriter::new(NamedTempFile::with_prefix_in(".plan-", folder_of(path))?);
+        out.write_all(MARK.as_bytes())?;
+        let digest = Sha256::new_with_prefix(write_line(&mut out, head)?);
+        Ok(Writer { out, digest, path: path.to_owned() })
+    }
+
+    pub fn add(&mut self, entry: &Entry, summary: &mut Summary) -> Result<()> {
+        *summary.counts.entry(entry.verdict).or_default() += 1;
+        write_line(&mut self.out, entry).map(|line| self.digest.update(line))
+    }
+
+    pub fn finish(mut self, summary: &Summary) -> Result<Plan> {
+        self.digest.update(write_line(&mut self.out, summary)?);
+        write_line(&mut self.out, &hex::encode(self.digest.finalize()))?;
+        let file = self.out.into_inner()?;
+        file.as_file().sync_all()?;
+        file.persist(&self.path)?;
+        Plan::open(&self.path)
+    }
+}
+
+/// A plan that is whole and as it was written. It stays the same when another takes its name.
+pub struct Plan {
+    pub head: Head,
+    pub summary: Summary,
+    pub digest: [u8; 32],
+    file: File,
+}
+
+impl Plan {
+    pub fn open(path: &Path) -> Result<Plan> {
+        behind_mark(path).and_then(Plan::read).with_context(|| path.display().to_string())
+    }
+
+    fn read(file: File) -> Result<Plan> {
+        let (mut digest, mut others) = (Sha256::new(), Vec::new());
+        for line in BufReader::new(&file).lines() {
+            let line = line?;
+            if others.len() < 2 {
+                digest.update(&line);
+                digest.update("\n");
+            }
+            if others.len() < 4 && (others.len() != 1 || !line.starts_with(ENTRY)) {
+                others.push(line);
+            }
+        }
+        let digest: [u8; 32] = digest.finalize().into();
+        match &others[..] {
+            [head, summary, written] if written.trim_matches('"') == hex::encode(digest) => {
+                Ok(Plan { head: serde_json::from_str(head)?, summary: serde_json::from_str(summary)?, digest, file })
+            }
+            _ => bail!("the plan was cut off or edited: make a new one"),
+        }
+    }
+
+    /// Those with one of these verdicts; with none, all. One reader at a time.
+    pub fn entries(&self, verdicts: &[Verdict]) -> Result<impl Iterator<Item = Result<Entry>>> {
+        (&self.file).rewind()?;
+        let wanted = |line: std::io::Result<String>| {
+            let entry: Option<Entry> = Some(line?)
+                .filter(|line| line.starts_with(ENTRY))
+                .map(|line| serde_json::from_str(&line))
+                .transpose()?;
+            Ok(entry.filter(|entry| verdicts.is_empty() || verdicts.contains(&entry.verdict)))
+        };
+        Ok(BufReader::new(&self.file).lines().map(wanted).filter_map(Result::transpose))
+    }
+}
+
+fn behind_mark(path: &Path) -> Result<File> {
+    let (mut file, mut mark) = (File::open(path)?, [0; MARK.len()]);
+    ensure!(
+        file.read_exact(&mut mark).is_ok() && mark == MARK.as_bytes(),
+        "it is no plan of this version of `flotilla import`"
+    );
+    Ok(file)
+}

@@ -1,0 +1,229 @@
+//! Makes a user of a row, in the form that the REST interface takes, or says why not.
+
+use anyhow::{Context, Result, bail, ensure};
+use flotilla_auth::name;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::fields::{Field, Type};
+use crate::mapping::{Mapping, Rule};
+use crate::value::{self, date, home, keys, number, password, sftpgo};
+
+/// A user is sent to a node in one message, with others.
+const MOST_BYTES: usize = 256 << 10;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Row {
+    /// Its line in a file, or its place in a table, from 1.
+    pub number: u64,
+    pub username: String,
+    pub outcome: Outcome,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub enum Outcome {
+    User(User),
+    Refused(String),
+    /// It is no user at the source either.
+    Skipped(String),
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct User {
+    /// An object with all but the password.
+    json: String,
+    pub password: Option<Password>,
+    /// `None`: where the cluster puts users of whom nothing is said.
+    pub home: Option<String>,
+    pub(crate) has_quota: bool,
+    pub(crate) writes: bool,
+    /// What was left behind.
+    pub notes: Vec<String>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub enum Password {
+    Hash(String),
+    /// Never written anywhere.
+    Clear(#[serde(skip)] String),
+}
+
+impl std::fmt::Debug for Password {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Password")
+    }
+}
+
+impl Password {
+    /// Changes when the source's text does, or what it is taken for.
+    pub fn digest(&self) -> Vec<u8> {
+        let (kind, text) = match self {
+            Password::Hash(text) => ("hash ", text),
+            Password::Clear(text) => ("clear ", text),
+        };
+        Sha256::new_with_prefix(kind).chain_update(text).finalize().to_vec()
+    }
+}
+
+impl User {
+    /// With the password, if that is a hash.
+    pub fn json(&self) -> String {
+        match &self.password {
+            Some(Password::Hash(hash)) => format!("{{\"password\":{},{}", json!(hash), &self.json[1..]),
+            _ => self.json.clone(),
+        }
+    }
+}
+
+impl Row {
+    pub(crate) fn new(number: u64, name: &[u8], outcome: Outcome) -> Row {
+        let typed = String::from_utf8_lossy(name);
+        let username = name::username(typed.trim()).map_or_else(|_| typed.chars().take(64).collect(), String::from);
+        Row { number, username, outcome }
+    }
+}
+
+/// A field with its column.
+pub(crate) struct Bound {
+    pub field: &'static Field,
+    pub rule: Rule,
+    pub at: Option<usize>,
+}
+
+impl Bound {
+    fn cell<'a>(&'a self, cells: &[&'a [u8]]) -> &'a [u8] {
+        let own = self.at.map(|at| cells[at]).filter(|cell| !cell.trim_ascii().is_empty());
+        own.unwrap_or_else(|| self.rule.value.as_deref().unwrap_or_default().as_bytes())
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Mapper {
+    /// The name comes first.
+    pub fields: Vec<Bound>,
+    pub unserved: Vec<(String, usize)>,
+}
+
+impl Mapper {
+    pub fn reads(&self, column: usize) -> bool {
+        self.fields.iter().any(|bound| bound.at == Some(column)) || self.unserved.iter().any(|(_, at)| *at == column)
+    }
+
+    pub fn row(&self, mapping: &Mapping, number: u64, cells: &[&[u8]]) -> Row {
+        let outcome =
+            self.outcome(mapping, cells).unwrap_or_else(|error| Outcome::Refused(shortened(format!("{error:#}"))));
+        Row::new(number, self.fields[0].cell(cells), outcome)
+    }
+
+    fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {
+        let record = json!({"permissions": {"/": ["*"]}});
+        let mut draft =
+            Draft { mapping, name: String::new(), record, keys: Vec::new(), is_deleted: false, user: User::default() };
+        for bound in &self.fields {
+            draft.take(bound, bound.cell(cells)).context(bound.field.name)?;
+            if draft.is_deleted {
+                return Ok(Outcome::Skipped("deleted at the source".into()));
+            }
+        }
+        let set = self.unserved.iter().filter(|(_, at)| value::is_set(&String::from_utf8_lossy(cells[*at])));
+        let set = Vec::from_iter(set.map(|(name, _)| name.as_str())).join(",");
+        ensure!(set.is_empty(), "{set}: not served in this version; `--without {set}` brings the user all the same");
+        draft.finish().map(Outcome::User)
+    }
+}
+
+/// Reasons quote cells, and a cell may be long.
+fn shortened(mut reason: String) -> String {
+    reason.truncate(reason.floor_char_boundary(500));
+    reason
+}
+
+struct Draft<'a> {
+    mapping: &'a Mapping,
+    name: String,
+    record: Value,
+    keys: Vec<String>,
+    is_deleted: bool,
+    user: User,
+}
+
+impl Draft<'_> {
+    fn take(&mut self, Bound { field, rule, .. }: &Bound, cell: &[u8]) -> Result<()> {
+        ensure!(cell.len() <= MOST_BYTES, "it is longer than 256 KiB");
+        let text = || std::str::from_utf8(cell).map(str::trim).ok().context("it is not UTF-8");
+        let unit = rule.unit.as_deref();
+        match field.read_as {
+            Type::Name => self.name = name::username(text()?).map_err(|error| anyhow::anyhow!(error.reason))?.into(),
+            Type::Deleted if rule.yes.is_empty() => self.is_deleted = value::is_set(text()?),
+            Type::Deleted => self.is_deleted = value::is_yes(text()?, &rule.yes)?,
+            Type::Password => self.password(cell)?,
+            Type::Keys => self.keys = keys::of_cell(text()?)?,
+            Type::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
+            Type::Enabled => self.disable_if(!value::is_enabled(text()?, &rule.yes)?),
+            Type::Disabled => self.disable_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
+            Type::Date => self.set(field, date::read(text()?, unit, self.mapping.date_order)?),
+            Type::Count => self.set(field, number::count(text()?)?),
+            Type::Size => self.set(field, number::size(text()?, unit)?),
+            Type::Rate => self.set(field, number::rate(text()?, unit)?),
+            Type::Permissions => self.set(field, sftpgo::permissions(text()?)?),
+            Type::Filesystem => sftpgo::local_only(text()?)?,
+            Type::Filters => self.set(field, sftpgo::filters(text()?, self.mapping)?),
+            Type::Addresses => self.addresses(field, value::words(text()?)?),
+            Type::Text => self.set(field, text()?),
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, field: &Field, value: impl Into<Value>) {
+        let value = value.into();
+        if !(value.is_null() || value == 0 || value == "") {
+            self.record[field.name] = value;
+        }
+    }
+
+    fn disable_if(&mut self, is_disabled: bool) {
+        if is_disabled {
+            self.record["status"] = 0.into();
+        }
+    }
+
+    fn addresses(&mut self, field: &Field, networks: Vec<String>) {
+        let allows_all = field.name == "allowed_ip" && networks == ["*"];
+        if !networks.is_empty() && !allows_all {
+            self.record["filters"][field.name] = networks.into();
+        }
+    }
+
+    fn password(&mut self, cell: &[u8]) -> Result<()> {
+        match password::read(cell, &self.mapping.password_formats) {
+            Ok(password) => self.user.password = password,
+            Err(why) if self.mapping.no_password_for_unknown => {
+                self.user.notes.push(format!("password left behind: {why}"))
+            }
+            Err(why) => bail!("{why} (--no-password-for-unknown brings the user without it)"),
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Result<User> {
+        let Draft { mapping, name, mut record, mut keys, mut user, .. } = self;
+        if let Some(template) = &mapping.keys {
+            keys.extend(keys::at(template.replace("%username%", &name).as_ref())?);
+        }
+        let keys = keys::usable(&keys, &mut user.notes);
+        if !keys.is_empty() {
+            record["public_keys"] = keys.into();
+        } else if user.password.is_none() {
+            user.notes.push("cannot log in: neither password nor key".into());
+        }
+        if let Some(home) = &user.home {
+            record["home_dir"] = home.as_str().into();
+        }
+        record["username"] = name.into();
+        let json = record.to_string();
+        ensure!(json.len() <= MOST_BYTES, "the user is longer than 256 KiB");
+        let has_quota = record.get("quota_size").or(record.get("quota_files")).is_some();
+        Ok(User { json, has_quota, writes: sftpgo::allow_changes(&record["permissions"]), ..user })
+    }
+}

@@ -1,0 +1,107 @@
+//! CSV as spreadsheets save it: any separator, titles above the header, empty rows and columns.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
+
+use super::file::{self, MOST_BYTES};
+use crate::fields::{FIELDS, plain};
+use crate::intake::Intake;
+use crate::mapping::Mapping;
+use crate::row::Outcome;
+
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// Lines among which the header is looked for.
+const HEAD_LINES: usize = 20;
+const MOST_COLUMNS: usize = 20_000;
+
+pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
+    let mut lines = file::lines(path, &intake.layout.mapping)?
+        .map(|line| line.and_then(|(number, line)| Ok((number, file::utf8(number, line)?))));
+    let head: Vec<(u64, String)> = lines.by_ref().take(HEAD_LINES).collect::<Result<_>>()?;
+    let (at, separator, header) = header(&head, &intake.layout.mapping).context("it is empty")?;
+    intake.begin(&header, Mapping::default())?;
+    let named = header.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    let mut lines = head.into_iter().skip(at + 1).map(Ok).chain(lines);
+    let mut records = Records::new(separator);
+    while let Some((number, cells)) = records.next(&mut lines)? {
+        let are_empty = |cells: &[String]| cells.iter().all(String::is_empty);
+        if are_empty(&cells) || cells == header {
+            continue;
+        }
+        if cells.len() >= named && are_empty(cells.get(header.len()..).unwrap_or_default()) {
+            intake.row(number, &cells)?;
+        } else {
+            let why = format!("{} cells, where the header has {}", cells.len(), header.len());
+            intake.left(number, &cells, Outcome::Refused(why))?;
+        }
+    }
+    Ok(())
+}
+
+/// The line and the separator that give most known columns, else most columns; the first of those.
+fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<String>)> {
+    let tries = head.iter().enumerate().flat_map(|(at, line)| SEPARATORS.map(|separator| (at, separator, line)));
+    let split = tries.filter_map(|(at, separator, line)| {
+        let (_, cells) = Records::new(separator).next(&mut [Ok(line.clone())].into_iter()).ok()??;
+        Some((at, separator, cells))
+    });
+    split.min_by_key(|(at, _, cells)| {
+        let said = mapping.fields.values().filter_map(|rule| rule.column.as_deref());
+        let said = said.filter(|column| cells.iter().any(|cell| plain(cell) == plain(column))).count();
+        let known = FIELDS.iter().filter(|field| field.guess(cells).is_some()).count();
+        // A row's "active" is no header. Without a column of names the first line is shown, and not one with a password.
+        let has_names = said > 0 || FIELDS[0].guess(cells).is_some();
+        (std::cmp::Reverse(if has_names { said + known } else { 0 }), *at, std::cmp::Reverse(cells.len()))
+    })
+}
+
+/// Records of whole lines. Their numbers are the editor's, and a quote that is never closed is an error and not one long cell.
+struct Records {
+    reader: Reader,
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+impl Records {
+    fn new(separator: u8) -> Records {
+        Records {
+            reader: ReaderBuilder::new().delimiter(separator).build(),
+            bytes: vec![0; MOST_BYTES],
+            ends: vec![0; MOST_COLUMNS],
+        }
+    }
+
+    fn next(&mut self, lines: &mut impl Iterator<Item = Result<(u64, String)>>) -> Result<Option<(u64, Vec<String>)>> {
+        let (mut first, mut bytes, mut cells) = (None, 0, 0);
+        for line in lines {
+            let (number, line) = line?;
+            if first.is_none() && line.is_empty() {
+                continue;
+            }
+            let first = *first.get_or_insert(number);
+            let (result, _, more_bytes, more_cells) =
+                self.reader.read_record((line + "\n").as_bytes(), &mut self.bytes[bytes..], &mut self.ends[cells..]);
+            (bytes, cells) = (bytes + more_bytes, cells + more_cells);
+            if result == ReadRecordResult::Record {
+                return Ok(Some((first, self.cells(cells))));
+            }
+            ensure!(
+                result == ReadRecordResult::InputEmpty,
+                "line {first}: more than 1 MiB or {MOST_COLUMNS} cells; is a quote not closed?"
+            );
+        }
+        first.map_or(Ok(None), |first| bail!("line {first}: a quote is not closed"))
+    }
+
+    /// Exports write NULL in two ways.
+    fn cells(&self, count: usize) -> Vec<String> {
+        let starts = [0].iter().chain(&self.ends);
+        let cell = |(start, end): (&usize, &usize)| match String::from_utf8_lossy(&self.bytes[*start..*end]).trim() {
+            "NULL" | "\\N" => String::new(),
+            text => text.to_owned(),
+        };
+        starts.zip(&self.ends[..count]).map(cell).collect()
+    }
+}

@@ -1,0 +1,85 @@
+//! SFTPGo's JSON dump, a user at a time: a million are never in memory.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Value};
+
+use super::{Preset, file};
+use crate::fields::FIELDS;
+use crate::intake::Intake;
+
+/// Fields of a mapping that are none of SFTPGo's.
+const OURS: [&str; 4] = ["deleted", "disabled", "allowed_ip", "denied_ip"];
+const OTHER_RECORDS: [&str; 4] = ["admins", "roles", "groups", "folders"];
+
+pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
+    let mut known = Preset::Sftpgo.mapping();
+    // SFTPGo hashes what is no hash when it loads a dump.
+    known.password_formats.push(crate::mapping::PasswordFormat::Clear);
+    let fields = FIELDS.iter().map(|field| field.name).filter(|name| !OURS.contains(name)).chain(["deleted_at"]);
+    let columns: Vec<String> = fields.map(Into::into).chain(known.unserved.clone()).collect();
+    intake.begin(&columns, known)?;
+    let mut json = serde_json::Deserializer::from_reader(file::open(path, &intake.layout.mapping)?);
+    let mut dump = Dump { intake, columns, has_users: false };
+    dump.deserialize(&mut json)?;
+    ensure!(dump.has_users, "it has no list \"users\": is it a dump of SFTPGo?");
+    Ok(json.end()?)
+}
+
+struct Dump<'a, 'b> {
+    intake: &'a mut Intake<'b>,
+    columns: Vec<String>,
+    has_users: bool,
+}
+
+impl<'de> DeserializeSeed<'de> for &mut Dump<'_, '_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a dump, or its list of users")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut sections: A) -> Result<(), A::Error> {
+        while let Some(section) = sections.next_key::<String>()? {
+            if section == "users" {
+                sections.next_value_seed(&mut *self)?;
+            } else if !OTHER_RECORDS.contains(&section.as_str()) {
+                sections.next_value::<IgnoredAny>()?;
+            } else if sections.next_value::<Option<Vec<IgnoredAny>>>()?.is_some_and(|rows| !rows.is_empty()) {
+                self.intake
+                    .layout
+                    .notes
+                    .push(format!("the dump's {section} are not imported: POST /api/v2/loaddata takes them"));
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut users: A) -> Result<(), A::Error> {
+        self.has_users = true;
+        let mut number = 0;
+        while let Some(mut user) = users.next_element::<Map<String, Value>>()? {
+            number += 1;
+            // The first versions had no status.
+            user.entry("status").or_insert(1.into());
+            let cells = self.columns.iter().map(|column| match user.remove(column) {
+                None | Some(Value::Null) => String::new(),
+                Some(Value::String(text)) => text,
+                Some(other) => other.to_string(),
+            });
+            self.intake.row(number, &Vec::from_iter(cells)).map_err(A::Error::custom)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,65 @@
+//! Files of any size as people save them: as a stream of UTF-8, and line by line.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use encoding_rs::{Encoding, UTF_8};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use flotilla_auth::text;
+
+use crate::mapping::Mapping;
+
+/// Of a line, or of a record over several lines.
+pub(super) const MOST_BYTES: usize = 1 << 20;
+
+/// Bytes that claim to be UTF-8 pass as they are, so that damage is seen and not replaced.
+pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<>> {
+    let mut file = BufReader::new(File::open(path)?);
+    let head = file.fill_buf()?;
+    let is_packed = [&b"PK\x03\x04"[..], b"\xd0\xcf\x11\xe0", b"\x1f\x8b"].iter().any(|mark| head.starts_with(mark));
+    ensure!(!is_packed, "it is a workbook or an archive: save it as CSV, or unpack it");
+    let encoding = match &mapping.encoding {
+        Some(label) => Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is no encoding"))?,
+        None => text::encoding_of(head)?.0,
+    };
+    let mut decoding = DecodeReaderBytesBuilder::new();
+    decoding
+        .encoding(Some(encoding).filter(|encoding| *encoding != UTF_8))
+        .bom_override(true)
+        .utf8_passthru(true)
+        .strip_bom(true);
+    Ok(BufReader::new(decoding.build(file)))
+}
+
+/// Lines with their numbers, whether they end with LF, CR LF or CR.
+pub(super) fn lines(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item = Result<(u64, Vec<u8>)>> + use<>> {
+    let mut bytes = open(path, mapping)?.bytes().peekable();
+    let mut next = move |number: u64| {
+        let mut line = Vec::new();
+        while let Some(byte) = bytes.next().transpose()? {
+            if matches!(byte, b'\r' | b'\n') {
+                bytes.next_if(|next| byte == b'\r' && matches!(next, Ok(b'\n')));
+                return Ok(Some((number, line)));
+            }
+            ensure!(line.len() < MOST_BYTES, "line {number} is longer than 1 MiB");
+            line.push(byte);
+        }
+        Ok((!line.is_empty()).then_some((number, line)))
+    };
+    Ok((1..).map_while(move |number| next(number).transpose()))
+}
+
+/// The lines of an account file that are neither blank nor comments.
+pub(super) fn entries(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item = Result<(u64, String)>> + use<>> {
+    let says_nothing = |(_, line): &(u64, Vec<u8>)| matches!(line.trim_ascii(), [] | [b'#', ..]);
+    let said = lines(path, mapping)?.filter(move |line| !line.as_ref().is_ok_and(says_nothing));
+    Ok(said.map(|line| line.and_then(|(number, line)| Ok((number, utf8(number, line)?.trim().to_owned())))))
+}
+
+pub(super) fn utf8(number: u64, line: Vec<u8>) -> Result<String> {
+    String::from_utf8(line).map_err(|_| {
+        anyhow::anyhow!("{}, or say its encoding: --encoding windows-1252", text::NotText::Unmarked(number as usize))
+    })
+}

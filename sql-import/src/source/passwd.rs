@@ -1,0 +1,80 @@
+//! `passwd` with `shadow`, ProFTPD's `AuthUserFile` (7 fields each), and Pure-FTPd's `pureftpd.passwd` (18).
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+
+use super::file;
+use crate::intake::Intake;
+use crate::mapping::Mapping;
+use crate::row::Outcome;
+
+/// The seventh is the shell in the file, and comes from `shadow` here.
+const OF_SYSTEM: &str = "username password uid gid gecos home expires";
+const OF_PURE_FTPD: &str = "username password uid gid gecos home upload_bandwidth download_bandwidth upload_ratio download_ratio \
+    max_sessions quota_files quota_bytes allowed_local_ip denied_local_ip allowed_ip denied_ip hours";
+const KNOWN: &str = r#"
+    unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
+    fields = { expiration_date.unit = "days", upload_bandwidth.unit = "B", download_bandwidth.unit = "B" }
+"#;
+const NOBODY: u32 = 65_534;
+
+/// Hash and day of expiry, by name.
+type Shadow = HashMap<String, (String, String)>;
+
+pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mut Intake<'_>) -> Result<()> {
+    let mapping = &intake.layout.mapping;
+    let takes_passwords = !mapping.leaves_behind("password");
+    let shadow = shadow
+        .map(|path| read_shadow(path, mapping).with_context(|| path.display().to_string()))
+        .transpose()?
+        .unwrap_or_default();
+    let mut entries = file::entries(path, mapping)?.peekable();
+    let is_pure_ftpd = matches!(entries.peek(), Some(Ok((_, line))) if line.split(':').count() == 18);
+    let columns: Vec<&str> = if is_pure_ftpd { OF_PURE_FTPD } else { OF_SYSTEM }.split(' ').collect();
+    intake.begin(&columns, Mapping::built_in(KNOWN))?;
+    for entry in entries {
+        let (number, line) = entry?;
+        let mut cells: Vec<&str> = line.split(':').collect();
+        let lacks_shadow = takes_passwords && !shadow.contains_key(cells[0]);
+        if let Some(outcome) = no_user(&cells, columns.len(), min_uid, lacks_shadow) {
+            intake.left(number, &cells, outcome)?;
+            continue;
+        }
+        if !is_pure_ftpd {
+            (cells[1], cells[6]) = shadow.get(cells[0]).map_or((cells[1], ""), |(hash, expires)| (hash, expires));
+        }
+        cells[4] = cells[4].trim_end_matches(',');
+        intake.row(number, &cells)?;
+    }
+    Ok(())
+}
+
+fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) -> Option<Outcome> {
+    let is_of_system = |uid: &str| uid.parse().is_ok_and(|uid: u32| uid < min_uid || uid == NOBODY);
+    Some(match cells {
+        _ if cells.len() != expected => {
+            Outcome::Refused(format!("{} fields, where {expected} are expected", cells.len()))
+        }
+        // Virtual users have their hashes in this file, and often share the uid of a system account.
+        [_, "x" | "*", uid, ..] | ["root", _, uid, ..] if is_of_system(uid) => {
+            Outcome::Skipped("a system account (--min-uid)".into())
+        }
+        [_, "x", ..] if lacks_shadow => Outcome::Refused(
+            "password: its line of the shadow file is missing: say --shadow FILE, or --without password".into(),
+        ),
+        _ => return None,
+    })
+}
+
+fn read_shadow(path: &Path, mapping: &Mapping) -> Result<Shadow> {
+    let account = |(number, line): (u64, String)| {
+        let [name, hash, _, _, _, _, _, expires, _] = Vec::from_iter(line.split(':'))[..] else {
+            bail!("line {number} has not 9 fields")
+        };
+        // `chage -E 0` locks an account.
+        Ok((name.to_owned(), (hash.to_owned(), if expires == "0" { "1" } else { expires }.to_owned())))
+    };
+    file::entries(path, mapping)?.map(|entry| account(entry?)).collect()
+}

@@ -1,0 +1,41 @@
+//! A table, a view or a query of PostgreSQL, MySQL, MariaDB or SQLite. All rows come from one statement, so from one snapshot.
+
+mod database;
+mod dialect;
+mod preset;
+
+use anyhow::{Context, Result, bail, ensure};
+use futures::TryStreamExt;
+
+use self::database::{Database, in_time};
+pub use self::preset::Preset;
+use crate::intake::Intake;
+
+pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<'_>) -> Result<()> {
+    let mut database = Database::connect(url).await?;
+    let mapping = &mut intake.layout.mapping;
+    let query = match (mapping.query.take(), mapping.table.take(), preset) {
+        (Some(query), ..) => query,
+        (None, table, Some(preset)) => preset.query(&mut database, table.as_deref()).await?,
+        (None, Some(table), None) => format!("SELECT * FROM {}", database.needed(&[&table]).await?.quoted),
+        (None, None, None) => bail!("say --preset, --table or --query; {}", database.tables().await?),
+    };
+    let columns = database.columns(&query).await?.context("the database refuses the query")?;
+    ensure!(!columns.is_empty(), "the query gives no columns: it must be a SELECT, and the database is only read");
+    mapping.query = Some(query.clone());
+    intake.layout.notes.extend(preset.and_then(Preset::note).map(Into::into));
+    intake.begin(&columns, preset.map(Preset::mapping).unwrap_or_default())?;
+    database.begin_snapshot().await?;
+    let (mut rows, mut number) = (database.rows(&query), 0);
+    let broke = |number| {
+        format!(
+            "reading ended with an error after {number} rows, so nothing is planned: run it again once that is mended"
+        )
+    };
+    while let Some(cells) = in_time(rows.try_next()).await?.with_context(|| broke(number))? {
+        number += 1;
+        ensure!(cells.len() == columns.len(), "row {number} has other columns than the first: give one statement");
+        intake.row(number, &cells)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,181 @@
+//! One connection to any of the three kinds. Rows come in the text protocols, so that a column of any type can be read.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{
+    AssertSqlSafe, Column, Connection, Executor, MySqlConnection, PgConnection, Row, SqlSafeStr, SqliteConnection,
+    Statement, TypeInfo,
+};
+
+use super::dialect::{self, Dialect};
+
+const CONNECT: Duration = Duration::from_secs(15);
+/// For each row, and the first may need a join or a sort of all.
+const ANSWER: Duration = Duration::from_secs(600);
+
+pub(super) struct Database {
+    driver: Driver,
+    pub dialect: &'static Dialect,
+}
+
+enum Driver {
+    Postgres(PgConnection),
+    MySql(MySqlConnection),
+    Sqlite(SqliteConnection),
+}
+
+pub(super) struct Table {
+    pub quoted: String,
+    pub columns: Vec<String>,
+}
+
+/// A driver's error without its chain of causes, which repeats it.
+#[derive(Debug)]
+pub(super) struct Said(sqlx::Error);
+
+impl std::fmt::Display for Said {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0.as_database_error() {
+            Some(error) => f.write_str(error.message()),
+            None => self.0.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for Said {}
+
+impl Said {
+    fn is_missing_table(&self) -> bool {
+        let code = self.0.as_database_error().and_then(|error| error.code());
+        matches!(code.as_deref(), Some("42P01" | "42S02")) || self.to_string().starts_with("no such table")
+    }
+}
+
+pub(super) async fn in_time<T>(answer: impl Future<Output = T>) -> Result<T> {
+    tokio::time::timeout(ANSWER, answer).await.map_err(|_| anyhow!("the database has said nothing for {ANSWER:?}"))
+}
+
+impl Database {
+    /// No message holds the URL, since that holds a password.
+    pub async fn connect(url: &str) -> Result<Database> {
+        use futures::{FutureExt, TryFutureExt};
+        let sqlite = async {
+            SqliteConnection::connect_with(
+                &url.parse::<SqliteConnectOptions>()?.create_if_missing(false).read_only(true),
+            )
+            .await
+        };
+        let (dialect, connect) = match url.split(':').next() {
+            Some("postgres" | "postgresql") => {
+                (&dialect::POSTGRES, PgConnection::connect(url).map_ok(Driver::Postgres).boxed_local())
+            }
+            Some("mysql" | "mariadb") => {
+                (&dialect::MYSQL, MySqlConnection::connect(url).map_ok(Driver::MySql).boxed_local())
+            }
+            Some("sqlite") => (&dialect::SQLITE, sqlite.map_ok(Driver::Sqlite).boxed_local()),
+            _ => bail!("expected postgres://USER:PASSWORD@HOST/DATABASE, mysql://… or sqlite:FILE"),
+        };
+        let is_known = |pair: &str| dialect.parameters.split(' ').any(|known| pair.split('=').next() == Some(known));
+        if url.split_once('?').is_some_and(|(_, pairs)| !pairs.split('&').all(is_known)) {
+            bail!("a parameter of the URL is none of: {}. A ? in a password is written %3F", dialect.parameters);
+        }
+        let driver = tokio::time::timeout(CONNECT, connect)
+            .await
+            .ok()
+            .context("the database does not answer: check host, port and firewall")?;
+        let driver = driver
+            .map_err(Said)
+            .context("no connection to the database; check the URL, where @ / # % in a password are percent-encoded")?;
+        Ok(Database { driver, dialect })
+    }
+
+    pub async fn begin_snapshot(&mut self) -> Result<()> {
+        self.first_cells(self.dialect.snapshot).await.map(drop)
+    }
+
+    /// For somebody who named none or a wrong one.
+    pub async fn tables(&mut self) -> Result<String> {
+        let tables = self.first_cells(self.dialect.tables).await?;
+        Ok(if tables.is_empty() {
+            "this user sees no table in this database".into()
+        } else {
+            format!("there are: {}", tables.join(", "))
+        })
+    }
+
+    /// The first of these tables that is there. One that may not be read is an error: its keys or quotas would be lost without a word.
+    pub async fn find(&mut self, names: &[impl AsRef<str>]) -> Result<Option<Table>> {
+        for name in names {
+            let quoted = self.dialect.quoted(name.as_ref());
+            match self.columns(&format!("SELECT * FROM {quoted}")).await? {
+                Ok(columns) => return Ok(Some(Table { quoted, columns })),
+                Err(error) if error.is_missing_table() => {}
+                Err(error) => bail!("table {quoted}: {error}. Grant SELECT on the whole database, or give a --query"),
+            }
+        }
+        Ok(None)
+    }
+
+    pub async fn needed(&mut self, names: &[&str]) -> Result<Table> {
+        match self.find(names).await? {
+            Some(table) => Ok(table),
+            None => bail!("there is no table {}: say --table NAME; {}", names.join(" or "), self.tables().await?),
+        }
+    }
+
+    /// Without running it. Servers prepare one statement only, so none can end the read-only transaction and go on.
+    pub async fn columns(&mut self, query: &str) -> Result<Result<Vec<String>, Said>> {
+        fn names(statement: impl Statement) -> Vec<String> {
+            statement.columns().iter().map(|column| column.name().to_owned()).collect()
+        }
+        let query = AssertSqlSafe(query).into_sql_str();
+        let columns = match &mut self.driver {
+            Driver::Postgres(connection) => in_time(connection.prepare(query)).await?.map(names),
+            Driver::MySql(connection) => in_time(connection.prepare(query)).await?.map(names),
+            Driver::Sqlite(connection) => in_time(connection.prepare(query)).await?.map(names),
+        };
+        Ok(columns.map_err(Said))
+    }
+
+    pub fn rows(&mut self, query: &str) -> BoxStream<'_, Result<Vec<Vec<u8>>, Said>> {
+        let query = sqlx::raw_sql(AssertSqlSafe(query));
+        match &mut self.driver {
+            Driver::Postgres(connection) => {
+                cells(query.fetch(connection), |row, at| match row.column(at).type_info().name() {
+                    "BYTEA" => row.try_get_unchecked(at),
+                    // `char(n)` is padded with blanks.
+                    "CHAR" => {
+                        row.try_get_unchecked(at).map(|text: Option<&str>| Some(text?.trim_end_matches(' ').into()))
+                    }
+                    _ => row.try_get_unchecked(at).map(|text: Option<&str>| text.map(Into::into)),
+                })
+            }
+            Driver::MySql(connection) => {
+                cells(query.fetch(connection), |row, at| match row.column(at).type_info().name() {
+                    "BIT" => row.try_get_unchecked(at).map(|bits: Option<u64>| Some(bits?.to_string().into())),
+                    _ => row.try_get_unchecked(at),
+                })
+            }
+            Driver::Sqlite(connection) => cells(query.fetch(connection), |row, at| row.try_get_unchecked(at)),
+        }
+    }
+
+    async fn first_cells(&mut self, query: &str) -> Result<Vec<String>> {
+        Ok(in_time(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
+            .await??)
+    }
+}
+
+type Cell = sqlx::Result<Option<Vec<u8>>>;
+
+fn cells<R: Row>(
+    rows: BoxStream<'_, sqlx::Result<R>>,
+    cell: fn(&R, usize) -> Cell,
+) -> BoxStream<'_, Result<Vec<Vec<u8>>, Said>> {
+    let all = move |row: R| (0..row.len()).map(|at| Ok(cell(&row, at)?.unwrap_or_default())).collect();
+    rows.map(move |row| row.and_then(all).map_err(Said)).boxed()
+}

@@ -1,0 +1,52 @@
+//! What the three kinds of databases say differently.
+
+pub(super) struct Dialect {
+    quote: &'static str,
+    /// Begins a transaction that sees one moment and writes nothing.
+    pub snapshot: &'static str,
+    pub tables: &'static str,
+    /// Joins the texts of a group, a line each; `{}` is the column.
+    lines_of: &'static str,
+    /// What the driver reads in a URL. It passes over others, and a misspelt `sslmode` would turn verification off.
+    pub parameters: &'static str,
+}
+
+pub(super) const POSTGRES: Dialect = Dialect {
+    quote: "\"",
+    snapshot: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL bytea_output = hex",
+    tables: "SELECT table_schema || '.' || table_name FROM information_schema.tables \
+        WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1 LIMIT 50",
+    lines_of: "string_agg({}, chr(10))",
+    parameters: "sslmode sslrootcert sslcert sslkey ssl-mode ssl-ca ssl-cert ssl-key host hostaddr port dbname user password application_name options",
+};
+
+pub(super) const MYSQL: Dialect = Dialect {
+    quote: "`",
+    // GROUP_CONCAT cuts at 1 KiB unless it is told otherwise.
+    snapshot: "SET SESSION group_concat_max_len = 1048576; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; \
+        START TRANSACTION WITH CONSISTENT SNAPSHOT",
+    tables: "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() ORDER BY 1 LIMIT 50",
+    lines_of: "GROUP_CONCAT({} SEPARATOR '\n')",
+    parameters: "ssl-mode ssl-ca ssl-cert ssl-key sslmode sslca sslcert sslkey socket charset collation timezone",
+};
+
+pub(super) const SQLITE: Dialect = Dialect {
+    quote: "\"",
+    snapshot: "PRAGMA query_only = ON; BEGIN",
+    tables: "SELECT name FROM sqlite_master WHERE type IN ('table', 'view') ORDER BY 1 LIMIT 50",
+    lines_of: "group_concat({}, char(10))",
+    parameters: "immutable mode",
+};
+
+impl Dialect {
+    /// A name, or `schema.name`, that stays a name whatever it holds.
+    pub fn quoted(&self, name: &str) -> String {
+        let quote = self.quote;
+        Vec::from_iter(name.split('.').map(|part| [quote, &part.replace(quote, &quote.repeat(2)), quote].concat()))
+            .join(".")
+    }
+
+    pub fn lines_of(&self, column: &str) -> String {
+        self.lines_of.replace("{}", &self.quoted(column))
+    }
+}

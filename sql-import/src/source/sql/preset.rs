@@ -1,0 +1,143 @@
+//! What is known of other products' tables. Columns are found by their usual names, so a preset says only what names do not tell.
+
+use anyhow::{Context, Result};
+use clap::ValueEnum;
+
+use super::database::{Database, Table};
+use crate::fields::FIELDS;
+use crate::mapping::Mapping;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Preset {
+    /// From the table of 0.9 to today's schema
+    Sftpgo,
+    /// mod_sql, with the tables of mod_sftp_sql and mod_quotatab_sql
+    Proftpd,
+    #[value(alias = "pureftpd")]
+    PureFtpd,
+    /// Through pam_mysql
+    #[value(alias = "vsftpd")]
+    VsftpdPam,
+    Django,
+    Laravel,
+}
+
+impl Preset {
+    pub(crate) fn mapping(self) -> Mapping {
+        Mapping::built_in(match self {
+            Preset::Sftpgo => {
+                r#"unserved = ["groups", "virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"]
+                fields = { quota_size.unit = "B", expiration_date.unit = "ms" }"#
+            }
+            Preset::Proftpd => r#"unserved = ["transfer_limits"]"#,
+            Preset::PureFtpd => r#"fields.quota_size.unit = "MiB""#,
+            Preset::Laravel => r#"fields = { username = "email", email = "email", description = "name" }"#,
+            Preset::VsftpdPam | Preset::Django => "",
+        })
+    }
+
+    pub(super) fn note(self) -> Option<&'static str> {
+        match self {
+            Preset::Proftpd => {
+                Some("only quotas of the type `user` come along; those of a group, a class or all do not")
+            }
+            Preset::Sftpgo => Some("admins are not imported: POST /api/v2/loaddata takes them from a dump"),
+            _ => None,
+        }
+    }
+
+    fn tables(self) -> &'static [&'static str] {
+        match self {
+            Preset::Sftpgo | Preset::Laravel => &["users"],
+            Preset::Proftpd => &["ftpuser", "ftpusers", "users"],
+            Preset::PureFtpd => &["users", "ftpd"],
+            Preset::VsftpdPam => &["accounts", "users"],
+            Preset::Django => &["auth_user"],
+        }
+    }
+
+    /// The users, joined with those of the product's other tables that are there.
+    pub(super) async fn query(self, database: &mut Database, table: Option<&str>) -> Result<String> {
+        let users = database.needed(table.as_ref().map_or(self.tables(), std::slice::from_ref)).await?;
+        // The other tables have the same schema, and SFTPGo's the same prefix.
+        let table = table.unwrap_or_default();
+        let schema = table.rfind('.').map_or("", |dot| &table[..=dot]);
+        let joins = match self {
+            Preset::Proftpd => of_proftpd(database, &users, schema).await?,
+            Preset::Sftpgo => of_sftpgo(database, &users, table.strip_suffix("users").unwrap_or(schema)).await?,
+            _ => Vec::new(),
+        };
+        let (columns, tables): (String, String) = joins
+            .into_iter()
+            .map(|join| (format!(", {}", join.columns), format!("\nLEFT JOIN {}", join.table)))
+            .unzip();
+        Ok(format!("SELECT u.*{columns} FROM {} u{tables}", users.quoted))
+    }
+}
+
+struct Join {
+    columns: String,
+    table: String,
+}
+
+async fn of_proftpd(database: &mut Database, users: &Table, schema: &str) -> Result<Vec<Join>> {
+    let dialect = database.dialect;
+    let unknown = |table: &Table| format!("the columns of {} are not the usual ones: give a --query", table.quoted);
+    let name_in = |table: &Table| {
+        FIELDS[0].guess(&table.columns).map(|name| dialect.quoted(name)).with_context(|| unknown(table))
+    };
+    let mut joins = Vec::new();
+    if let Some(keys) = database.find(&["sftpuserkeys", "ftpuserkeys"].map(|name| [schema, name].concat())).await? {
+        let key = keys
+            .columns
+            .iter()
+            .find(|column| column.to_lowercase().ends_with("key"))
+            .with_context(|| unknown(&keys))?;
+        let (name, lines, user) = (name_in(&keys)?, dialect.lines_of(key), name_in(users)?);
+        let table = format!(
+            "(SELECT {name}, {lines} AS public_keys FROM {} GROUP BY {name}) k ON k.{name} = u.{user}",
+            keys.quoted
+        );
+        joins.push(Join { columns: "k.public_keys".into(), table });
+    }
+    if let Some(limits) = database.find(&["ftpquotalimits", "quotalimits"].map(|name| [schema, name].concat())).await? {
+        // What may be uploaded is ProFTPD's disk quota, unless it is counted anew in each session.
+        let lasts = "LOWER(CAST(per_session AS CHAR(5))) IN ('false', 'f', '0')";
+        let table = format!(
+            "(SELECT name,\n  MIN(CASE WHEN {lasts} AND bytes_in_avail > 0 THEN bytes_in_avail END) AS quota_bytes,\n  \
+             MIN(CASE WHEN {lasts} AND files_in_avail > 0 THEN files_in_avail END) AS quota_files,\n  \
+             MAX(CASE WHEN NOT ({lasts}) OR bytes_out_avail > 0 OR bytes_xfer_avail > 0 OR files_out_avail > 0 OR files_xfer_avail > 0 \
+             THEN 1 END) AS transfer_limits\n  FROM {} WHERE quota_type = 'user' GROUP BY name) q ON q.name = u.{}",
+            limits.quoted,
+            name_in(users)?
+        );
+        joins.push(Join { columns: "q.quota_bytes, q.quota_files, q.transfer_limits".into(), table });
+    }
+    Ok(joins)
+}
+
+async fn of_sftpgo(database: &mut Database, users: &Table, prefix: &str) -> Result<Vec<Join>> {
+    let mut joins = Vec::new();
+    if users.columns.iter().any(|column| column == "role_id") {
+        let roles = database.needed(&[&[prefix, "roles"].concat()]).await?;
+        joins.push(Join { columns: "r.name AS role".into(), table: format!("{} r ON r.id = u.role_id", roles.quoted) });
+    }
+    let mappings = [
+        ("g", "groups", &["users_groups_mapping"][..]),
+        ("f", "virtual_folders", &["users_folders_mapping", "folders_mapping"]),
+    ];
+    for (short, column, names) in mappings {
+        let Some(found) = database.find(&Vec::from_iter(names.iter().map(|name| [prefix, name].concat()))).await?
+        else {
+            continue;
+        };
+        joins.push(Join {
+            columns: format!("{short}.n AS {}", database.dialect.quoted(column)),
+            table: format!(
+                "(SELECT user_id, COUNT(*) AS n FROM {} GROUP BY user_id) {short} ON {short}.user_id = u.id",
+                found.quoted
+            ),
+        });
+    }
+    Ok(joins)
+}

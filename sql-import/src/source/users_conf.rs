@@ -1,0 +1,36 @@
+//! `users.conf` of SFTP containers such as atmoz/sftp: `name:password[:e][:uid[:gid[:folders]]]`, where `e` marks a hash.
+
+use std::path::Path;
+
+use anyhow::Result;
+use flotilla_auth::stored::{self, Text};
+
+use super::file;
+use crate::intake::Intake;
+use crate::mapping::{Mapping, PasswordFormat};
+use crate::row::Outcome;
+
+const COLUMNS: [&str; 5] = ["username", "password", "uid", "gid", "folders_to_make"];
+
+pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
+    intake.begin(&COLUMNS, Mapping::default())?;
+    for entry in file::entries(path, &intake.layout.mapping)? {
+        let (number, line) = entry?;
+        let mut cells: Vec<&str> = line.split(':').collect();
+        let is_marked = cells.get(2) == Some(&"e");
+        if is_marked {
+            cells.remove(2);
+        }
+        if cells.len() > COLUMNS.len() || cells[0].contains(char::is_whitespace) {
+            intake.left(number, &cells, Outcome::Refused("expected name:password[:e][:uid[:gid[:folders]]]".into()))?;
+            continue;
+        }
+        cells.resize(COLUMNS.len(), "");
+        // Each line says what its password is. A hash whose mark was forgotten is still no password.
+        let is_hash = is_marked || matches!(stored::read(cells[1]), Text::Known(_));
+        intake.layout.mapping.password_formats = if is_hash { Vec::new() } else { vec![PasswordFormat::AllClear] };
+        intake.row(number, &cells)?;
+    }
+    intake.layout.mapping.password_formats.clear();
+    Ok(())
+}

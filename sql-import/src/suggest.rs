@@ -1,0 +1,55 @@
+//! A first mapping for a source: what its columns' names tell, and what its rows leave open.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use anyhow::Result;
+
+use crate::mapping::Mapping;
+use crate::row::{Outcome, Row, User};
+use crate::source::Source;
+use crate::summary::Summary;
+
+const MOST_REASONS: usize = 20;
+
+/// As TOML, for `--map`.
+pub async fn mapping(source: &Source, said: Mapping) -> Result<String> {
+    let (mut seen, mut reasons) = (Summary::default(), BTreeMap::<String, (u64, String)>::new());
+    let mut look = |row: Row| {
+        seen.rows_read += 1;
+        match row.outcome {
+            Outcome::User(User { home: Some(home), .. }) => seen.note_home(&home),
+            Outcome::Refused(why) => {
+                let without_values: String = why.split('"').step_by(2).collect();
+                if reasons.len() < MOST_REASONS || reasons.contains_key(&without_values) {
+                    reasons.entry(without_values).or_insert((0, why)).0 += 1;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    };
+    let layout = source.read(said, &mut look).await?;
+    let mut text = comment(&format!(
+        "Guessed from the names of the columns, and tried on {} rows. Check it, then give it as --map FILE.",
+        seen.rows_read
+    ));
+    text.extend(reasons.values().map(|(rows, why)| comment(&format!("{rows} refused so far: {why}"))));
+    text += &toml::to_string(&layout.mapping)?;
+    text.extend(
+        seen.homes.iter().map(|(parent, homes)| {
+            comment(&format!("{parent:?} = \"/its/path/on/the/nodes\"  # {} homes", homes.users))
+        }),
+    );
+    text += "\n[fields]\n";
+    for (field, rule) in &layout.mapping.fields {
+        writeln!(text, "{field} = {}", toml::Value::try_from(rule)?)?;
+    }
+    text.extend(layout.unused_columns.iter().map(|column| comment(&format!("not used: {column}"))));
+    Ok(text)
+}
+
+/// A source's text stays in its comment.
+fn comment(text: &str) -> String {
+    format!("# {}\n", text.replace(flotilla_auth::text::is_hidden, " "))
+}

@@ -1,0 +1,153 @@
+//! Finds rows that are in each other's way: by their names or by their homes.
+//!
+//! All rows are read before any is judged, so their order decides nothing. They wait in a file without a name; memory holds digests,
+//! and the clear passwords, which never reach a disk.
+
+use std::collections::{HashMap, VecDeque};
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{BufRead, BufReader, BufWriter, Seek};
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use flotilla_auth::name;
+
+use crate::plan::write_line;
+use crate::row::{Outcome, Password, Row, User};
+
+/// More than a node's memory holds.
+const MOST_ROWS: u64 = 20_000_000;
+
+pub struct Survey {
+    spool: BufWriter<File>,
+    clear_passwords: VecDeque<String>,
+    default_parent: String,
+    seen: Seen,
+}
+
+/// The names and homes of all rows.
+#[derive(Default)]
+pub struct Seen {
+    pub rows: u64,
+    digests: RandomState,
+    /// Sorted at the end.
+    names: Vec<Named>,
+    /// By each folder above a home.
+    below: HashMap<u64, Below>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Named {
+    folded: u64,
+    row: u32,
+    exact: u32,
+}
+
+/// A row whose home lies below a folder: one with a quota, if there is one.
+struct Below {
+    row: u32,
+    has_quota: bool,
+}
+
+impl Survey {
+    /// `folder`: where the rows may wait. `default_parent`: where users without a home get theirs.
+    pub fn new(folder: &Path, default_parent: String) -> Result<Survey> {
+        let spool = tempfile::tempfile_in(folder).with_context(|| format!("writing in {}", folder.display()))?;
+        Ok(Survey {
+            spool: BufWriter::new(spool),
+            clear_passwords: VecDeque::new(),
+            default_parent,
+            seen: Seen::default(),
+        })
+    }
+
+    /// Says how many rows there are by now.
+    pub fn take(&mut self, mut row: Row) -> Result<u64> {
+        ensure!(row.number <= MOST_ROWS, "more than {MOST_ROWS} rows");
+        if let Outcome::User(user) = &mut row.outcome {
+            user.home.get_or_insert_with(|| format!("{}/{}", self.default_parent, row.username));
+            if let Some(Password::Clear(text)) = &mut user.password {
+                self.clear_passwords.push_back(std::mem::take(text));
+            }
+        }
+        self.seen.note(&row);
+        write_line(&mut self.spool, &row)?;
+        Ok(self.seen.rows)
+    }
+
+    /// The rows again, in their order.
+    pub fn finish(self) -> Result<(Seen, impl Iterator<Item = Result<Row>>)> {
+        let Survey { spool, mut clear_passwords, mut seen, .. } = self;
+        seen.names.sort_unstable();
+        let mut spool = spool.into_inner()?;
+        spool.rewind()?;
+        let rows = BufReader::new(spool).lines().map(move |line| {
+            let mut row: Row = serde_json::from_str(&line?)?;
+            if let Outcome::User(User { password: Some(Password::Clear(text)), .. }) = &mut row.outcome {
+                *text = clear_passwords.pop_front().context("a password was lost")?;
+            }
+            Ok(row)
+        });
+        Ok((seen, rows))
+    }
+}
+
+impl Seen {
+    fn note(&mut self, Row { number, username, outcome }: &Row) {
+        self.rows += 1;
+        let row = *number as u32;
+        if !matches!(outcome, Outcome::Skipped(_)) {
+            self.names.push(self.named(username, row));
+        }
+        let Outcome::User(User { home: Some(home), has_quota, .. }) = outcome else { return };
+        for above in Path::new(home).ancestors().skip(1) {
+            let below = self.below.entry(self.digests.hash_one(above)).or_insert(Below { row, has_quota: false });
+            if *has_quota && !below.has_quota {
+                *below = Below { row, has_quota: true };
+            }
+        }
+    }
+
+    fn named(&self, username: &str, row: u32) -> Named {
+        Named {
+            folded: self.digests.hash_one(name::folded(username)),
+            row,
+            exact: self.digests.hash_one(username) as u32,
+        }
+    }
+
+    fn alike(&self, folded: u64) -> impl Iterator<Item = &Named> {
+        self.names[self.names.partition_point(|other| other.folded < folded)..]
+            .iter()
+            .take_while(move |other| other.folded == folded)
+    }
+
+    /// Whether the source has a user of this name, also in a row that is refused.
+    pub fn has(&self, username: &str) -> bool {
+        let own = self.named(username, 0);
+        self.alike(own.folded).any(|other| other.exact == own.exact)
+    }
+
+    /// Refuses all rows of one name, and the outer one of two homes that cannot both be: a supervisor's home would else refuse all below it.
+    pub fn judged(&self, row: Row) -> Row {
+        let Outcome::User(user) = &row.outcome else { return row };
+        let own = self.named(&row.username, row.number as u32);
+        let twin = self.alike(own.folded).find(|other| other.row != own.row);
+        let below = user.home.as_ref().and_then(|home| self.below.get(&self.digests.hash_one(Path::new(home))));
+        let why = match (twin, below) {
+            (Some(twin), _) if twin.exact == own.exact => format!("username: row {} has the same", twin.row),
+            (Some(twin), _) => format!("username: that of row {} differs only by case", twin.row),
+            (_, Some(below)) if user.has_quota => {
+                format!("home_dir: it has a quota and contains the home of row {}", below.row)
+            }
+            (_, Some(below)) if user.writes && below.has_quota => {
+                format!(
+                    "home_dir: it contains the home of row {}, which has a quota; only list and download are allowed there",
+                    below.row
+                )
+            }
+            _ => return row,
+        };
+        Row { outcome: Outcome::Refused(why), ..row }
+    }
+}

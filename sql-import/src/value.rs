@@ -1,0 +1,58 @@
+//! Cells as databases and people write them. What may mean two things is refused with the way to say which.
+
+pub(crate) mod date;
+pub(crate) mod home;
+pub(crate) mod keys;
+pub(crate) mod number;
+pub(crate) mod password;
+pub(crate) mod sftpgo;
+
+use anyhow::{Context, Result, bail};
+
+const YES: [&str; 6] = ["1", "t", "true", "y", "yes", "on"];
+const NO: [&str; 6] = ["0", "f", "false", "n", "no", "off"];
+
+fn is_among(text: &str, words: &[impl AsRef<str>]) -> bool {
+    words.iter().any(|word| word.as_ref().eq_ignore_ascii_case(text))
+}
+
+/// `yes`: the mapping's own words for it.
+pub(crate) fn is_yes(text: &str, yes: &[String]) -> Result<bool> {
+    match text {
+        _ if !yes.is_empty() => Ok(is_among(text, yes)),
+        _ if is_among(text, &YES) => Ok(true),
+        _ if is_among(text, &NO) => Ok(false),
+        _ => bail!("{text:?} is neither yes nor no: list the values that mean yes in the mapping, yes = [\"…\"]"),
+    }
+}
+
+pub(crate) fn is_enabled(text: &str, yes: &[String]) -> Result<bool> {
+    match text {
+        _ if yes.is_empty() && is_among(text, &["enabled", "active"]) => Ok(true),
+        _ if yes.is_empty() && is_among(text, &["disabled", "inactive", "locked", "blocked", "suspended"]) => Ok(false),
+        _ => is_yes(text, yes),
+    }
+}
+
+/// Whether a flag, a number, a date or a list says anything.
+pub(crate) fn is_set(text: &str) -> bool {
+    let is_zero = text.chars().all(|c| "0-:. []{}".contains(c));
+    !is_zero && !is_among(text, &NO) && text != "null"
+}
+
+/// The items of a JSON list or of PostgreSQL's array; `None`: it is neither.
+fn items(text: &str) -> Result<Option<Vec<String>>> {
+    if text.starts_with('[') || text == "null" {
+        let items: Option<_> = serde_json::from_str(text).context("not a JSON list of texts")?;
+        return Ok(Some(items.unwrap_or_default()));
+    }
+    let Some(inner) = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) else { return Ok(None) };
+    let mut reader = csv::ReaderBuilder::new().has_headers(false).escape(Some(b'\\')).from_reader(inner.as_bytes());
+    Ok(Some(reader.deserialize().next().transpose()?.unwrap_or_default()))
+}
+
+/// A list in any of those forms, or with commas, semicolons or blanks between its words.
+pub(crate) fn words(text: &str) -> Result<Vec<String>> {
+    let split = || text.split([',', ';']).flat_map(str::split_whitespace).map(Into::into).collect();
+    Ok(items(text)?.unwrap_or_else(split))
+}

@@ -1,0 +1,88 @@
+//! When an account expires, in milliseconds since 1970; 0 is never. A time without a zone is UTC, and a day lasts to its end.
+
+use anyhow::{Context, Result, bail, ensure};
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
+
+use crate::mapping::DateOrder;
+
+const DAY_MS: i64 = 86_400_000;
+/// Spreadsheets count days from 1899-12-30.
+const SPREADSHEET_1970: f64 = 25_569.0;
+
+const DAYS: [&str; 10] = [
+    "%Y-%m-%d",
+    "%Y/%m/%d",
+    "%Y.%m.%d",
+    "%Y%m%d",
+    "%d.%m.%Y",
+    "%d %B %Y",
+    "%d-%B-%Y",
+    "%B %d, %Y",
+    "%B %d %Y",
+    "%A, %B %d, %Y",
+];
+const DAY_FIRST: [&str; 2] = ["%d/%m/%Y", "%d-%m-%Y"];
+const MONTH_FIRST: [&str; 2] = ["%m/%d/%Y", "%m-%d-%Y"];
+const TIMES: [&str; 6] = [" %H:%M:%S%.f", "T%H:%M:%S%.f", " %H:%M", "T%H:%M", " %I:%M:%S %p", " %I:%M %p"];
+
+pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> Result<u64> {
+    // Tables say "never" by the first or the last date that their type has.
+    let is_extreme = ["0000-", "0001-01-01", "9999-12-31"].iter().any(|day| text.starts_with(day));
+    if is_extreme || super::is_among(text, &["", "0", "-1", "never", "infinity"]) {
+        return Ok(0);
+    }
+    let ms = match text.parse::<f64>() {
+        Ok(number) if number.is_finite() && (unit.is_some() || text.len() != "20270131".len()) => {
+            counted(number, unit)?
+        }
+        _ => written(text, order)?,
+    };
+    // What lies before 1970 is over, too.
+    Ok(u64::try_from(ms).unwrap_or(1))
+}
+
+fn counted(number: f64, unit: Option<&str>) -> Result<i64> {
+    let days = |days: f64| (days * DAY_MS as f64).round() as i64;
+    Ok(match unit {
+        Some("ms") => number as i64,
+        Some("s") => (number * 1e3) as i64,
+        Some("days") => days(number),
+        Some("spreadsheet") if number.fract() == 0.0 => days(number + 1.0 - SPREADSHEET_1970).saturating_sub(1),
+        Some("spreadsheet") => days(number - SPREADSHEET_1970),
+        None if (1e11..1e13).contains(&number) => number as i64,
+        None if (1e8..1e10).contains(&number) => (number * 1e3) as i64,
+        _ => bail!(
+            "\"{number}\" is no date without its unit: say --unit expiration_date=s, or ms, days (since 1970), spreadsheet"
+        ),
+    })
+}
+
+fn written(text: &str, order: Option<DateOrder>) -> Result<i64> {
+    let as_any = |days: &[&str]| days.iter().find_map(|day| as_format(text.trim_end_matches(" UTC"), day));
+    let found = match (as_any(&DAYS), order) {
+        (Some(ms), _) => Some(ms),
+        (None, Some(DateOrder::Dmy)) => as_any(&DAY_FIRST),
+        (None, Some(DateOrder::Mdy)) => as_any(&MONTH_FIRST),
+        (None, None) => {
+            let (one, other) = (as_any(&DAY_FIRST), as_any(&MONTH_FIRST));
+            ensure!(
+                one.zip(other).is_none_or(|(one, other)| one == other),
+                "{text:?} may be two days: say --date-order dmy or mdy"
+            );
+            one.or(other)
+        }
+    };
+    found.with_context(|| format!("{text:?} is no date with a year of four digits, such as 2027-01-31"))
+}
+
+fn as_format(text: &str, day: &str) -> Option<i64> {
+    let (date, rest) = NaiveDate::parse_and_remainder(text, day).ok().filter(|(date, _)| date.year() >= 1000)?;
+    if rest.is_empty() {
+        return Some(NaiveDateTime::from(date).and_utc().timestamp_millis() + DAY_MS - 1);
+    }
+    TIMES.iter().find_map(|time| {
+        let zoned = DateTime::parse_from_str(text, &format!("{day}{time} %#z")).map(|at| at.naive_utc());
+        let at = zoned.or_else(|_| NaiveDateTime::parse_from_str(text, &format!("{day}{time}"))).ok()?;
+        Some(at.and_utc().timestamp_millis())
+    })
+}

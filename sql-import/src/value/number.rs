@@ -1,0 +1,74 @@
+//! Counts, sizes and rates. Empty, 0 and -1 all mean no limit.
+
+use anyhow::{Context, Result, bail, ensure};
+
+/// A smaller quota without a unit is likelier to be in megabytes than in bytes.
+const LEAST_BYTES: f64 = 100_000.0;
+
+/// `M`, `MB` and `MiB` are all 1024 × 1024: that is what servers mean by them, and nobody gets less room than before.
+fn bytes_of_unit(unit: &str) -> Option<u64> {
+    let unit = unit.to_ascii_uppercase();
+    let prefix = unit.strip_suffix("IB").or(unit.strip_suffix('B')).unwrap_or(&unit);
+    ["", "K", "M", "G", "T"].iter().position(|known| *known == prefix).map(|power| 1 << (10 * power))
+}
+
+pub(crate) fn count(text: &str) -> Result<u64> {
+    let number = limit(text, true)?;
+    ensure!(number.fract() == 0.0, "{text:?} is no whole number");
+    whole(number)
+}
+
+/// In bytes. A unit in the cell goes before the column's.
+pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
+    let digits = text.trim_end_matches(char::is_alphabetic);
+    let has_own = digits.contains(char::is_numeric) && digits.len() < text.len();
+    let (digits, unit) = if has_own { (digits.trim_end(), Some(&text[digits.len()..])) } else { (text, unit) };
+    let factor = unit.map_or(Ok(1), |unit| {
+        bytes_of_unit(unit).with_context(|| format!("{unit:?} is no unit: B, KiB, MiB, GiB, TiB"))
+    })?;
+    let number = limit(digits, factor == 1)?;
+    let is_doubtful = unit.is_none() && number > 0.0 && number < LEAST_BYTES;
+    ensure!(!is_doubtful, "{text:?} may be bytes or megabytes: say --unit quota_size=MiB, or =B");
+    whole(number * factor as f64)
+}
+
+/// In KiB a second, which is also what a bare number is.
+pub(crate) fn rate(text: &str, unit: Option<&str>) -> Result<u64> {
+    Ok(size(text.trim_end_matches("/s"), unit.or(Some("KiB")))?.div_ceil(1024))
+}
+
+/// Rounded up: a limit must not become 0, which is none.
+fn whole(number: f64) -> Result<u64> {
+    ensure!(number <= i64::MAX as f64, "{number} is too large");
+    Ok((number.ceil() as i64).unsigned_abs())
+}
+
+fn limit(text: &str, is_whole: bool) -> Result<f64> {
+    if super::is_among(text, &["", "unlimited", "none"]) {
+        return Ok(0.0);
+    }
+    match ungrouped(text, is_whole)?.parse::<f64>() {
+        Ok(-1.0) => Ok(0.0),
+        Ok(number) if number >= 0.0 && number.is_finite() => Ok(number),
+        _ => bail!("{text:?} is no number from 0 up, nor -1 for no limit"),
+    }
+}
+
+/// Without what groups thousands, and with a point before the fraction. `is_whole`: no fraction can be meant.
+fn ungrouped(text: &str, is_whole: bool) -> Result<String> {
+    let bare = text.replace([' ', '\'', '’', '\u{a0}', '\u{202f}'], "").replace('−', "-");
+    let marks: Vec<&str> = bare.matches([',', '.']).collect();
+    let Some((before, behind)) = bare.rsplit_once([',', '.']) else { return Ok(bare) };
+    let may_group = behind.len() == 3 && behind.bytes().all(|digit| digit.is_ascii_digit());
+    let last_groups = match marks[..] {
+        [.., one, last] if one == last && !may_group => bail!("{text:?} is no number"),
+        [.., one, last] => one == last,
+        _ if !may_group || before.len() > 3 || before.starts_with(['0', '-']) => false,
+        // A database writes one session as 1.000, and a spreadsheet may write a thousand so.
+        _ if is_whole && !bare.ends_with(".000") => true,
+        _ => bail!(
+            "{text:?} may have thousands or a fraction: write it without a separator, or with other than three places"
+        ),
+    };
+    Ok([&before.replace([',', '.'], ""), behind].join(if last_groups { "" } else { "." }))
+}

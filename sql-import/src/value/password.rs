@@ -1,0 +1,84 @@
+//! What a password cell holds. Nothing is guessed: a hash that is taken for the password lets in whoever has read the table.
+//! No message quotes the cell.
+
+use anyhow::{Context, Result, bail, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flotilla_auth::HashError;
+use flotilla_auth::password::{MAX_PASSWORD_BYTES, check_hash};
+use flotilla_auth::stored::{self, Text};
+
+use crate::mapping::PasswordFormat;
+use crate::row::Password;
+
+/// Format, scheme, bytes.
+const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
+    (PasswordFormat::Md5, "MD5", 16),
+    (PasswordFormat::Sha1, "SHA1", 20),
+    (PasswordFormat::Sha256, "SHA256", 32),
+    (PasswordFormat::Sha512, "SHA512", 64),
+];
+
+const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
+
+/// `None`: no password fits at the source either.
+pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Password>> {
+    let Ok(text) = std::str::from_utf8(cell) else {
+        return bare_digest(cell, formats).context("it is not UTF-8")?.map(Some);
+    };
+    let bare = stored::trimmed(text);
+    let password = match stored::read(text) {
+        _ if bare.is_empty() => return Ok(None),
+        Text::Lock => return Ok(None),
+        _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
+        Text::Known(_) => hash(bare)?,
+        _ if stored::begins_as(bare).is_some() => hash(bare)?,
+        Text::LikeAHash => bail!("a hash of a kind that is not known{}", named(bare)),
+        _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats)) => digest?,
+        Text::Either => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
+        Text::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
+        Text::Clear => bail!("no hash; if it is the password itself, say --password-format clear"),
+    };
+    Ok(Some(password))
+}
+
+fn hash(text: &str) -> Result<Password> {
+    check_hash(text)?;
+    Ok(Password::Hash(stored::canonical(text).into_owned()))
+}
+
+fn clear(text: &str) -> Result<Password> {
+    ensure!(text.len() <= MAX_PASSWORD_BYTES, HashError::TooLong);
+    Ok(Password::Clear(text.to_owned()))
+}
+
+fn decoded(text: &str) -> Option<Vec<u8>> {
+    hex::decode(text).ok().or_else(|| STANDARD.decode(text).ok())
+}
+
+/// `None`: no digest has this length.
+fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Password>> {
+    let (format, scheme, _) = DIGESTS.iter().find(|(.., length)| *length == bytes.len())?;
+    Some(match formats.contains(format) {
+        true => Ok(Password::Hash(format!("{{{scheme}}}{}", hex::encode(bytes)))),
+        false => Err(anyhow::anyhow!(
+            "it may be a digest or a password: say --password-format {}, or {ALL_CLEAR}",
+            scheme.to_lowercase()
+        )),
+    })
+}
+
+/// The scheme that a hash names in front of its salt.
+fn named(hash: &str) -> String {
+    let end = hash[1..].find(['$', '}']).filter(|end| *end < 16);
+    end.map_or_else(String::new, |end| format!(": {}", &hash[..end + 2]))
+}
+
+fn old_kind(text: &str) -> &'static str {
+    match text.len() {
+        13 => "DES crypt",
+        16 => "MySQL's OLD_PASSWORD",
+        84 => "ASP.NET Identity's hashes",
+        _ => "a bare SHA-224 or SHA-384",
+    }
+}

@@ -1,0 +1,62 @@
+//! Cells in SFTPGo's JSON, of any of its versions: permissions, filters, file systems.
+
+use anyhow::{Context, Result, bail, ensure};
+use flotilla_model::{Permission, rights};
+use serde_json::{Map, Value, json};
+
+use crate::mapping::Mapping;
+
+/// What is not offered here is denied anyhow.
+const NOT_OFFERED: [&str; 6] = [
+    "DAV",
+    "keyboard-interactive",
+    "publickey+password",
+    "publickey+keyboard-interactive",
+    "TLSCertificate",
+    "TLSCertificate+password",
+];
+
+/// By path; or one list for the whole home, as SFTPGo 0.9 and people write them.
+pub(crate) fn permissions(text: &str) -> Result<Value> {
+    ensure!(!text.is_empty(), "none are given; * is all");
+    if text.starts_with('{') && text.contains(':') {
+        return object(text).map(Value::Object);
+    }
+    Ok(json!({"/": super::words(&text.to_lowercase())?}))
+}
+
+pub(crate) fn allow_changes(permissions: &Value) -> bool {
+    let names = permissions.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_array).flatten();
+    rights::allow_changes(
+        &[(String::new(), names.filter_map(|name| Permission::parse(name.as_str()?)).collect())].into(),
+    )
+}
+
+/// A node refuses by name those that it does not serve.
+pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String, Value>>> {
+    let mut filters = object(text)?;
+    filters.retain(|name, _| !mapping.leaves_behind(&format!("filters.{name}")));
+    for list in ["denied_login_methods", "denied_protocols"] {
+        let Some(Value::Array(denied)) = filters.get_mut(list) else { continue };
+        denied.retain(|name| !NOT_OFFERED.iter().any(|other| name == other));
+        denied.iter_mut().filter(|name| **name == "password-over-SSH").for_each(|name| *name = "password".into());
+    }
+    Ok(Some(filters).filter(|filters| !filters.is_empty()))
+}
+
+/// A user whose files are elsewhere would land in an empty folder.
+pub(crate) fn local_only(text: &str) -> Result<()> {
+    let place = match object(text)?.get("provider").map_or(Some(0), Value::as_u64) {
+        Some(0) => return Ok(()),
+        Some(1) => "in S3",
+        Some(2) => "in Google Cloud Storage",
+        Some(3) => "in Azure Blob Storage",
+        Some(4) => "encrypted by SFTPGo",
+        _ => "on another server",
+    };
+    bail!("the files are {place}, and only folders are served in this version")
+}
+
+fn object(text: &str) -> Result<Map<String, Value>> {
+    if matches!(text, "" | "null") { Ok(Map::new()) } else { serde_json::from_str(text).context("not a JSON object") }
+}
