@@ -25,7 +25,8 @@ timed plan "${plan[@]}"
 du -h old.plan
 timed apply apply old.plan
 sed -n 's/^node .* pid \([0-9]*\).*/\1/p' dev.out | while read -r pid; do grep -h 'VmRSS\|VmHWM' "/proc/$pid/status" | xargs; done
-psql -qXc "UPDATE accounts SET max_sessions = 3 WHERE login LIKE 'partner-00%'"
+# A sixteenth: enough for another snapshot, of all users.
+psql -qXc "UPDATE accounts SET max_sessions = 3 WHERE login LIKE 'partner-0%'"
 timed "second run" "${plan[@]}" --apply
 timed undo undo old --all
 grep -h snapshot_written lab/node1/node.log

@@ -40,7 +40,8 @@ pub struct Space {
 
 impl Default for Space {
     fn default() -> Self {
-        Space { floor: 16 << 20, factor: 2 }
+        // A copy takes 1.55 times its entries in sled. With a factor of 2 a large log would be due again as soon as it has moved.
+        Space { floor: 16 << 20, factor: 4 }
     }
 }
 

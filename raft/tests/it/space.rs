@@ -101,6 +101,23 @@ async fn a_log_through_which_much_has_passed_stays_small_and_whole() {
     assert!(found == (first..=last).map(entry).collect::<Vec<_>>(), "the same after a reopen");
 }
 
+/// Each move copies all of it, so each must make room for a good part more.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_only_grows_moves_seldom() {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let log = dir.path().join("log");
+    let mut store = open(&log, Space { floor: 2 << 20, ..Space::default() }).await;
+    let mut moves = Vec::new();
+    for last in (0..32_000).step_by(BATCH as usize) {
+        store.blocking_append((last + 1..=last + BATCH).map(entry)).await.expect("the entries");
+        moves.push(stores(&log).iter().filter_map(|name| name.strip_prefix("sled.")?.parse::<u64>().ok()).max());
+    }
+    // While it doubled.
+    let mut moves = moves.split_off(moves.len() / 2);
+    moves.dedup();
+    assert!(moves.len() <= 3, "{moves:?}");
+}
+
 /// It would be the log at the next start, without what the old one was given since.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_whose_new_store_may_stay_marked_takes_nothing_any_more() {

@@ -77,6 +77,10 @@ impl Files {
                 return Err(error);
             }
             at += piece as u64;
+            // A commit may have to wait for what one sync writes.
+            if (at - begin).is_multiple_of(32 << 20) {
+                file.sync_data()?;
+            }
         }
         file.sync_all()
     }
