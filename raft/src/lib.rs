@@ -28,6 +28,7 @@ pub mod roster;
 mod runtime;
 mod shared;
 mod snapshot;
+mod start_error;
 mod store;
 mod types;
 #[cfg(feature = "simulation")]
@@ -37,8 +38,9 @@ pub use config::{Config, PeerAddress, Route, StoreChoice, Timing};
 pub use folder::FolderError;
 pub use handle::Handle;
 pub use net::{Desk, JOIN_VERSION, JoinAnswer, JoinError, JoinRequest, Welcome, join};
-pub use node::{RaftNode, StartError};
+pub use node::RaftNode;
 pub use recover::{RecoverError, Recovered, recover};
 pub use restore::restore_folder;
+pub use start_error::StartError;
 #[doc(hidden)]
 pub mod testing;

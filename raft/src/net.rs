@@ -3,6 +3,7 @@
 mod append_stream;
 mod away;
 mod calls;
+mod codec;
 mod connect;
 mod factory;
 mod hello;

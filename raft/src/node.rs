@@ -1,6 +1,5 @@
 //! Starts and stops a node of the replicated core, on threads of its own that touch no user file.
 
-use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -13,37 +12,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::core::{self, Core};
-use crate::folder::{Folder, FolderError};
+use crate::folder::Folder;
 use crate::handle::Handle;
 use crate::machine::Machine;
 use crate::manage::Manager;
 use crate::net::{Calls, DeskSlot, Introduction, NetworkFactory, PeerMemory, PeerServer, PeerService, Peers, Tls};
 use crate::roster::Rosters;
 use crate::shared::Shared;
+use crate::start_error::StartError;
 use crate::store::LogStore;
 use crate::{engine, members, priority};
 
 /// Leadership moves away within this time when a node stops.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(3);
-
-/// Why a node does not start. The texts hold their causes, which are no sources: who prints a whole chain would say them twice.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    #[error(transparent)]
-    Folder(#[from] FolderError),
-    #[error("log store: {0}")]
-    Store(io::Error),
-    #[error("peer certificates: {0}")]
-    Tls(String),
-    #[error("peer listener {0}: {1}")]
-    Listen(SocketAddr, io::Error),
-    #[error("engine settings: {0}")]
-    Settings(String),
-    #[error("engine: {0}")]
-    Engine(String),
-    #[error("threads: {0}")]
-    Threads(io::Error),
-}
 
 /// A running node. Dropped, it stops at once, as if the process had been killed; `shutdown` stops in order.
 pub struct RaftNode {

@@ -17,9 +17,9 @@ use crate::config::Config;
 use crate::folder::{self, Folder};
 use crate::machine::Machine;
 use crate::net::{Introduction, PeerMemory, Tls, reach};
-use crate::node::StartError;
 use crate::roster::{Roster, Rosters};
 use crate::shared::Shared;
+use crate::start_error::StartError;
 use crate::store::LogStore;
 use crate::types::{LogId, Membership, Vote};
 

@@ -1,6 +1,7 @@
 //! The log store: a back end that writes groups of operations, one IO thread before it, and openraft's traits on top.
 
 pub mod backend;
+pub mod format;
 mod io_thread;
 mod log;
 pub mod redb_backend;

@@ -15,13 +15,13 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::memory::{PeerMemory, judge_start};
-use super::tls;
+use super::{codec, tls};
 use crate::folder::Start;
 use crate::roster::{Rosters, Voucher};
 use crate::store::Shown;
 
 /// Versions of the calls that this program speaks.
-const RPC_VERSION: u32 = 1;
+const RPC_VERSION: u32 = codec::VERSION as u32;
 /// A hello is some 100 bytes; an answer's text is bounded too.
 const MAX: usize = 4 << 10;
 
@@ -169,7 +169,7 @@ fn refusal(peer: NodeId) -> String {
 }
 
 pub(super) async fn send<T: Serialize>(stream: &mut (impl AsyncWrite + Unpin), value: &T) -> io::Result<()> {
-    let body = flotilla_model::codec::encode(value);
+    let body = codec::encode(value);
     stream.write_u32(body.len() as u32).await?;
     stream.write_all(&body).await?;
     stream.flush().await
@@ -185,5 +185,5 @@ pub(super) async fn receive<T: serde::de::DeserializeOwned>(
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;
-    flotilla_model::codec::decode(&body).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    codec::decode(&body).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Response;
 use tonic::metadata::MetadataValue;
 
+use super::codec;
 use super::wire::Frame;
 use crate::folder::Start;
 use crate::types::{SnapshotMeta, Vote};
@@ -68,7 +69,7 @@ const START: &str = "flotilla-start-bin";
 
 /// Says which start of this node's store answers: what it acknowledges is that one's word (`net/memory.rs`).
 pub fn of_start<T>(start: &Start, mut response: Response<T>) -> Response<T> {
-    response.metadata_mut().insert_bin(START, MetadataValue::from_bytes(&flotilla_model::codec::encode(start)));
+    response.metadata_mut().insert_bin(START, MetadataValue::from_bytes(&codec::encode(start)));
     response
 }
 
@@ -76,13 +77,13 @@ pub fn of_start<T>(start: &Start, mut response: Response<T>) -> Response<T> {
 pub fn start_of<T>(response: &Response<T>) -> Result<Start, String> {
     let value = response.metadata().get_bin(START).and_then(|value| value.to_bytes().ok());
     let value = value.ok_or("an answer does not say which start of its store gave it")?;
-    flotilla_model::codec::decode(&value).map_err(|error| format!("the start that an answer names: {error}"))
+    codec::decode(&value).map_err(|error| format!("the start that an answer names: {error}"))
 }
 
 pub fn frame<T: Serialize>(value: &T) -> Frame {
-    Frame { body: flotilla_model::codec::encode(value) }
+    Frame { body: codec::encode(value) }
 }
 
-pub fn body<T: serde::de::DeserializeOwned>(frame: &Frame) -> Result<T, flotilla_model::codec::DecodeError> {
-    flotilla_model::codec::decode(&frame.body)
+pub fn body<T: serde::de::DeserializeOwned>(frame: &Frame) -> Result<T, codec::DecodeError> {
+    codec::decode(&frame.body)
 }

@@ -8,9 +8,9 @@ use flotilla_model::NodeId;
 use tonic::transport::Channel;
 
 use super::away::Away;
+use super::codec::MESSAGE_MAX;
 use super::connect;
 use super::hello::Introduction;
-use super::server::MESSAGE_MAX;
 use super::tls::Tls;
 use super::wire::peer_client::PeerClient;
 use crate::config::Route;

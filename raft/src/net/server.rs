@@ -23,6 +23,7 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::server::Connected;
 
+use super::codec::MESSAGE_MAX;
 use super::hello::Introduction;
 use super::join::{self, DeskSlot};
 use super::service::PeerService;
@@ -36,8 +37,6 @@ const HANDSHAKES: usize = 64;
 /// Machines that may be asking to join at once.
 const JOINS: usize = 4;
 const HELLO_WITHIN: Duration = Duration::from_secs(3);
-/// Messages: an append may carry 1,024 entries, an entry up to 512 KiB; openraft splits what is refused.
-pub const MESSAGE_MAX: usize = 64 << 20;
 
 pub struct PeerServer {
     pub tls: Tls,

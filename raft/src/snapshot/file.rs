@@ -7,6 +7,7 @@ use std::path::Path;
 use flotilla_model::State;
 
 use super::state_bytes;
+use crate::store::format;
 use crate::types::SnapshotMeta;
 
 const MAGIC: &[u8; 8] = b"FLSNAP1\n";
@@ -17,7 +18,7 @@ const FRAME_MAX: u32 = 64 << 20;
 pub fn write(path: &Path, meta: &SnapshotMeta, state: &State) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(1 << 20, File::create(path)?);
     out.write_all(MAGIC)?;
-    write_frame(&mut out, &flotilla_model::codec::encode(meta))?;
+    write_frame(&mut out, &format::encode(meta))?;
     for chunk in state_bytes::chunks(state) {
         write_frame(&mut out, &chunk)?;
     }
@@ -57,7 +58,7 @@ fn open(path: &Path) -> io::Result<(SnapshotMeta, BufReader<File>)> {
     if &magic != MAGIC {
         return Err(damaged("it does not begin like one"));
     }
-    let meta = flotilla_model::codec::decode(&read_frame(&mut input)?).map_err(|error| damaged(&error.to_string()))?;
+    let meta = format::decode(&read_frame(&mut input)?).map_err(|error| damaged(&error.to_string()))?;
     Ok((meta, input))
 }
 

@@ -12,6 +12,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::oneshot;
 
 use super::backend::{LogReads, Op, Recovered};
+use super::format::decode;
 use super::io_thread::{IoThread, Writer};
 use super::redb_backend;
 use super::sealed::opening;
@@ -178,7 +179,7 @@ impl LogStore {
             Err(_) if self.known().is_purged(from) => return self.read_stored(from, to, max_bytes),
             stored => stored?,
         };
-        let mut entries = stored.iter().map(|(_, bytes)| decode(bytes)).collect::<io::Result<Vec<_>>>()?;
+        let mut entries = stored.iter().map(|(_, bytes)| decode(bytes)).collect::<io::Result<Vec<RaftEntry>>>()?;
         let bytes: usize = stored.iter().map(|(_, bytes)| bytes.len()).sum();
         // The log need not begin where the range does.
         let next = entries.last().map_or(disk_end, |entry| entry.log_id.index + 1);
@@ -225,10 +226,6 @@ fn read_one(reads: &dyn LogReads, index: u64) -> io::Result<RaftEntry> {
     let found = reads.entries(index..=index, NO_LIMIT)?;
     let (_, bytes) = found.first().ok_or_else(|| io::Error::other("the last entry vanished while opening"))?;
     decode(bytes)
-}
-
-fn decode(bytes: &[u8]) -> io::Result<RaftEntry> {
-    flotilla_model::codec::decode(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// A range as first and one past the last.

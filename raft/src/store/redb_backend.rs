@@ -14,6 +14,7 @@ use bytes::Bytes;
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction};
 
 use super::backend::{LogBackend, LogReads, Op, Recovered};
+use super::format::{self, Stored};
 use super::sealed::{damaged, is_told, opened, sealed};
 use crate::folder::sync_dir;
 use crate::metric;
@@ -117,13 +118,13 @@ fn check(index: u64, bytes: &[u8]) -> io::Result<&[u8]> {
     opened(bytes).ok_or_else(|| damaged(format!("entry {index} does not match its checksum")))
 }
 
-fn value<T: serde::de::DeserializeOwned>(
+fn value<T: Stored>(
     rest: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &'static str,
 ) -> Result<Option<T>, redb::Error> {
     let Some(bytes) = rest.get(key)? else { return Ok(None) };
     let body = opened(bytes.value()).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
-    Ok(Some(flotilla_model::codec::decode(body).map_err(|error| damaged(error.to_string()))?))
+    Ok(Some(format::decode(body).map_err(|error| damaged(error.to_string()))?))
 }
 
 fn to_io(error: redb::Error) -> io::Error {
@@ -184,12 +185,12 @@ impl RedbWriter {
     }
 }
 
-fn put<T: serde::Serialize>(
+fn put<T: Stored>(
     rest: &mut Table<'_, &'static str, &'static [u8]>,
     key: &'static str,
     value: &T,
 ) -> Result<(), redb::Error> {
-    rest.insert(key, sealed(&flotilla_model::codec::encode(value)).as_slice())?;
+    rest.insert(key, sealed(&format::encode(value)).as_slice())?;
     Ok(())
 }
 

@@ -21,6 +21,7 @@ use self::entries::EntryScan;
 use self::files::Files;
 use self::moving::{Leaving, Moving};
 use super::backend::{LogBackend, LogReads, Op, Recovered};
+use super::format::{self, Stored};
 use super::sealed::{damaged, opened, sealed};
 use crate::types::{LogId, Vote};
 
@@ -128,14 +129,14 @@ fn to_io(error: sled::Error) -> io::Error {
     }
 }
 
-fn read_key<T: serde::de::DeserializeOwned>(tree: &Tree, key: &[u8]) -> io::Result<Option<T>> {
+fn read_key<T: Stored>(tree: &Tree, key: &[u8]) -> io::Result<Option<T>> {
     let Some(bytes) = tree.get(key).map_err(to_io)? else { return Ok(None) };
     let body = opened(&bytes).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
-    flotilla_model::codec::decode(body).map(Some).map_err(|error| damaged(error.to_string()))
+    format::decode(body).map(Some).map_err(|error| damaged(error.to_string()))
 }
 
-fn value_of<T: serde::Serialize>(value: &T) -> Vec<u8> {
-    sealed(&flotilla_model::codec::encode(value))
+fn value_of<T: Stored>(value: &T) -> Vec<u8> {
+    sealed(&format::encode(value))
 }
 
 impl SledWriter {

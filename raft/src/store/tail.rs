@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::format;
 use crate::types::RaftEntry;
 
 /// Kept at most, once on the disk: entries and bytes.
@@ -25,7 +26,7 @@ impl Tail {
         let mut encoded = Vec::new();
         for entry in entries {
             let index = entry.log_id.index;
-            let bytes = Bytes::from(flotilla_model::codec::encode(&entry));
+            let bytes = Bytes::from(format::encode(&entry));
             if self.entries.is_empty() || index != self.first + self.entries.len() as u64 {
                 self.clear();
                 self.first = index;
