@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::door::Offers;
 use crate::gate::Gate;
-use crate::login::offers::Offers;
 
 /// A client silent for this long is probed.
 pub const SILENCE: Duration = Duration::from_secs(2);

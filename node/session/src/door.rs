@@ -2,6 +2,7 @@
 
 mod book;
 mod cause;
+mod offers;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,6 +12,7 @@ use flotilla_cluster::door::{DoorAnswer, DoorQuestion, Holds, MAX_ROWS, RefusedL
 
 use self::book::Book;
 pub use self::cause::{Cause, Why};
+pub(crate) use self::offers::{Offer, Offers};
 
 /// Longer names are cut in logs and lists, at a character's end.
 const NAME_CHARS: usize = 255;

@@ -6,7 +6,7 @@ use flotilla_auth::Cidr;
 use flotilla_model::{Filters, Status, User};
 
 use crate::door::{Cause, Why};
-use crate::login::utc;
+use crate::text::utc;
 
 /// Why a user may not log in although the credential may be right. For operators only: clients hear the same as for a wrong one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

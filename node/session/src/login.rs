@@ -1,20 +1,15 @@
 //! What a front end says and hears at a login.
 
 mod admit;
-pub(crate) mod authenticate;
+mod authenticate;
 mod judge;
-pub(crate) mod offers;
+mod offers;
 mod owner;
-mod slot;
 mod upgrade;
-mod way;
 
 use std::sync::Arc;
 
 pub use flotilla_auth::{PublicKey, Secret};
-pub(crate) use owner::{Lifecycle, repeat_numbered};
-pub(crate) use slot::{Asker, GHOST_WAIT, NoSlot, take as take_slot};
-pub(crate) use way::utc;
 
 use crate::session::Session;
 
@@ -70,20 +65,4 @@ impl Drop for Admitted {
     fn drop(&mut self) {
         self.session.finish("connection closed");
     }
-}
-
-/// The longest text of a refusal, so that it passes through every client whole.
-pub const MAX_REFUSAL_BYTES: usize = 400;
-
-/// Cuts a text to `MAX_REFUSAL_BYTES` at a character's end.
-pub(crate) fn bounded_text(mut text: String) -> String {
-    if text.len() > MAX_REFUSAL_BYTES {
-        let mut end = MAX_REFUSAL_BYTES - 3;
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        text.truncate(end);
-        text.push_str("...");
-    }
-    text
 }

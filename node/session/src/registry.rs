@@ -11,7 +11,7 @@ use flotilla_model::{Effect, NodeId, SessionId, State, Username};
 
 use crate::connection::{Connection, Life};
 use crate::gate::EndReason;
-use crate::login::Lifecycle;
+use crate::session::Lifecycle;
 
 /// A session or a login under way.
 pub(crate) struct Entry {

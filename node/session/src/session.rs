@@ -2,6 +2,7 @@
 
 mod channel;
 mod end;
+mod lifecycle;
 mod room;
 mod uploads;
 mod work;
@@ -17,15 +18,15 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use channel::ChannelRefused;
+pub(crate) use lifecycle::Lifecycle;
 pub(crate) use room::settle;
 pub(crate) use work::Work;
 
 use crate::connection::Connection;
-use crate::core::Core;
 use crate::file::Upload;
 use crate::files::OpenFile;
 use crate::ledger::{AccountHandle, Entering, Progress};
-use crate::login::Lifecycle;
+use crate::services::Services;
 use crate::storages::StorageState;
 
 /// KB/s (1000 bytes); 0 = unlimited.
@@ -41,7 +42,7 @@ const MEASURED_AT_ONCE: usize = 64;
 /// One authenticated connection. Implements `Files`.
 pub struct Session {
     me: Weak<Session>,
-    pub(crate) core: Arc<Core>,
+    pub(crate) services: Arc<Services>,
     connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
     lease: Arc<Lease>,
@@ -72,7 +73,7 @@ pub struct Session {
 impl Session {
     /// Enters the account and opens the root. The slot is taken; an error's text is for the client.
     pub(crate) async fn enter(
-        core: &Arc<Core>,
+        services: &Arc<Services>,
         connection: &Arc<Connection>,
         lifecycle: &Arc<Lifecycle>,
         lease: Arc<Lease>,
@@ -82,13 +83,13 @@ impl Session {
         let gate = connection.gate();
         gate.set_lease(Arc::clone(&lease));
         // The account at the open: a home that changed since then cuts the session.
-        let account_id = core.cluster.state().session(id).map_or(user.account, |row| row.account);
-        let storage = core.storages.usable(&user.home.storage).await.map_err(|error| error.to_string())?;
+        let account_id = services.cluster.state().session(id).map_or(user.account, |row| row.account);
+        let storage = services.storages.usable(&user.home.storage).await.map_err(|error| error.to_string())?;
         let own = |id: u32| (id != 0).then_some(id);
         let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
         let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
         let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-        let progress = Progress::new(core.config.jobs_per_session, Some(Arc::clone(gate)));
+        let progress = Progress::new(services.config.jobs_per_session, Some(Arc::clone(gate)));
         let entering = Entering {
             session: id,
             account: account_id,
@@ -96,11 +97,11 @@ impl Session {
             incarnation: user.incarnation,
             progress: Arc::clone(&progress),
         };
-        let account = core.ledger.enter(entering, Arc::clone(&lease)).await.map_err(|error| error.to_string())?;
+        let account = services.ledger.enter(entering, Arc::clone(&lease)).await.map_err(|error| error.to_string())?;
         gate.check().map_err(|reason| reason.to_string())?;
         let session = Arc::new_cyclic(|me| Session {
             me: me.clone(),
-            core: Arc::clone(core),
+            services: Arc::clone(services),
             connection: Arc::clone(connection),
             lifecycle: Arc::clone(lifecycle),
             lease,
@@ -114,8 +115,8 @@ impl Session {
             root,
             guard: Arc::clone(gate) as GuardRef,
             started: Instant::now(),
-            jobs: Arc::new(Semaphore::new(core.config.jobs_per_session)),
-            handles: Arc::new(Semaphore::new(core.config.handles_per_session)),
+            jobs: Arc::new(Semaphore::new(services.config.jobs_per_session)),
+            handles: Arc::new(Semaphore::new(services.config.handles_per_session)),
             measuring: Arc::new(Semaphore::new(MEASURED_AT_ONCE)),
             channels: channel::Channels::default(),
             open_files: Mutex::default(),

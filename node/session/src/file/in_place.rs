@@ -145,7 +145,7 @@ impl InPlace {
             return Ok(());
         }
         let work = self.session.begin().await?;
-        let durability = self.session.core.config.durability;
+        let durability = self.session.services.config.durability;
         self.file.flush(durability, &work.guard).await.map_err(|error| self.session.failure(error))?;
         self.session.before_answer(&work).await
     }

@@ -255,11 +255,11 @@ impl Upload {
         // What was announced at OPEN and not written is not stored.
         self.charge.lower_to(self.size.load(Ordering::Acquire), 1);
         // Before anybody can find and remove it.
-        let here = session.core.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
+        let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         // A file that came to the name since OPEN is replaced only by who may overwrite.
         let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
         let measuring = account.measuring();
-        match self.staged.publish(session.core.config.durability, &guard).await {
+        match self.staged.publish(session.services.config.durability, &guard).await {
             Ok(caught) => {
                 *phase = self.published(session, here);
                 drop(phase);
@@ -306,7 +306,7 @@ impl Upload {
     }
 
     async fn sync_published(&self, session: &Session, work: &Work) -> Result<(), Failure> {
-        self.note_lost(session, self.staged.flush(session.core.config.durability, &work.guard).await)?;
+        self.note_lost(session, self.staged.flush(session.services.config.durability, &work.guard).await)?;
         session.before_answer(work).await
     }
 

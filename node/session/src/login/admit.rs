@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::judge::{Login, unknown_user};
-use super::owner::{self, Lifecycle, OpenReport};
-use super::slot::{self, Asker, NoSlot};
+use super::owner::{self, OpenReport};
 use crate::connection::Job;
 use crate::door::{Cause, Why};
 use crate::filters;
 use crate::login::{Credential, PublicKey};
-use crate::session::Session;
+use crate::session::{Lifecycle, Session};
+use crate::slot::{self, Asker, NoSlot};
 
 /// The longest wait for another lease where the one that was used is over.
 const LEASE_WAIT: Duration = Duration::from_secs(8);
@@ -57,7 +57,7 @@ impl Drop for Pending {
 
 pub(super) async fn run(login: &Login<'_>, user: &Arc<User>) -> Admission {
     let asker = Asker {
-        core: login.core,
+        cluster: &*login.core.services.cluster,
         connection: login.connection,
         username: &user.username,
         session: None,
@@ -110,7 +110,7 @@ async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
 
 /// The node's lease, of another epoch than the one that is over; waits for one as long as a login waits for an election.
 async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Lease>> {
-    let mut changes = login.core.cluster.lease_changes();
+    let mut changes = login.core.services.cluster.lease_changes();
     let lives = |lease: &Arc<Lease>| !lease.is_dead() && Some(lease.epoch()) != over;
     let wait = changes.wait_for(|lease| lease.as_ref().is_some_and(lives));
     tokio::time::timeout(login.election_wait(), wait).await.ok()?.ok()?.clone()
@@ -118,7 +118,7 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
 
 /// Hands the open to its owner, which outlives this login, and waits for its outcome as long as for an election.
 async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(Pending, OpenReport), String> {
-    if login.core.registry.len() >= login.core.config.sessions {
+    if login.core.registry.len() >= login.core.services.config.sessions {
         return Err("this node serves as many sessions as it may".into());
     }
     let open = OpenSession {
@@ -128,7 +128,7 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
         remote: login.connection.remote().to_string(),
         protocol: login.connection.protocol().into(),
         method: method(login, user),
-        ahead: login.core.ledger.wanted_at_open(user),
+        ahead: login.core.services.ledger.wanted_at_open(user),
     };
     let wait = login.election_wait();
     let (lifecycle, report) = owner::start(login.core, login.connection, lease, open, wait);
@@ -142,7 +142,7 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
 
 /// By what the session is opened: then another credential may be taken away without ending it.
 fn method(login: &Login<'_>, user: &User) -> String {
-    let state = login.core.cluster.state();
+    let state = login.core.services.cluster.state();
     let says_key = state.settings().is_some_and(|settings| settings.feature_level >= PRECISE_CUTS);
     let key = match login.credential {
         Credential::PublicKey(key) if says_key => user.public_keys.iter().find(|line| is_key(line, key)),
@@ -158,14 +158,14 @@ fn is_key(line: &str, key: &PublicKey) -> bool {
 /// The slot is taken. The policy is the state at the open's index or later: what was taken away since then cuts the gate.
 async fn finish(login: &Login<'_>, user: &User, open: Open) -> Admission {
     let Open { mut pending, lease, id } = open;
-    let current = login.core.cluster.state().user(&user.username).cloned();
+    let current = login.core.services.cluster.state().user(&user.username).cloned();
     let Some(current) = current.filter(|now| now.incarnation == user.incarnation) else {
         return Admission::Rejected(unknown_user());
     };
     if let Err(forbidden) = filters::judge(&current, login.attempt()) {
         return Admission::Rejected(forbidden.why());
     }
-    match Session::enter(login.core, login.connection, &pending.lifecycle, lease, id, &current).await {
+    match Session::enter(&login.core.services, login.connection, &pending.lifecycle, lease, id, &current).await {
         Ok(session) => {
             pending.kept = true;
             Admission::Admitted(session)

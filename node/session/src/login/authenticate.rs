@@ -9,7 +9,8 @@ use super::judge::{Judged, Login};
 use crate::connection::Connection;
 use crate::core::Core;
 use crate::door::{Cause, Visitor, Why};
-use crate::login::{Admitted, AuthOutcome, Credential, bounded_text};
+use crate::login::{Admitted, AuthOutcome, Credential};
+use crate::text::bounded_text;
 
 /// How often a credential is verified again because the record moved under the login.
 const MAX_ROUNDS: usize = 4;
@@ -38,18 +39,22 @@ impl From<Decision> for AuthOutcome {
     }
 }
 
-pub(crate) async fn run(
-    core: &Arc<Core>,
-    connection: &Arc<Connection>,
-    username: &str,
-    credential: Credential,
-    deadline: Instant,
-) -> AuthOutcome {
-    let login = Login { core, connection, username, credential: &credential, deadline };
-    let decision = tokio::time::timeout_at(deadline, decide(&login)).await;
-    let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
-    record(&login, &decision);
-    decision.into()
+impl Core {
+    /// Decides on a credential, and for a right one on a session. May wait: for an election (5 s), for ghosts (8 s), at most
+    /// until `deadline`. Dropping the future means that the client has gone: the slot is given back.
+    pub async fn authenticate(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        username: &str,
+        credential: Credential,
+        deadline: Instant,
+    ) -> AuthOutcome {
+        let login = Login { core: self, connection, username, credential: &credential, deadline };
+        let decision = tokio::time::timeout_at(deadline, decide(&login)).await;
+        let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
+        record(&login, &decision);
+        decision.into()
+    }
 }
 
 async fn decide(login: &Login<'_>) -> Decision {
@@ -122,7 +127,7 @@ fn refused(login: &Login<'_>, why: &Why) {
         is_user: login.record().is_some(),
         guessed_nothing: false,
     };
-    login.core.door.refused(&visitor, connection.protocol(), why);
+    login.core.services.door.refused(&visitor, connection.protocol(), why);
 }
 
 fn log_success(login: &Login<'_>, admitted: &Admitted) {

@@ -56,14 +56,14 @@ impl Login<'_> {
         if flotilla_model::planted::is("refusal-without-barrier") {
             return Judged::Wrong(why);
         }
-        if let Err(error) = self.core.cluster.refusal_barrier(self.election_wait()).await {
+        if let Err(error) = self.core.services.cluster.refusal_barrier(self.election_wait()).await {
             return Judged::Unavailable(error.to_string());
         }
         if self.record().as_deref().map(identity) == seen { Judged::Wrong(why) } else { self.judge_local().await.1 }
     }
 
     pub fn record(&self) -> Option<Arc<User>> {
-        name::user_meant(&self.core.cluster.state(), self.username).cloned()
+        name::user_meant(&self.core.services.cluster.state(), self.username).cloned()
     }
 
     /// Judges by the local state, and says which record it saw.
@@ -103,7 +103,7 @@ impl Login<'_> {
     }
 
     async fn verify_password(&self, user: Option<&User>, password: &Secret) -> Verdict {
-        let state = self.core.cluster.state();
+        let state = self.core.services.cluster.state();
         // Drawn for every name, since drawing takes time too.
         let decoy = self.core.decoys.pick(&state, self.username, state.hashes_of_users());
         drop(state);

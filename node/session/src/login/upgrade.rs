@@ -15,7 +15,10 @@ pub(super) fn begin(login: &Login<'_>, user: &User) {
         (Arc::clone(login.core), PasswordOwner::User(user.username.clone()), password.clone());
     tokio::spawn(async move {
         let Some(upgrade) = core.verifier.upgrade(owner, &stored, &password).await else { return };
-        let _ =
-            core.cluster.submit(CommandId::Unnumbered, "login", Command::UpgradePassword(upgrade), ELECTION_WAIT).await;
+        let _ = core
+            .services
+            .cluster
+            .submit(CommandId::Unnumbered, "login", Command::UpgradePassword(upgrade), ELECTION_WAIT)
+            .await;
     });
 }

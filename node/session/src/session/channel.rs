@@ -11,7 +11,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use crate::door::{Cause, Visitor};
-use crate::login::{Asker, GHOST_WAIT, NoSlot, bounded_text, repeat_numbered, take_slot};
+use crate::owed::repeat_numbered;
+use crate::slot::{self, Asker, GHOST_WAIT, NoSlot};
+use crate::text::bounded_text;
 
 /// How long a further channel waits for a quorum, as a login does.
 const SLOT_WAIT: Duration = Duration::from_secs(5);
@@ -105,7 +107,7 @@ impl Session {
     /// Asks until there is a slot, the way is blocked, the time is over or the asker has gone.
     async fn ask_for_slot(&self, latest: Instant, gone: CancellationToken) -> Result<(), ChannelRefused> {
         let asker = Asker {
-            core: &self.core,
+            cluster: &*self.services.cluster,
             connection: &self.connection,
             username: &self.username,
             session: Some(self.id),
@@ -120,7 +122,7 @@ impl Session {
             NoSlot::Unavailable(text) => ChannelRefused(bounded_text(text)),
             NoSlot::Refused(refusal) => ChannelRefused(bounded_text(refusal.to_string())),
         };
-        take_slot(&asker, || self.add_slot()).await.map_err(refused)
+        slot::take(&asker, || self.add_slot()).await.map_err(refused)
     }
 
     /// Clients that open a channel for each transfer fail here and not at their login.
@@ -134,12 +136,13 @@ impl Session {
             guessed_nothing: false,
         };
         let why = Cause::SessionLimit.because(format!("a further channel of a connection: {text}"));
-        self.core.door.refused(&visitor, self.connection.protocol(), &why);
+        self.services.door.refused(&visitor, self.connection.protocol(), &why);
     }
 
     async fn add_slot(&self) -> Result<(), NoSlot> {
         let command = Command::AddSlot(AddSlot { session: self.id });
-        let added = repeat_numbered(&self.core, &self.lease, self.lease.number(), command, Some(SLOT_WAIT)).await;
+        let added =
+            repeat_numbered(&*self.services.cluster, &self.lease, self.lease.number(), command, Some(SLOT_WAIT)).await;
         added.map_err(NoSlot::Unavailable)?.reply.map_err(NoSlot::Refused)?;
         self.channels.counts().slots += 1;
         Ok(())

@@ -13,7 +13,7 @@ impl Session {
             return Ok(());
         }
         let _waits = self.progress.wait();
-        self.core.captures.measured(self.account_id).await;
+        self.services.captures.measured(self.account_id).await;
         charge.raise(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
 
@@ -23,7 +23,7 @@ impl Session {
             return Ok(());
         }
         let _waits = self.progress.wait();
-        self.core.captures.measured(self.account_id).await;
+        self.services.captures.measured(self.account_id).await;
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
 

@@ -117,15 +117,15 @@ impl Session {
     /// Measures and credits a caught file (6.1), at once if nobody here has it open. The client's answer need not wait for it, unless many are on the way already.
     pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
         let job = self.connection.job();
-        let (core, epoch) = (Arc::clone(&self.core), self.epoch());
+        let (services, epoch) = (Arc::clone(&self.services), self.epoch());
         let account_id = self.account_id();
-        let capture = core.captures.begin(account_id);
+        let capture = services.captures.begin(account_id);
         let measured = async move {
             // Dropped last: the session leaves its account only after this.
             let _job = job;
             measuring.measure_now();
             if let Some(claim) = measure(account, caught).await {
-                core.open_inodes.credit(account_id, epoch, measuring, claim);
+                services.open_inodes.credit(account_id, epoch, measuring, claim);
             }
             drop(capture);
         };

@@ -60,7 +60,7 @@ impl Session {
 
     /// The user's record as this node knows it: what was added to it holds at once, what was taken away has cut the session.
     pub(crate) fn user(&self) -> Result<Member, Failure> {
-        let user = self.core.cluster.state().user(&self.username).cloned();
+        let user = self.services.cluster.state().user(&self.username).cloned();
         let user = user.filter(|user| user.incarnation == self.incarnation).ok_or_else(|| self.over())?;
         Ok(Member::new(user, self.storage.storage.capability().case_folding))
     }
@@ -147,7 +147,7 @@ impl Session {
         work: &Work,
         file: Arc<dyn File>,
     ) -> Result<(Arc<dyn File>, OpenHere), Failure> {
-        let here = self.core.open_inodes.enter(self.account_id, self.epoch(), file.inode());
+        let here = self.services.open_inodes.enter(self.account_id, self.epoch(), file.inode());
         let stat = file.stat(&work.guard).await.map_err(|error| self.failure(error))?;
         if stat.links == 0 {
             return Err(Failure::NotFound);

@@ -19,7 +19,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     }
     session.before_change(&work).await?;
     let mode = attributes.mode.unwrap_or(NEW_FOLDER_MODE) & 0o777;
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     let made = session.root.make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
     made.map_err(|error| session.failure(error))?;
     session.log_command("Mkdir", &path, None);

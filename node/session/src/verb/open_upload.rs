@@ -5,12 +5,14 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
-use super::open_write::NEW_FILE_MODE;
 use crate::file::{Transfer, Upload, UploadHandle};
 use crate::files::{Failure, OpenFile, OpenFlags};
 use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work};
+
+/// Permission bits of a new file when the client names none; the backend's umask applies.
+pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
 /// Charges the file before anything is made, then stages it.
 pub(super) async fn begin(

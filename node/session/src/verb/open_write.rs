@@ -5,16 +5,13 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
 
-use super::open_upload;
+use super::open_upload::{self, NEW_FILE_MODE};
 use crate::file::{InPlace, Transfer};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work, settle};
-
-/// Permission bits of a new file when the client names none; the backend's umask applies.
-pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
 pub(super) async fn run(
     session: &Session,
@@ -139,7 +136,7 @@ async fn exclusive(
         }
     };
     settle(Some(charge));
-    if !flags.write && session.core.config.durability == Durability::Close {
+    if !flags.write && session.services.config.durability == Durability::Close {
         // Nothing is written to it, so its CLOSE syncs nothing.
         file.sync(&work.guard).await.map_err(|error| session.failure(error))?;
     }

@@ -36,7 +36,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     authorize_replace(session, &work, &rights, &to).await?;
     let account = session.before_change(&work).await?;
     let replaced = session.find_upload(&work, &to).await?;
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     let guard = rights.guard();
     let _moving = account.moving();
     let measuring = account.measuring();

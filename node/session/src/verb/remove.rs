@@ -21,7 +21,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
         }
     }
     let account = session.before_change(&work).await?;
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     let measuring = account.measuring();
     let removed = session.root.remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
     if matches!(removed, Err(VfsError::IsDirectory)) {

@@ -14,7 +14,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
         return Err(Failure::Denied);
     }
     session.before_change(&work).await?;
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     let removed = session.root.remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| session.failure(error))?;
     session.log_command("Rmdir", &path, None);

@@ -33,7 +33,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     let account = session.before_change(&work).await?;
     let _moving = account.moving();
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     let renamed = session.root.rename(from.as_bytes(), to.as_bytes(), durability, &rights.guard()).await;
     renamed.map_err(|error| session.failure(error))?;
     session.before_answer(&work).await?;

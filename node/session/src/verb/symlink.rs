@@ -24,7 +24,7 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
     }
     session.before_change(&work).await?;
     let charge = session.charge_now(&work, 0, 1).await?;
-    let durability = session.core.config.durability;
+    let durability = session.services.config.durability;
     match session.root.symlink(path.as_bytes(), target, durability, &rights.guard()).await {
         Ok(()) => {
             settle(Some(charge));

@@ -1,15 +1,16 @@
 //! Takes a slot of a user's limit, for a login and for a further channel alike: what is in the way is asked about and waited for, so
 //! that no ghost keeps a user out (`PROTOCOL.md` 2.5).
 
+mod way;
+
 use std::time::Duration;
 
+use flotilla_cluster::Cluster;
 use flotilla_model::{Refusal, SessionId, Username};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::way;
 use crate::connection::Connection;
-use crate::core::Core;
 
 /// The longest wait for sessions in the way that may be over (2.5).
 pub(crate) const GHOST_WAIT: Duration = Duration::from_secs(8);
@@ -25,7 +26,7 @@ pub(crate) enum NoSlot {
 
 /// Who asks for a slot.
 pub(crate) struct Asker<'a> {
-    pub core: &'a Core,
+    pub cluster: &'a dyn Cluster,
     pub connection: &'a Connection,
     pub username: &'a Username,
     /// The session that asks for a further one: it lives.
@@ -49,7 +50,7 @@ where
         let until = *until.get_or_insert_with(|| (Instant::now() + GHOST_WAIT).min(asker.latest));
         // Others may take each slot that comes free: then the way is clear again and again.
         if !is_way_clear(asker, until).await || Instant::now() >= until {
-            return Err(NoSlot::Full(format!("{refusal}: {}", way::describe(asker.core, &refusal))));
+            return Err(NoSlot::Full(format!("{refusal}: {}", way::describe(asker.cluster, &refusal))));
         }
     }
 }
@@ -59,6 +60,6 @@ async fn is_way_clear(asker: &Asker<'_>, until: Instant) -> bool {
         biased;
         () = asker.gone.cancelled() => false,
         _ = asker.connection.gate().closed() => false,
-        is_clear = way::clear(asker.core, asker.username, asker.session, until) => is_clear,
+        is_clear = way::clear(asker.cluster, asker.username, asker.session, until) => is_clear,
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_cluster::ProbeAnswer;
 use flotilla_cluster::lease::TTL_MS;
+use flotilla_cluster::{Cluster, ProbeAnswer};
 use flotilla_model::{NodeId, Refusal, SessionId, SlotHolder, State, Username};
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::core::Core;
+use crate::text::utc;
 
 /// A silent client has 2 s to answer; a node that says nothing in this time counts as not answering.
 const PROBE_DEADLINE: Duration = Duration::from_millis(2_500);
@@ -26,19 +26,19 @@ const DESCRIBED: usize = 3;
 
 /// Asks the nodes of all sessions in the way, but for the asker's own, and waits for those that are ending or whose node may be dead as
 /// long as their slots would do. Whether there is room then.
-pub(super) async fn clear(core: &Core, username: &Username, own: Option<SessionId>, until: Instant) -> bool {
+pub(super) async fn clear(cluster: &dyn Cluster, username: &Username, own: Option<SessionId>, until: Instant) -> bool {
     loop {
-        let sessions = in_the_way(&core.cluster.state(), username, own);
+        let sessions = in_the_way(&cluster.state(), username, own);
         let ending = tokio::select! {
             biased;
-            () = room(core, username) => return true,
-            ending = timeout_at(until, ask(core, sessions)) => ending.unwrap_or_default(),
+            () = room(cluster, username) => return true,
+            ending = timeout_at(until, ask(cluster, sessions)) => ending.unwrap_or_default(),
         };
-        if !would_do(&core.cluster.state(), username, &ending) {
+        if !would_do(&cluster.state(), username, &ending) {
             return false;
         }
         let ask_again = (Instant::now() + ASK_AGAIN).min(until);
-        if timeout_at(ask_again, room(core, username)).await.is_ok() {
+        if timeout_at(ask_again, room(cluster, username)).await.is_ok() {
             return true;
         }
         if Instant::now() >= until {
@@ -52,11 +52,11 @@ fn in_the_way(state: &State, username: &Username, own: Option<SessionId>) -> Vec
 }
 
 /// Returns when a slot is free, as far as this node knows.
-async fn room(core: &Core, username: &Username) {
-    let mut applied = core.cluster.applied();
+async fn room(cluster: &dyn Cluster, username: &Username) {
+    let mut applied = cluster.applied();
     loop {
         applied.borrow_and_update();
-        if has_room(&core.cluster.state(), username, 0) || applied.changed().await.is_err() {
+        if has_room(&cluster.state(), username, 0) || applied.changed().await.is_err() {
             return;
         }
     }
@@ -74,31 +74,27 @@ fn would_do(state: &State, username: &Username, ending: &[SessionId]) -> bool {
 }
 
 /// The sessions that are not known to live: closing, found dead, or on a node that does not answer.
-async fn ask(core: &Core, sessions: Vec<SessionId>) -> Vec<SessionId> {
+async fn ask(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let mut by_node: BTreeMap<NodeId, Vec<SessionId>> = BTreeMap::new();
     for id in sessions {
         by_node.entry(id.node).or_default().push(id);
     }
-    let asked = by_node.into_iter().map(|(node, sessions)| ask_node(core, node, sessions));
+    let asked = by_node.into_iter().map(|(node, sessions)| ask_node(cluster, node, sessions));
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// All of them if the node leaves one question unanswered.
-async fn ask_node(core: &Core, node: NodeId, sessions: Vec<SessionId>) -> Vec<SessionId> {
+async fn ask_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let questions = futures::stream::iter(sessions.chunks(ASKED_AT_ONCE).map(<[SessionId]>::to_vec));
-    let answers = questions.map(|part| async move { not_alive(core, node, part).await.ok_or(()) });
+    let answers = questions.map(|part| async move { not_alive(cluster, node, part).await.ok_or(()) });
     let ending: Result<Vec<Vec<SessionId>>, ()> = answers.buffered(QUESTIONS).try_collect().await;
     ending.map_or(sessions, |parts| parts.concat())
 }
 
 /// `None`: the node does not answer, or may be dying.
-async fn not_alive(core: &Core, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<SessionId>> {
-    let answers = if node == core.cluster.node() {
-        futures::future::join_all(sessions.iter().map(|id| core.registry.probe(*id))).await
-    } else {
-        let answers = timeout(PROBE_DEADLINE, core.cluster.probe(node, sessions.clone())).await.ok().flatten();
-        answers.filter(|_| !missed_renewal(&core.cluster.state(), node))?
-    };
+async fn not_alive(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<SessionId>> {
+    let answers = timeout(PROBE_DEADLINE, cluster.probe(node, sessions.clone())).await.ok().flatten();
+    let answers = answers.filter(|_| node == cluster.node() || !missed_renewal(&cluster.state(), node))?;
     let answers = answers.into_iter().chain(std::iter::repeat(ProbeAnswer::Closing));
     Some(
         sessions
@@ -115,40 +111,13 @@ fn missed_renewal(state: &State, node: NodeId) -> bool {
 }
 
 /// Node, address and start of the sessions in the way, as many as a client is shown.
-pub(super) fn describe(core: &Core, refusal: &Refusal) -> String {
+pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
     let Refusal::SessionLimitReached { holders, .. } = refusal else { return String::new() };
-    let state = core.cluster.state();
+    let state = cluster.state();
     let one = |holder: &SlotHolder| {
         let node = holder.session.node;
         let name = state.node(node).map_or_else(|| format!("node {node}"), |row| row.name.clone());
         format!("on {name} from {} since {}", holder.remote, utc(holder.opened_wall.0))
     };
     holders.iter().take(DESCRIBED).map(one).collect::<Vec<_>>().join("; ")
-}
-
-/// Milliseconds since the epoch as `2026-11-25 00:14:01 UTC` (days to civil date: Hinnant, "chrono-compatible low-level date algorithms").
-pub(crate) fn utc(ms: u64) -> String {
-    let seconds = ms / 1000;
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02} UTC", second / 3600, second / 60 % 60, second % 60)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::utc;
-
-    #[test]
-    fn times_are_shown_as_dates() {
-        assert_eq!(utc(0), "1970-01-01 00:00:00 UTC");
-        assert_eq!(utc(951_826_154_000), "2000-02-29 12:09:14 UTC");
-        assert_eq!(utc(1_795_565_641_999), "2026-11-25 00:14:01 UTC");
-    }
 }

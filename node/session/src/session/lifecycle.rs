@@ -1,0 +1,66 @@
+//! A session's end, as the session and its owner in `login/owner.rs` share it.
+
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use flotilla_cluster::ActiveTransfer;
+use tokio::sync::Notify;
+
+use super::Session;
+
+#[derive(Default)]
+pub(crate) struct Lifecycle {
+    ended: OnceLock<String>,
+    /// Taken by the owner at the end, so that nothing keeps itself alive.
+    session: Mutex<Option<Arc<Session>>>,
+    closed: OnceLock<()>,
+    changed: Notify,
+}
+
+impl Lifecycle {
+    /// The first reason stands.
+    pub fn end(&self, reason: &str) {
+        if self.ended.set(reason.to_owned()).is_ok() {
+            self.changed.notify_waiters();
+        }
+    }
+
+    pub fn hold(&self, session: Arc<Session>) {
+        *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+    }
+
+    /// What the session reads and writes now; nothing before it has begun and after its end.
+    pub fn transfers(&self) -> Vec<ActiveTransfer> {
+        let session = self.session.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        session.map(|session| session.transfers()).unwrap_or_default()
+    }
+
+    pub fn take_session(&self) -> Option<Arc<Session>> {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    pub async fn ended(&self) -> &str {
+        self.when(|| self.ended.get()).await
+    }
+
+    /// Returns when the slots have been given back, or the epoch is over.
+    pub async fn closed(&self) {
+        self.when(|| self.closed.get()).await;
+    }
+
+    pub fn note_closed(&self) {
+        let _ = self.closed.set(());
+        self.changed.notify_waiters();
+    }
+
+    async fn when<'a, T: 'a>(&'a self, ready: impl Fn() -> Option<&'a T>) -> &'a T {
+        loop {
+            let changed = self.changed.notified();
+            tokio::pin!(changed);
+            changed.as_mut().enable();
+            if let Some(value) = ready() {
+                return value;
+            }
+            changed.await;
+        }
+    }
+}
