@@ -1,5 +1,6 @@
 //! An admitted session: one authenticated connection with its account, its root, its open files.
 
+mod change;
 mod channel;
 mod end;
 mod lifecycle;
@@ -17,6 +18,7 @@ use flotilla_vfs::{GuardRef, Owner, Root};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+pub(crate) use change::{Change, ReadOnly};
 pub use channel::ChannelRefused;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use room::settle;
@@ -54,7 +56,7 @@ pub struct Session {
     account: Mutex<Option<Arc<AccountHandle>>>,
     progress: Arc<Progress>,
     storage: Arc<StorageState>,
-    pub(crate) root: Arc<dyn Root>,
+    pub(crate) root: ReadOnly<dyn Root>,
     guard: GuardRef,
     started: Instant,
     jobs: Arc<Semaphore>,
@@ -112,7 +114,7 @@ impl Session {
             account: Mutex::new(Some(Arc::new(account))),
             progress,
             storage,
-            root,
+            root: ReadOnly::new(root),
             guard: Arc::clone(gate) as GuardRef,
             started: Instant::now(),
             jobs: Arc::new(Semaphore::new(services.config.jobs_per_session)),

@@ -15,9 +15,8 @@ pub(super) use growth::Growth;
 
 use super::Transfer;
 use crate::files::{Failure, OpenFile};
-use crate::ledger::AccountHandle;
 use crate::open_inodes::{OpenHere, OpenInode};
-use crate::session::{Session, Work};
+use crate::session::{Change, ReadOnly, Session, Work};
 
 /// What a handle needs to write in place.
 struct Writer {
@@ -52,7 +51,7 @@ pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, Failure> {
 /// An open file in place.
 pub(crate) struct InPlace {
     session: Arc<Session>,
-    file: Arc<dyn File>,
+    file: ReadOnly<dyn File>,
     number: u64,
     read: bool,
     /// `None`: opened for reading only.
@@ -72,7 +71,7 @@ impl InPlace {
     /// `append`: whether its writes append; `None` for one that only reads.
     pub fn open(
         session: Arc<Session>,
-        (file, here): (Arc<dyn File>, OpenHere),
+        (file, here): (ReadOnly<dyn File>, OpenHere),
         transfer: Transfer,
         read: bool,
         append: Option<bool>,
@@ -110,18 +109,18 @@ impl InPlace {
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         let writer = self.writer()?;
         let work = self.session.begin().await?;
-        let account = self.session.before_change(&work).await?;
+        let change = self.session.begin_change(&work).await?;
         let len = data.len();
-        let writing = account.writing_in_place();
-        let growth = writer.charge(&self.session, &work, &*self.file, offset, len as u64).await?;
+        let writing = change.account.writing_in_place();
+        let growth = writer.charge(&self.session, &work, self.file.writable(&change), offset, len as u64).await?;
         self.changed.store(true, Ordering::Release);
-        let written = self.file.write(offset, data, &work.guard).await;
+        let written = self.file.writable(&change).write(offset, data, &work.guard).await;
         if let Some(growth) = growth {
             growth.stored();
         }
         drop(writing);
         if written.is_err() {
-            account.mark();
+            change.account.mark();
         }
         written.map_err(|error| self.session.failure(error))?;
         self.transfer.note_written(&self.session, len);
@@ -131,9 +130,9 @@ impl InPlace {
     async fn resize(&self, work: &Work, size: u64) -> Result<(), Failure> {
         let writer = self.writer()?;
         self.session.check_size(size)?;
-        let account = self.session.before_change(work).await?;
+        let change = self.session.begin_change(work).await?;
         self.changed.store(true, Ordering::Release);
-        resize(&self.session, work, &*self.file, &writer.inode, size, &account).await
+        resize(&self.session, &change, self.file.writable(&change), &writer.inode, size).await
     }
 
     async fn finish(&self) -> Result<(), Failure> {
@@ -153,7 +152,7 @@ impl InPlace {
     async fn end(&self, outcome: &Result<(), Failure>) {
         let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(here) = here {
-            let removed = leave(&self.session, &*self.file, here, self.changed.load(Ordering::Acquire)).await;
+            let removed = leave(&self.session, &self.file, here, self.changed.load(Ordering::Acquire)).await;
             self.removed.store(removed, Ordering::Release);
         }
         self.session.note_closed(self.number);
@@ -164,30 +163,34 @@ impl InPlace {
 /// Makes a file in place longer or shorter. Growth is charged before; a shrink earns nothing and wants a scan.
 pub(crate) async fn resize(
     session: &Session,
-    work: &Work,
+    change: &Change<'_>,
     file: &dyn File,
     inode: &OpenInode,
     size: u64,
-    account: &AccountHandle,
 ) -> Result<(), Failure> {
-    let _writing = account.writing_in_place();
-    let growth = Growth::up_to(session, work, file, inode, size).await?;
-    let _moving = if growth.may_shrink() { account.shrinking() } else { account.moving() };
+    let _writing = change.account.writing_in_place();
+    let growth = Growth::up_to(session, change, file, inode, size).await?;
+    let _moving = if growth.may_shrink() { change.account.shrinking() } else { change.account.moving() };
     let wanted = SetStat { size: Some(size), ..SetStat::default() };
-    let done = file.set_stat(wanted, &work.guard).await;
+    let done = file.set_stat(wanted, &change.guard).await;
     growth.stored();
     if done.is_err() {
-        account.mark();
+        change.account.mark();
     }
     done.map_err(|error| session.failure(error))
 }
 
 /// Ends the hold on an open file; whether it was removed here meanwhile. If it was by another node, what it grew by since then is in no
 /// credit: a scan is wanted.
-pub(crate) async fn leave(session: &Session, file: &dyn File, here: OpenHere, changed: bool) -> bool {
+pub(crate) async fn leave(
+    session: &Session,
+    file: &ReadOnly<impl File + ?Sized>,
+    here: OpenHere,
+    changed: bool,
+) -> bool {
     if changed && !here.is_removed() {
         // Also for a session that was cut. NFS no longer knows such a file.
-        let links = file.stat(&NoGuard::shared()).await.map_or(0, |stat| stat.links);
+        let links = file.fstat(&NoGuard::shared()).await.map_or(0, |stat| stat.links);
         if links == 0
             && let Ok(account) = session.account()
         {
@@ -238,7 +241,7 @@ impl OpenFile for InPlace {
 
     async fn stat(&self) -> Result<FileStat, Failure> {
         let work = self.session.begin().await?;
-        self.file.stat(&work.guard).await.map_err(|error| self.session.failure(error))
+        self.file.fstat(&work.guard).await.map_err(|error| self.session.failure(error))
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
@@ -251,8 +254,8 @@ impl OpenFile for InPlace {
         if others == SetStat::default() {
             return Ok(());
         }
-        self.session.before_change(&work).await?;
-        self.file.set_stat(others, &work.guard).await.map_err(|error| self.session.failure(error))
+        let change = self.session.begin_change(&work).await?;
+        self.file.writable(&change).set_stat(others, &work.guard).await.map_err(|error| self.session.failure(error))
     }
 
     async fn sync(&self) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ use crate::ledger::Charge;
 use crate::open_inodes::{OpenHere, OpenInode};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Session, Work};
+use crate::session::{Change, ReadOnly, Session, Work};
 
 enum Phase {
     Staged,
@@ -24,7 +24,7 @@ enum Phase {
 }
 
 pub(crate) struct Upload {
-    staged: Arc<dyn Staged>,
+    staged: ReadOnly<dyn Staged>,
     charge: Charge,
     /// Writes share it; what changes the whole file, publishes or discards it has it alone.
     phase: RwLock<Phase>,
@@ -50,7 +50,7 @@ impl Upload {
     /// `announced`: the size that is charged already.
     pub fn new(staged: Arc<dyn Staged>, charge: Charge, announced: u64) -> Arc<Self> {
         Arc::new(Upload {
-            staged,
+            staged: ReadOnly::new(staged),
             charge,
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(0),
@@ -69,7 +69,7 @@ impl Upload {
         self.staged.target()
     }
 
-    pub fn staged(&self) -> &Arc<dyn Staged> {
+    pub fn staged(&self) -> &ReadOnly<dyn Staged> {
         &self.staged
     }
 
@@ -96,7 +96,7 @@ impl Upload {
     async fn write_at(&self, session: &Session, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
         let end = end_of(offset, data.len() as u64)?;
         session.check_size(end)?;
-        let account = session.before_change(work).await?;
+        let change = session.begin_change(work).await?;
         let phase = loop {
             let phase = self.phase.read().await;
             if !self.holds_old_room(end) {
@@ -110,20 +110,24 @@ impl Upload {
             Phase::Failed(text) => Err(Failure::UploadFailed(text.clone())),
             Phase::Staged => {
                 self.charge_to(session, work, end).await?;
-                self.staged.write(offset, data, &work.guard).await.map_err(|error| session.failure(error))?;
+                self.staged
+                    .writable(&change)
+                    .write(offset, data, &work.guard)
+                    .await
+                    .map_err(|error| session.failure(error))?;
                 self.size.fetch_max(end, Ordering::AcqRel);
                 Ok(())
             }
             Phase::Published(inode) => {
-                let _writing = account.writing_in_place();
+                let _writing = change.account.writing_in_place();
                 self.changed.store(true, Ordering::Release);
-                let growth = Growth::of_write(session, work, &*self.staged, inode, end).await?;
-                let written = self.staged.write(offset, data, &work.guard).await;
+                let growth = Growth::of_write(session, work, self.staged.writable(&change), inode, end).await?;
+                let written = self.staged.writable(&change).write(offset, data, &work.guard).await;
                 if let Some(growth) = growth {
                     growth.stored();
                 }
                 if written.is_err() {
-                    account.mark();
+                    change.account.mark();
                 }
                 written.map_err(|error| session.failure(error))
             }
@@ -132,7 +136,7 @@ impl Upload {
 
     async fn append(&self, session: &Session, work: &Work, data: Bytes) -> Result<(), Failure> {
         let _one_at_a_time = self.appending.lock().await;
-        let end = self.staged.stat(&work.guard).await.map_err(|error| session.failure(error))?.size;
+        let end = self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))?.size;
         self.write_at(session, work, end, data).await
     }
 
@@ -164,17 +168,17 @@ impl Upload {
     }
 
     async fn change(&self, session: &Session, work: &Work, wanted: SetStat) -> Result<(), Failure> {
-        let account = session.before_change(work).await?;
+        let change = session.begin_change(work).await?;
         let phase = self.phase.write().await;
         // In a call of its own: an error must not leave open whether the size was changed.
         if let Some(size) = wanted.size {
             session.check_size(size)?;
             match &*phase {
                 Phase::Failed(text) => return Err(Failure::UploadFailed(text.clone())),
-                Phase::Staged => self.resize_staged(session, work, size).await?,
+                Phase::Staged => self.resize_staged(session, &change, size).await?,
                 Phase::Published(inode) => {
                     self.changed.store(true, Ordering::Release);
-                    resize(session, work, &*self.staged, inode, size, &account).await?;
+                    resize(session, &change, self.staged.writable(&change), inode, size).await?;
                 }
             }
         }
@@ -182,20 +186,20 @@ impl Upload {
         if others == SetStat::default() {
             return Ok(());
         }
-        self.staged.set_stat(others, &work.guard).await.map_err(|error| session.failure(error))
+        self.staged.writable(&change).set_stat(others, &work.guard).await.map_err(|error| session.failure(error))
     }
 
-    async fn resize_staged(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
+    async fn resize_staged(&self, session: &Session, change: &Change<'_>, size: u64) -> Result<(), Failure> {
         let largest = size.max(self.size.load(Ordering::Acquire));
         if self.holds_old_room(largest) {
             self.give_back_old_room();
         }
-        self.charge_to(session, work, largest).await?;
+        self.charge_to(session, change, largest).await?;
         let wanted = SetStat { size: Some(size), ..SetStat::default() };
-        let done = self.staged.set_stat(wanted, &work.guard).await;
+        let done = self.staged.writable(change).set_stat(wanted, &change.guard).await;
         let now = match &done {
             Ok(()) => size,
-            Err(_) => self.staged.stat(&work.guard).await.map_or(largest, |stat| stat.size),
+            Err(_) => self.staged.fstat(&change.guard).await.map_or(largest, |stat| stat.size),
         };
         self.size.store(now, Ordering::Release);
         self.charge.lower_to(now, 1);
@@ -203,7 +207,7 @@ impl Upload {
     }
 
     pub async fn stat(&self, session: &Session, work: &Work) -> Result<FileStat, Failure> {
-        self.staged.stat(&work.guard).await.map_err(|error| session.failure(error))
+        self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))
     }
 
     /// The upload failed: the staged file goes at once and its room is given back, since others may wait for it. `false`: it was
@@ -242,7 +246,7 @@ impl Upload {
 
     /// A CLOSE: the first one publishes. OK means stored (P5).
     pub async fn close(&self, session: &Session, work: &Work) -> Result<(), Failure> {
-        let account = session.before_change(work).await?;
+        let change = session.begin_change(work).await?;
         let mut phase = self.phase.write().await;
         if let Some(text) = self.unsynced.get() {
             return Err(Failure::UploadFailed(text.clone()));
@@ -258,18 +262,18 @@ impl Upload {
         let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         // A file that came to the name since OPEN is replaced only by who may overwrite.
         let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
-        let measuring = account.measuring();
-        match self.staged.publish(session.services.config.durability, &guard).await {
+        let measuring = change.account.measuring();
+        match self.staged.writable(&change).publish(session.services.config.durability, &guard).await {
             Ok(caught) => {
                 *phase = self.published(session, here);
                 drop(phase);
                 if let Some(caught) = caught {
-                    session.credit(account, measuring, caught).await;
+                    session.credit(change.account, measuring, caught).await;
                 }
                 session.before_answer(work).await
             }
             Err(error) if self.staged.is_published() => {
-                account.mark();
+                change.account.mark();
                 *phase = self.published(session, here);
                 let (caught, error) = match error {
                     VfsError::Taken { caught, after } => (Some(caught), *after),
@@ -278,14 +282,14 @@ impl Upload {
                 let _ = self.unsynced.set(error.to_string());
                 drop(phase);
                 if let Some(caught) = caught {
-                    session.credit(account, measuring, caught).await;
+                    session.credit(change.account, measuring, caught).await;
                 }
                 Err(session.failure(error))
             }
             Err(error) => {
                 if matches!(error, VfsError::IsDirectory) {
                     // A folder may have been caught and put back.
-                    drop(account.moving());
+                    drop(change.account.moving());
                 }
                 let failure = session.failure(error);
                 *phase = Phase::Failed(failure.to_string());
@@ -326,13 +330,13 @@ impl Upload {
 
     /// A further handle, for who found it by its path; `anew`: what was written is gone. `false`: it was published or discarded
     /// meanwhile, so that the path leads to another file.
-    pub async fn join(&self, session: &Session, work: &Work, anew: bool) -> Result<bool, Failure> {
+    pub async fn join(&self, session: &Session, anew: Option<&Change<'_>>) -> Result<bool, Failure> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
-        if anew {
-            self.resize_staged(session, work, 0).await?;
+        if let Some(change) = anew {
+            self.resize_staged(session, change, 0).await?;
         }
         self.handles.fetch_add(1, Ordering::AcqRel);
         Ok(true)
@@ -345,7 +349,7 @@ impl Upload {
             self.charge.give_back();
             let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(here) = here {
-                let removed = leave(session, &*self.staged, here, self.changed.load(Ordering::Acquire)).await;
+                let removed = leave(session, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
                 self.removed.store(removed, Ordering::Release);
             }
         }

@@ -8,7 +8,7 @@ use flotilla_model::Permission;
 use flotilla_vfs::{File, GuardRef, VfsError};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::Session;
+use super::{ReadOnly, Session};
 use crate::connection::Job;
 use crate::files::{Failure, OpenFile};
 use crate::ledger::{AccountHandle, QuotaRefused};
@@ -68,19 +68,6 @@ impl Session {
     pub(crate) fn account(&self) -> Result<Arc<AccountHandle>, Failure> {
         let account = self.account.lock().unwrap_or_else(PoisonError::into_inner).clone();
         account.ok_or_else(|| self.over())
-    }
-
-    /// Before each change on the storage: dead epochs of the account are fenced first (8.5).
-    pub(crate) async fn before_change(&self, work: &Work) -> Result<Arc<AccountHandle>, Failure> {
-        let account = self.account()?;
-        account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
-        Ok(account)
-    }
-
-    /// Behind each change, before its client is answered. An epoch may have ended while something was synced: nothing late of it may undo
-    /// what the client is told.
-    pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), Failure> {
-        self.before_change(work).await.map(drop)
     }
 
     pub(crate) fn failure(&self, error: VfsError) -> Failure {
@@ -146,7 +133,7 @@ impl Session {
         &self,
         work: &Work,
         file: Arc<dyn File>,
-    ) -> Result<(Arc<dyn File>, OpenHere), Failure> {
+    ) -> Result<(ReadOnly<dyn File>, OpenHere), Failure> {
         let here = self.services.open_inodes.enter(self.account_id, self.epoch(), file.inode());
         let stat = file.stat(&work.guard).await.map_err(|error| self.failure(error))?;
         if stat.links == 0 {
@@ -156,7 +143,7 @@ impl Session {
         if work.makes_a_file.swap(false, Ordering::Relaxed) && stat.size == 0 {
             here.inode().made_here();
         }
-        Ok((file, here))
+        Ok((ReadOnly::new(file), here))
     }
 
     pub(crate) fn next_handle(&self) -> u64 {

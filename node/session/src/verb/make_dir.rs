@@ -17,10 +17,10 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     if path.is_root() {
         return Err(Failure::Exists);
     }
-    session.before_change(&work).await?;
+    let change = session.begin_change(&work).await?;
     let mode = attributes.mode.unwrap_or(NEW_FOLDER_MODE) & 0o777;
     let durability = session.services.config.durability;
-    let made = session.root.make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
+    let made = session.root.writable(&change).make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
     made.map_err(|error| session.failure(error))?;
     session.log_command("Mkdir", &path, None);
     Ok(())

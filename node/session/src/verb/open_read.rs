@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{OpenHow, VfsError};
+use flotilla_vfs::VfsError;
 
 use super::open_write;
 use crate::file::{InPlace, Transfer, UploadHandle};
@@ -19,13 +19,12 @@ pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<A
     let handle = session.take_handle()?;
     while let Some(upload) = session.find_upload(work, &path).await? {
         session.authorize_led_to(work, &path.parent(), &[Permission::Download]).await?;
-        if upload.join(session, work, false).await? {
+        if upload.join(session, None).await? {
             let flags = OpenFlags { read: true, ..OpenFlags::default() };
             return Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, None), flags, handle));
         }
     }
-    let how = OpenHow { read: true, ..OpenHow::default() };
-    let opened = session.root.open(path.as_bytes(), how, &rights.guard()).await;
+    let opened = session.root.open(path.as_bytes(), &rights.guard()).await;
     let file = opened.map_err(|error| session.failure(error))?;
     let file = session.note_inode(work, file).await?;
     Ok(InPlace::open(session.arc(), file, Transfer::new(path, rights.reached()), true, None, handle))

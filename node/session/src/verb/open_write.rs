@@ -11,7 +11,7 @@ use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Session, Work, settle};
+use crate::session::{Change, Session, Work, settle};
 
 pub(super) async fn run(
     session: &Session,
@@ -23,30 +23,30 @@ pub(super) async fn run(
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    session.before_change(work).await?;
+    let change = session.begin_change(work).await?;
     while let Some(upload) = session.find_upload(work, &path).await? {
         if flags.create && flags.exclusive {
             return Err(Failure::Exists);
         }
-        if let Some(joined) = open_upload::join(session, work, &path, flags, upload).await? {
+        if let Some(joined) = open_upload::join(session, &change, &path, flags, upload).await? {
             return Ok(joined);
         }
     }
     if flags.create && flags.exclusive {
-        return exclusive(session, work, path, flags, attributes).await;
+        return exclusive(session, &change, path, flags, attributes).await;
     }
     match existing(session, work, &path).await? {
         None if !flags.create => Err(Failure::NotFound),
         None => {
             let rights = session.authorize(work, &path.parent(), &[Permission::Upload])?;
-            open_upload::begin(session, work, &rights, path, flags, attributes).await
+            open_upload::begin(session, &change, &rights, path, flags, attributes).await
         }
         Some(kind) => {
             let rights = authorize_existing(session, work, &path, flags, kind)?;
             if flags.truncate || kind == Existing::DanglingLink {
-                open_upload::begin(session, work, &rights, path, flags, attributes).await
+                open_upload::begin(session, &change, &rights, path, flags, attributes).await
             } else {
-                in_place(session, work, &rights, path, flags).await
+                in_place(session, &change, &rights, path, flags).await
             }
         }
     }
@@ -108,14 +108,14 @@ fn authorize_existing(
 /// Makes the file at its name, charged before it is there (8.4).
 async fn exclusive(
     session: &Session,
-    work: &Work,
+    change: &Change<'_>,
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let rights = session.authorize(work, &path.parent(), &[Permission::Upload])?;
+    let rights = session.authorize(change, &path.parent(), &[Permission::Upload])?;
     let handle = session.take_handle()?;
-    let charge = session.charge_now(work, 0, 1).await?;
+    let charge = session.charge_now(change, 0, 1).await?;
     let how = OpenHow {
         read: flags.read,
         write: true,
@@ -123,7 +123,7 @@ async fn exclusive(
         exclusive: true,
         mode: attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777,
     };
-    let opened = session.root.open(path.as_bytes(), how, &rights.guard()).await;
+    let opened = session.root.writable(change).open(path.as_bytes(), how, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,
         Err(VfsError::Exists) => {
@@ -138,9 +138,9 @@ async fn exclusive(
     settle(Some(charge));
     if !flags.write && session.services.config.durability == Durability::Close {
         // Nothing is written to it, so its CLOSE syncs nothing.
-        file.sync(&work.guard).await.map_err(|error| session.failure(error))?;
+        file.sync(&change.guard).await.map_err(|error| session.failure(error))?;
     }
-    let file = session.note_inode(work, file).await?;
+    let file = session.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached());
     Ok(InPlace::open(session.arc(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
@@ -158,16 +158,16 @@ pub(super) fn end_uncertain(session: &Session, charge: Charge, error: &VfsError)
 
 async fn in_place(
     session: &Session,
-    work: &Work,
+    change: &Change<'_>,
     rights: &Arc<Rights>,
     path: VPath,
     flags: OpenFlags,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
     let handle = session.take_handle()?;
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
-    let opened = session.root.open(path.as_bytes(), how, &rights.guard()).await;
+    let opened = session.root.writable(change).open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| session.failure(error))?;
-    let file = session.note_inode(work, file).await?;
+    let file = session.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached());
     Ok(InPlace::open(session.arc(), file, transfer, flags.read, Some(flags.append), handle))
 }

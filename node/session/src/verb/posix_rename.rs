@@ -34,17 +34,21 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     let rights = Rights::to_move(&work.guard, session.user()?, from.clone(), to.clone())?;
     authorize_replace(session, &work, &rights, &to).await?;
-    let account = session.before_change(&work).await?;
+    let change = session.begin_change(&work).await?;
     let replaced = session.find_upload(&work, &to).await?;
     let durability = session.services.config.durability;
     let guard = rights.guard();
-    let _moving = account.moving();
-    let measuring = account.measuring();
-    let renamed = session.root.rename_over(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard).await;
+    let _moving = change.account.moving();
+    let measuring = change.account.measuring();
+    let renamed = session
+        .root
+        .writable(&change)
+        .rename_over(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard)
+        .await;
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {
         replace_own(session, replaced).await;
     }
-    session.credit_taken(account, measuring, renamed).await?;
+    session.credit_taken(change.account, measuring, renamed).await?;
     session.before_answer(&work).await?;
     session.log_command("Rename", &from, Some(&to));
     Ok(())

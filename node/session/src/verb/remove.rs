@@ -20,15 +20,16 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
             return Ok(());
         }
     }
-    let account = session.before_change(&work).await?;
+    let change = session.begin_change(&work).await?;
     let durability = session.services.config.durability;
-    let measuring = account.measuring();
-    let removed = session.root.remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
+    let measuring = change.account.measuring();
+    let removed =
+        session.root.writable(&change).remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
     if matches!(removed, Err(VfsError::IsDirectory)) {
         // It may have been caught and put back.
-        drop(account.moving());
+        drop(change.account.moving());
     }
-    session.credit_taken(account, measuring, removed.map(Some)).await?;
+    session.credit_taken(change.account, measuring, removed.map(Some)).await?;
     session.before_answer(&work).await?;
     session.log_command("Remove", &path, None);
     Ok(())

@@ -13,9 +13,9 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     if path.is_root() {
         return Err(Failure::Denied);
     }
-    session.before_change(&work).await?;
+    let change = session.begin_change(&work).await?;
     let durability = session.services.config.durability;
-    let removed = session.root.remove_dir(path.as_bytes(), durability, &rights.guard()).await;
+    let removed = session.root.writable(&change).remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| session.failure(error))?;
     session.log_command("Rmdir", &path, None);
     Ok(())

@@ -31,10 +31,11 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     if session.find_upload(&work, &to).await?.is_some() {
         return Err(Failure::Exists);
     }
-    let account = session.before_change(&work).await?;
-    let _moving = account.moving();
+    let change = session.begin_change(&work).await?;
+    let _moving = change.account.moving();
     let durability = session.services.config.durability;
-    let renamed = session.root.rename(from.as_bytes(), to.as_bytes(), durability, &rights.guard()).await;
+    let renamed =
+        session.root.writable(&change).rename(from.as_bytes(), to.as_bytes(), durability, &rights.guard()).await;
     renamed.map_err(|error| session.failure(error))?;
     session.before_answer(&work).await?;
     session.log_command("Rename", &from, Some(&to));

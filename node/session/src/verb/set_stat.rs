@@ -24,20 +24,24 @@ pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Resu
     if others == SetStat::default() {
         return Ok(());
     }
-    session.before_change(&work).await?;
-    let done = session.root.set_stat(path.as_bytes(), others, &rights.guard()).await;
+    let change = session.begin_change(&work).await?;
+    let done = session.root.writable(&change).set_stat(path.as_bytes(), others, &rights.guard()).await;
     done.map_err(|error| session.failure(error))
 }
 
 async fn change_size(session: &Session, work: &Work, path: &VPath, size: u64) -> Result<(), Failure> {
     let rights = session.authorize(work, &path.parent(), &[Permission::Overwrite])?;
     session.check_size(size)?;
-    let account = session.before_change(work).await?;
+    let change = session.begin_change(work).await?;
     let how = OpenHow { write: true, ..OpenHow::default() };
-    let file =
-        session.root.open(path.as_bytes(), how, &rights.guard()).await.map_err(|error| session.failure(error))?;
+    let file = session
+        .root
+        .writable(&change)
+        .open(path.as_bytes(), how, &rights.guard())
+        .await
+        .map_err(|error| session.failure(error))?;
     let (file, here) = session.note_inode(work, file).await?;
-    let resized = resize(session, work, &*file, here.inode(), size, &account).await;
-    leave(session, &*file, here, true).await;
+    let resized = resize(session, &change, file.writable(&change), here.inode(), size).await;
+    leave(session, &file, here, true).await;
     resized
 }

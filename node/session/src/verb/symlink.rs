@@ -22,10 +22,10 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
     if session.find_upload(&work, &path).await?.is_some() {
         return Err(Failure::Exists);
     }
-    session.before_change(&work).await?;
+    let change = session.begin_change(&work).await?;
     let charge = session.charge_now(&work, 0, 1).await?;
     let durability = session.services.config.durability;
-    match session.root.symlink(path.as_bytes(), target, durability, &rights.guard()).await {
+    match session.root.writable(&change).symlink(path.as_bytes(), target, durability, &rights.guard()).await {
         Ok(()) => {
             settle(Some(charge));
             session.before_answer(&work).await?;

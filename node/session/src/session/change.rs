@@ -1,0 +1,123 @@
+//! Changes of the storage: none compiles without the fence before it (`PROTOCOL.md` 8.5).
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flotilla_vfs::{Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, Space, Staged, VfsResult};
+
+use super::{Session, Work};
+use crate::files::Failure;
+use crate::ledger::AccountHandle;
+
+/// An operation that may change the storage: the account's dead epochs are fenced.
+pub(crate) struct Change<'a> {
+    work: &'a Work,
+    pub account: Arc<AccountHandle>,
+}
+
+impl Deref for Change<'_> {
+    type Target = Work;
+
+    fn deref(&self) -> &Work {
+        self.work
+    }
+}
+
+impl Session {
+    pub(crate) async fn begin_change<'a>(&self, work: &'a Work) -> Result<Change<'a>, Failure> {
+        let account = self.account()?;
+        account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
+        Ok(Change { work, account })
+    }
+
+    /// Behind each change, before its client is answered. An epoch may have ended while something was synced: nothing late of it may undo
+    /// what the client is told.
+    pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), Failure> {
+        self.begin_change(work).await.map(drop)
+    }
+}
+
+/// A root or a file as a session holds it. Whatever changes stored names, bytes or attributes is behind `writable`.
+pub(crate) struct ReadOnly<T: ?Sized>(Arc<T>);
+
+impl<T: ?Sized> ReadOnly<T> {
+    pub fn new(inner: Arc<T>) -> Self {
+        ReadOnly(inner)
+    }
+
+    pub fn writable<'a>(&'a self, _change: &'a Change<'_>) -> &'a T {
+        &self.0
+    }
+}
+
+impl ReadOnly<dyn Root> {
+    pub async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        self.0.stat(path, follow, guard).await
+    }
+
+    pub async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
+        self.0.open_dir(path, guard).await
+    }
+
+    pub async fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.0.read_link(path, guard).await
+    }
+
+    pub async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.0.real_path(path, guard).await
+    }
+
+    pub async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
+        self.0.space(guard).await
+    }
+
+    pub async fn open(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
+        self.0.open(path, OpenHow { read: true, ..OpenHow::default() }, guard).await
+    }
+}
+
+impl<T: File + ?Sized> ReadOnly<T> {
+    pub fn inode(&self) -> InodeName {
+        self.0.inode()
+    }
+
+    pub fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
+        self.0.read_now(offset, len, out)
+    }
+
+    pub async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+        self.0.read(offset, len, guard).await
+    }
+
+    pub async fn fstat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
+        self.0.stat(guard).await
+    }
+
+    pub async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.0.sync(guard).await
+    }
+
+    pub async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.0.flush(durability, guard).await
+    }
+}
+
+/// Nobody else sees a staged file, so its target and its removal need no fence.
+impl ReadOnly<dyn Staged> {
+    pub fn target(&self) -> (InodeName, Vec<u8>) {
+        self.0.target()
+    }
+
+    pub async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.0.retarget(path, guard).await
+    }
+
+    pub fn is_published(&self) -> bool {
+        self.0.is_published()
+    }
+
+    pub async fn discard(&self) -> VfsResult<()> {
+        self.0.discard().await
+    }
+}
