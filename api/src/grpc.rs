@@ -33,7 +33,8 @@ use tonic_health::pb::health_server::HealthServer;
 use self::aside::Aside;
 use crate::access::{self, Verb};
 use crate::error::{ApiError, Code};
-use crate::server::{Readiness, requests};
+use crate::readiness::Readiness;
+use crate::requests;
 use crate::service::identity::Origin;
 use crate::service::{Caller, Service, asked};
 

@@ -3,14 +3,19 @@
 pub mod access;
 pub mod error;
 pub mod grpc;
-
+mod peer;
+mod readiness;
+mod requests;
 pub mod rest;
 pub mod server;
 pub mod service;
 
 pub use access::Verb;
 pub use error::{ApiError, Code};
+pub use peer::CertificateName;
+pub use readiness::Readiness;
+pub use requests::REQUESTS;
 pub use rest::openapi;
-pub use server::{ApiServer, CertificateName, Config, Material, REQUESTS, Readiness, Tls, TlsError};
+pub use server::{ApiServer, Config, Material, Tls, TlsError};
 pub use service::vault::{BroughtKeys, HostKeyView, Marker, Vault};
 pub use service::{Caller, Service};

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Verb};
 use crate::error::{ApiError, Code};
-use crate::server::requests;
+use crate::requests;
 use crate::service::identity::Origin;
 use crate::service::{Caller, Service, asked};
 use document::{Method, Routes};

@@ -2,8 +2,7 @@
 
 mod accept;
 mod local;
-pub(crate) mod places;
-pub(crate) mod requests;
+mod places;
 mod tls;
 
 use std::net::SocketAddr;
@@ -23,19 +22,12 @@ use tokio_util::sync::CancellationToken;
 
 use self::accept::{Patience, Site};
 use self::local::LocalSite;
-pub(crate) use self::local::LocalUser;
-pub use self::requests::REQUESTS;
-pub use self::tls::{CertificateName, Material, Tls, TlsError};
+pub use self::tls::{Material, Tls, TlsError};
 use crate::access::Verb;
+use crate::readiness::Readiness;
 use crate::service::Service;
 use crate::service::identity::Origin;
-use crate::{grpc, rest};
-
-/// Whether this node may be sent logins.
-pub trait Readiness: Send + Sync + 'static {
-    /// Why not; empty: ready.
-    fn reasons(&self) -> Vec<String>;
-}
+use crate::{grpc, requests, rest};
 
 /// How long requests may go on after the stop: a change waits at most 10 s for a quorum and 1 s for cuts.
 const DRAIN: Duration = Duration::from_secs(12);

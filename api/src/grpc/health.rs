@@ -11,7 +11,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_server};
 
 use crate::access;
-use crate::server::Readiness;
+use crate::readiness::Readiness;
 
 /// How often a watcher's answer is looked at anew.
 const LOOK: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 use super::aside::Aside;
 use crate::error::{ApiError, Code};
-use crate::server::requests;
+use crate::requests;
 use crate::service::checks::PasswordKind;
 use crate::service::{Caller, Changed, asked};
 

@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use super::places::{Place, Places, UnderWay};
-use super::tls::{self, CertificateName, Tls};
+use super::tls::{self, Tls};
+use crate::peer::CertificateName;
 
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]

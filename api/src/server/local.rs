@@ -14,15 +14,13 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use crate::peer::LocalUser;
+
 /// Connections at a time.
 const CONNECTIONS: usize = 16;
 /// For the head of a request over HTTP/1; also how long an idle connection is kept.
 const HEAD: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// The user of the process behind a connection of the local socket: the node's own, or root.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LocalUser(pub u32);
 
 /// Bound, with a mode that lets only its owner in. Removed at the end.
 pub(super) struct LocalSite {

@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use crate::peer::network;
+
 /// Connections at a time; further ones wait in the kernel's queue while all of these have a request under way.
 pub(super) const CONNECTIONS: usize = 1024;
 /// Connections with a request under way that one source may have.
@@ -146,14 +148,6 @@ impl Drop for UnderWay {
         }
         drop(table);
         places.changed.notify_waiters();
-    }
-}
-
-/// Who has one IPv6 address has a /64 of them.
-pub(crate) fn network(ip: IpAddr) -> IpAddr {
-    match ip.to_canonical() {
-        IpAddr::V6(ip) => IpAddr::V6((u128::from(ip) >> 64 << 64).into()),
-        v4 => v4,
     }
 }
 

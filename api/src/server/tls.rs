@@ -11,6 +11,8 @@ use rustls::{RootCertStore, ServerConfig};
 use x509_parser::certificate::Validity;
 use x509_parser::time::ASN1Time;
 
+use crate::peer::CertificateName;
+
 /// Why the listener's TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
@@ -58,10 +60,6 @@ impl Material {
 pub struct Tls {
     config: ArcSwap<ServerConfig>,
 }
-
-/// The name of the admin or token that a client's certificate speaks for. Only from a certificate that was verified.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CertificateName(pub String);
 
 impl Tls {
     pub fn new(material: &Material) -> Result<Arc<Tls>, TlsError> {

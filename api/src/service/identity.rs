@@ -17,7 +17,7 @@ use subtle::ConstantTimeEq;
 use super::{DEADLINE, STATUS_BARRIER, Service, asked, wall_ms};
 use crate::access::{self, Credential, Verb};
 use crate::error::{ApiError, Code};
-use crate::server::{CertificateName, LocalUser};
+use crate::peer::{CertificateName, LocalUser};
 
 /// A token that was revoked elsewhere reads records for so long through a node that has lost its quorum, and no longer.
 const REVOKED_READS: Duration = Duration::from_secs(60 * 60);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
 
-use crate::server::places::network;
+use crate::peer::network;
 
 /// Rows of each table; a full one forgets who failed longest ago.
 const ROWS: usize = 4096;

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::ProxyProtocol;
 use crate::connection;
 use crate::listener::{BACKLOG, tune};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 /// A pause when the system has no descriptor or memory left: connections wait in the backlog meanwhile.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);

@@ -18,7 +18,7 @@ use crate::handler::{Ended, Handler, Peer, Tried};
 use crate::penalties::Offence;
 use crate::proxy::{self, ProxyError, Said};
 use crate::pulse;
-use crate::server::{DRAINED, Shared};
+use crate::shared::{DRAINED, Shared};
 use crate::sock::{Sock, Wire};
 use crate::startups::{Dropped, Place};
 use crate::turned_away;

@@ -6,6 +6,7 @@
 mod accept;
 mod config;
 mod connection;
+mod error;
 mod handler;
 mod host_keys;
 mod listener;
@@ -14,6 +15,7 @@ mod policy;
 mod proxy;
 mod pulse;
 mod server;
+mod shared;
 mod sock;
 mod startups;
 mod throttle;
@@ -23,6 +25,7 @@ mod turned_away;
 mod plain_tests;
 
 pub use config::{Algorithms, Config, Limits, Listen, ProxyProtocol, Reloadable};
+pub use error::Error;
 pub use host_keys::{ExportedKey, HostKeyError, HostKeys, RSA_RISK, generate_host_keys};
 pub use penalties::PenaltyRules;
-pub use server::{Error, Handle, SshServer};
+pub use server::{Handle, SshServer};

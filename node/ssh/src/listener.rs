@@ -6,7 +6,7 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::server::Error;
+use crate::error::Error;
 
 /// Connections that the kernel holds for us while we are busy.
 pub(crate) const BACKLOG: i32 = 1024;

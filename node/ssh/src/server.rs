@@ -6,7 +6,7 @@ use std::sync::{Arc, RwLock};
 
 use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
-use flotilla_session::{Core, EndReason};
+use flotilla_session::Core;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -14,52 +14,13 @@ use tokio_util::task::TaskTracker;
 
 use crate::accept;
 use crate::config::{Config, ProxyProtocol, Reloadable};
-use crate::host_keys::{HostKeyError, HostKeys};
+use crate::error::Error;
+use crate::host_keys::HostKeys;
 use crate::listener;
 use crate::penalties::Penalties;
 use crate::policy;
+use crate::shared::Shared;
 use crate::startups::Startups;
-
-/// Why the front end cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error("no address to listen on")]
-    NoListener,
-    #[error("cannot listen on {address}: {source}")]
-    Bind {
-        address: SocketAddr,
-        #[source]
-        source: std::io::Error,
-    },
-    #[error(transparent)]
-    HostKeys(#[from] HostKeyError),
-}
-
-/// What all connections share.
-pub(crate) struct Shared {
-    pub(crate) config: Config,
-    /// What `Handle::reload` changes; used instead of the same fields of `config`.
-    pub(crate) now: ArcSwap<Reloadable>,
-    /// For new connections; replaced with the host keys.
-    pub(crate) russh: RwLock<Arc<russh::server::Config>>,
-    pub(crate) core: Arc<Core>,
-    pub(crate) cluster: Arc<dyn Cluster>,
-    pub(crate) startups: Arc<Startups>,
-    pub(crate) penalties: Arc<Penalties>,
-    pub(crate) open: AtomicUsize,
-    pub(crate) tasks: TaskTracker,
-    /// A drain has begun: connections end as soon as they transfer nothing.
-    pub(crate) drain: CancellationToken,
-    /// Cuts every connection when cancelled: the drain's time is over.
-    pub(crate) stop: CancellationToken,
-}
-
-impl Shared {
-    /// What a connection that begins now is served with.
-    pub(crate) fn russh(&self) -> Arc<russh::server::Config> {
-        Arc::clone(&self.russh.read().expect("no panic while the settings are locked"))
-    }
-}
 
 /// The SSH front end, bound and not yet accepting.
 pub struct SshServer {
@@ -167,6 +128,3 @@ impl SshServer {
         }
     }
 }
-
-/// Why a connection is cut at the end of a drain.
-pub(crate) const DRAINED: EndReason = EndReason::Drained;

@@ -9,7 +9,7 @@ use russh::server::Handle;
 use tokio::sync::SetOnce;
 use tracing::{Instrument, Span};
 
-use crate::server::Shared;
+use crate::shared::Shared;
 use crate::sock::Wire;
 use crate::startups::Place;
 

@@ -44,7 +44,7 @@ pub(crate) fn answers_as(request_id: &str) {
 }
 
 /// The layer around all routes.
-pub(super) async fn log(request: Request, next: Next) -> Response {
+pub(crate) async fn log(request: Request, next: Next) -> Response {
     if !tracing::enabled!(target: REQUESTS, Level::INFO) || request.uri().path().starts_with(HEALTH) {
         return next.run(request).await;
     }
