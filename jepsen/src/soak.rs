@@ -27,7 +27,7 @@ pub struct Plan {
     pub results: Option<PathBuf>,
 }
 
-/// Fewer pauses of a slot holder than this, over all runs, show nothing (`reference/testing.md` 12). A run has some four: each lasts
+/// Fewer pauses of a slot holder than this, over all runs, show nothing. A run has some four: each lasts
 /// until a lease is over and others have all slots.
 const LEAST_PAUSES: u64 = 50;
 

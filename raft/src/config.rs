@@ -31,7 +31,7 @@ pub struct PeerAddress {
     pub public_key: Vec<u8>,
 }
 
-/// Times of the engine. The defaults are for a LAN (`reference/raft.md` 7.3).
+/// Times of the engine. The defaults are for a LAN.
 #[derive(Clone, Debug)]
 pub struct Timing {
     pub heartbeat: Duration,

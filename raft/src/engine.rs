@@ -6,7 +6,7 @@ use openraft::SnapshotPolicy;
 
 use crate::config::Config;
 
-/// openraft's configuration for a node (`reference/raft.md` 7.3).
+/// openraft's configuration for a node.
 pub fn config(config: &Config) -> Result<Arc<openraft::Config>, String> {
     let timing = &config.timing;
     let restore_leader = false;

@@ -1,4 +1,4 @@
-//! The data folder: one process by lock, one cluster and node by file, a start counter that never repeats (`DESIGN.md` 6).
+//! The data folder: one process by lock, one cluster and node by file, a start counter that never repeats.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

@@ -25,7 +25,7 @@ use crate::roster::{self, Roster};
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// A login elsewhere waits 2 s for a probe (`PROTOCOL.md` 2.5), and half a second for the way.
+/// A login elsewhere waits 2 s for a probe (`docs/protocol.md` 2.5), and half a second for the way.
 const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
 const TRANSFER_LOOK: Duration = Duration::from_millis(50);
 

@@ -1,4 +1,4 @@
-//! Leases (`PROTOCOL.md` 1): what a node notes about them, how it keeps its own, what the leader does for all.
+//! Leases (`docs/protocol.md` 1): what a node notes about them, how it keeps its own, what the leader does for all.
 
 mod book;
 mod duty;

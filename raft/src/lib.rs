@@ -1,7 +1,7 @@
 //! The replicated core: openraft, the sled log store, the peer network, proposals, leases and the leader's duties.
 //!
 //! Everything above sees only `RaftNode` and `Handle` (which is a `flotilla_cluster::Cluster`); no openraft, sled or
-//! tonic type leaves this crate. The rules are those of `PROTOCOL.md` 1, 3.3 and 9.
+//! tonic type leaves this crate. The rules are those of `docs/protocol.md` 1, 3.3 and 9.
 
 mod blocking;
 mod bootstrap;

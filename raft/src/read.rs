@@ -1,4 +1,4 @@
-//! Linearizable reads: shared ReadIndex rounds through the leader, then local apply (`PROTOCOL.md` 3.4). Never LeaseRead.
+//! Linearizable reads: shared ReadIndex rounds through the leader, then local apply (`docs/protocol.md` 3.4). Never LeaseRead.
 //!
 //! A node has at most one round under way; whoever asks meanwhile shares the next, which begins when this one ends. So a
 //! read on an idle node costs one round trip, and many at once cost no more rounds. A refusal may wait a little longer:

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 use crate::lease::LeaseBook;
 use crate::roster::Rosters;
 
-/// Where a leader's count of time starts: the state's time when it applied the first entry of its term (`DESIGN.md` 3).
+/// Where a leader's count of time starts: the state's time when it applied the first entry of its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBase {
     pub term: u64,
@@ -116,7 +116,7 @@ impl Shared {
         *slot = Some(agent);
     }
 
-    /// Makes a batch visible, in the order that promises rest on: state, cuts, then the lease, then the index (`PROTOCOL.md` 1.2).
+    /// Makes a batch visible, in the order that promises rest on: state, cuts, then the lease, then the index (`docs/protocol.md` 1.2).
     pub fn publish(&self, state: State, index: LogIndex, changed: &Changed) {
         let state = Arc::new(state);
         self.state.store(Arc::clone(&state));

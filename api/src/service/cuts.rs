@@ -1,4 +1,4 @@
-//! For whom the answer to a revoking command waits (`PROTOCOL.md` 3.3).
+//! For whom the answer to a revoking command waits (`docs/protocol.md` 3.3).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

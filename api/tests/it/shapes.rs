@@ -1,4 +1,4 @@
-//! The JSON that SFTPGo's clients read (`reference/sftpgo.md` 2) and the exact shapes of `DESIGN.md` 5.
+//! The JSON that SFTPGo's clients read, and the exact shapes of our own.
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::{ActiveTransfer, LastRequest};

@@ -1,4 +1,4 @@
-//! One accepted connection before and after its login: its gate, its addresses, and whether its client still lives (2.5).
+//! One accepted connection before and after its login: its gate, its addresses, and whether its client still lives (`docs/protocol.md` 2.5).
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -21,7 +21,7 @@ pub enum Failure {
     NotAllowed(&'static str),
     #[error("permission denied")]
     Denied,
-    /// Over quota: the text has the numbers and whether room is taken, in use, or held by a node out of reach (5.4).
+    /// Over quota: the text has the numbers and whether room is taken, in use, or held by a node out of reach (`docs/protocol.md` 5.4).
     #[error("{0}")]
     QuotaExceeded(String),
     #[error("file is larger than the {limit} bytes that are allowed")]

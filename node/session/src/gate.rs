@@ -1,5 +1,5 @@
 //! The gate of one connection: every write to its socket and every system call on behalf of its client passes here
-//! (`PROTOCOL.md` 2.3, 3.2). A cut closes it for good.
+//! (`docs/protocol.md` 2.3, 3.2). A cut closes it for good.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -1,4 +1,4 @@
-//! Ends the node's sessions when their lease is over, besides the checks at each call and write (`PROTOCOL.md` 2.3).
+//! Ends the node's sessions when their lease is over, besides the checks at each call and write (`docs/protocol.md` 2.3).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The node's side of the quota escrow (`PROTOCOL.md` 4 to 8.5): spends granted room locally, asks ahead of need, waits when room is short,
+//! The node's side of the quota escrow (`docs/protocol.md` 4 to 8.5): spends granted room locally, asks ahead of need, waits when room is short,
 //! settles in batches, answers recalls, fences dead epochs, scans marked accounts.
 //!
 //! How a session uses it, in order:
@@ -59,7 +59,7 @@ pub use unseen::{Moving, WritingInPlace};
 
 use crate::storages::Storages;
 
-/// Sizes and times of the ledger; the defaults are those of `PROTOCOL.md`.
+/// Sizes and times of the ledger; the defaults are those of `docs/protocol.md`.
 #[derive(Clone, Debug)]
 pub struct LedgerConfig {
     /// Settlements travel this often, or once so many bytes wait.

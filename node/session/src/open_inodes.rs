@@ -15,7 +15,7 @@ use crate::ledger::{HeldCredit, Measuring};
 /// A file that has handles here.
 pub(crate) struct OpenInode {
     /// The largest logical size that has been charged for it, by this node or another. It falls only at a scan, which counts what is
-    /// stored: a shrink in place earns no credit (6.3).
+    /// stored: a shrink in place earns no credit (`docs/protocol.md` 6.3).
     charged: AtomicU64,
     /// The last scan of its account when that was known.
     known_at: AtomicU64,

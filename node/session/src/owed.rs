@@ -1,4 +1,4 @@
-//! Commands of a session whose outcome the node owes the log (`PROTOCOL.md` 2.4).
+//! Commands of a session whose outcome the node owes the log (`docs/protocol.md` 2.4).
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! The node's table of sessions: what cuts find, and what other nodes' logins ask about. A gate stands here before its
-//! `OpenSession` is proposed (`PROTOCOL.md` 3.3).
+//! `OpenSession` is proposed (`docs/protocol.md` 3.3).
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,5 @@
 //! Takes a slot of a user's limit, for a login and for a further channel alike: what is in the way is asked about and waited for, so
-//! that no ghost keeps a user out (`PROTOCOL.md` 2.5).
+//! that no ghost keeps a user out (`docs/protocol.md` 2.5).
 
 mod way;
 

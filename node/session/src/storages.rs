@@ -1,4 +1,4 @@
-//! The node's configured storages: whether each is this cluster's and there (`PROTOCOL.md` 8.1). A file-side task looks every TTL/4.
+//! The node's configured storages: whether each is this cluster's and there (`docs/protocol.md` 8.1). A file-side task looks every TTL/4.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

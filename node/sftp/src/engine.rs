@@ -1,7 +1,7 @@
 //! Turns SFTP packets into calls on a session's [`Files`], many at a time, and answers them in the order in which they came (see `line`).
 //!
 //! [`Engine::feed`] runs in the connection's own loop and **never waits for output**: what does not finish on the spot is a bounded job that
-//! answers through [`Out`] (`performance.md` 6.1 and H1). It may wait for room for the payload of WRITEs and paths; that room comes back when
+//! answers through [`Out`]. It may wait for room for the payload of WRITEs and paths; that room comes back when
 //! the files have taken the bytes, so it never depends on the client reading. Where it would, the channel is closed instead.
 
 mod admit;

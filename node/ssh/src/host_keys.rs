@@ -1,4 +1,4 @@
-//! The cluster's SSH host keys: made once, kept in the log, the same on every node (P7).
+//! The cluster's SSH host keys: made once, kept in the log, the same on every node (`docs/protocol.md` P7).
 
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};

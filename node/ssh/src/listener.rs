@@ -13,7 +13,7 @@ pub(crate) const BACKLOG: i32 = 1024;
 pub(crate) const KEEPALIVE_TIME: Duration = Duration::from_secs(15);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_RETRIES: u32 = 3;
-/// Also ends live clients that do not read for so long (`apis.md` 1).
+/// Also ends live clients that do not read for so long.
 const USER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Listens on one address. Fails with the address in the error.
@@ -31,7 +31,7 @@ pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
     TcpListener::from_std(socket.into()).map_err(failed)
 }
 
-/// Options of an accepted connection (`PROTOCOL.md` 2.5). A connection that refuses them is used nevertheless: it is about to end.
+/// Options of an accepted connection (`docs/protocol.md` 2.5). A connection that refuses them is used nevertheless: it is about to end.
 pub(crate) fn tune(tcp: &TcpStream) {
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_TIME).with_interval(KEEPALIVE_INTERVAL).with_retries(KEEPALIVE_RETRIES);

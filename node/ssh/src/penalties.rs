@@ -1,4 +1,4 @@
-//! Sources whose connections come to nothing are refused for a while, the longer the more of them do (`security.md` 4.6; the rules and
+//! Sources whose connections come to nothing are refused for a while, the longer the more of them do (the rules and
 //! times of OpenSSH's `PerSourcePenalties`). Kept by each node for itself: a failed login never reaches the log.
 
 use std::collections::{BTreeSet, HashMap};

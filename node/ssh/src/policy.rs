@@ -11,7 +11,7 @@ use crate::host_keys::HostKeys;
 
 /// Names neither program nor version.
 const IDENTIFICATION: &str = "SSH-2.0-Flotilla";
-/// Below 16 MiB uploads over long links are slower than OpenSSH's (`performance.md` 4.5).
+/// Below 16 MiB uploads over long links are slower than OpenSSH's.
 const WINDOW: u32 = 16 << 20;
 /// Clients that send large packets may; OpenSSH sends 32 KiB.
 const MAX_PACKET: u32 = 261_000;

@@ -1,4 +1,4 @@
-//! Whether a client is still there, and still wants something (`PROTOCOL.md` 2.5).
+//! Whether a client is still there, and still wants something (`docs/protocol.md` 2.5).
 //!
 //! Many programs read their socket only while they want something of us (libssh2, phpseclib), so that no answer to an SSH message says
 //! nothing of them. The client's machine is asked instead: it acknowledges as long as the program has the connection open. A balancer in

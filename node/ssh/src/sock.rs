@@ -1,6 +1,6 @@
 //! The socket that russh is given: every byte passes the gate, the login's deadline and byte budget, and the bandwidth limits.
 //!
-//! Writes go through [`Gate::write`], the last point before the kernel (`PROTOCOL.md` 2.3): once a cut has returned none can start.
+//! Writes go through [`Gate::write`], the last point before the kernel (`docs/protocol.md` 2.3): once a cut has returned none can start.
 
 mod greeting;
 mod kernel;

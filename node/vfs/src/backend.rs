@@ -1,4 +1,4 @@
-//! The traits of a storage, a root on it, its files, uploads and caught files (`PROTOCOL.md` 6 and 8).
+//! The traits of a storage, a root on it, its files, uploads and caught files (`docs/protocol.md` 6 and 8).
 //!
 //! Paths are bytes, relative to the root, components joined by `/`, canonical (no empty, `.` or `..` component, no NUL); empty = the root.
 //! Every method that changes or reads something takes a [`Guard`] and checks it directly before **each** system call or request.

@@ -1,4 +1,4 @@
-//! Credits (`PROTOCOL.md` 6.1, 6.2, 8.3): two nodes remove and replace the same names, where the storage exchanges names, where it
+//! Credits (`docs/protocol.md` 6.1, 6.2, 8.3): two nodes remove and replace the same names, where the storage exchanges names, where it
 //! only has hard links, and where it has those and tells the count of links late.
 //!
 //! Looked at: never is less counted than is stored; when all is quiet just what is stored is

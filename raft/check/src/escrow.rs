@@ -1,4 +1,4 @@
-//! The quota escrow (`PROTOCOL.md` 4, 5): uploads on several nodes that do not fit together.
+//! The quota escrow (`docs/protocol.md` 4, 5): uploads on several nodes that do not fit together.
 //!
 //! Looked at: what is stored is never more than the limit, nor than what is counted; when all is quiet just what is stored is used;
 //! as many uploads succeed as the rules of shortage promise; nobody waits for ever. Called: `State::apply`, and the node's book

@@ -1,4 +1,4 @@
-//! Leases (`PROTOCOL.md` 1): one holder, three replicas that lead one after the other, clocks that run at different rates.
+//! Leases (`docs/protocol.md` 1): one holder, three replicas that lead one after the other, clocks that run at different rates.
 //!
 //! Looked at: whenever the committed log says that an epoch is over, its slots may be given to others; no session of that epoch
 //! may pass its check at that moment or later. Called: `State::apply`, `LeaseBook` (send, observe, settle, snapshot), `Lease`

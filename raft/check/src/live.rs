@@ -1,4 +1,4 @@
-//! Scans of an account in use (`PROTOCOL.md` 7.3): two nodes with sessions, whose clients upload, rename, remove, write and shorten
+//! Scans of an account in use (`docs/protocol.md` 7.3): two nodes with sessions, whose clients upload, rename, remove, write and shorten
 //! files while the second node scans, and of which the first may lose its lease.
 //!
 //! Looked at: never is less counted than is stored; when all is quiet just what is stored is used, or the account is marked for

@@ -1,4 +1,4 @@
-//! Scans (`PROTOCOL.md` 7, 8.5): a node that stops in the middle of its work, thaws or is killed, and another that fences, scans and
+//! Scans (`docs/protocol.md` 7, 8.5): a node that stops in the middle of its work, thaws or is killed, and another that fences, scans and
 //! serves again. The idle form, which is what the product has.
 //!
 //! Looked at: never is less counted than is stored, whatever the frozen process still does; when all is quiet just what is stored is

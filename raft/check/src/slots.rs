@@ -1,4 +1,4 @@
-//! Sessions and slots (`PROTOCOL.md` 2, 3.1): two nodes, connections of one user, a limit; opens, further slots, closes, kills,
+//! Sessions and slots (`docs/protocol.md` 2, 3.1): two nodes, connections of one user, a limit; opens, further slots, closes, kills,
 //! expiry and registration, with loss, repetition, reordering and outcomes that nobody hears. (A command that is lost and sent again
 //! under its number is one that arrives late: what is on its way may stay there for ever.)
 //!

@@ -1,4 +1,4 @@
-//! The two clocks of leases (`PROTOCOL.md` 1.4): CLOCK_BOOTTIME counts suspend, CLOCK_MONOTONIC_RAW cannot be slewed.
+//! The two clocks of leases (`docs/protocol.md` 1.4): CLOCK_BOOTTIME counts suspend, CLOCK_MONOTONIC_RAW cannot be slewed.
 
 use flotilla_model::WallTime;
 use nix::time::{ClockId, clock_gettime};

@@ -1,4 +1,4 @@
-//! A node's lease on one epoch. Sessions hold the object for life; once dead it never revives (`PROTOCOL.md` 1.5).
+//! A node's lease on one epoch. Sessions hold the object for life; once dead it never revives (`docs/protocol.md` 1.5).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,7 +15,7 @@ pub const HOLDER_NS: u64 = TTL_MS * (100 - RHO_PERCENT) / 100 * 1_000_000;
 /// TTL(1 + 2 rho) + margin on the leader's clocks from its own apply of the renewal.
 pub const EXPIRY_NS: u64 = (TTL_MS * (100 + 2 * RHO_PERCENT) / 100 + MARGIN_MS) * 1_000_000;
 
-/// Whether a lease that ends so is over: by whichever of the clocks says so first (`PROTOCOL.md` 1.4).
+/// Whether a lease that ends so is over: by whichever of the clocks says so first (`docs/protocol.md` 1.4).
 pub fn is_over(deadline: Clocks, now: Clocks) -> bool {
     now.boot >= deadline.boot || now.raw >= deadline.raw
 }

@@ -184,7 +184,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// One round trip on an idle node; callers during a round share the next one.
     async fn barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable>;
 
-    /// The same before a refusal: rounds that only refusals ask for are at least 20 ms apart (`PROTOCOL.md` 3.4).
+    /// The same before a refusal: rounds that only refusals ask for are at least 20 ms apart (`docs/protocol.md` 3.4).
     async fn refusal_barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable> {
         self.barrier(deadline).await
     }

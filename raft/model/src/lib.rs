@@ -2,7 +2,7 @@
 //!
 //! No clock, randomness, IO, logging, floats or unordered maps live here: time and ids arrive in the log entry,
 //! things to do leave as effects. Every node applies the same entries and so holds the same state.
-//! The rules are those of `PROTOCOL.md`; every verb of `command` has a file under `apply`.
+//! The rules are those of `docs/protocol.md`; every verb of `command` has a file under `apply`.
 
 pub mod command;
 pub mod effect;

@@ -1,4 +1,4 @@
-//! A saved state as the beginning of another cluster (`DESIGN.md` 6): another identity, nobody connected, nothing leased.
+//! A saved state as the beginning of another cluster: another identity, nobody connected, nothing leased.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

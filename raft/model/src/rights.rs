@@ -1,4 +1,4 @@
-//! Which of a user's permission entries holds in a folder: the one that reaches deepest, as in SFTPGo (`reference/sftpgo.md` 1.1).
+//! Which of a user's permission entries holds in a folder: the one that reaches deepest, as in SFTPGo.
 //!
 //! A name in an entry's path may be a pattern: `*` is any text, `?` one character, `[a-z]` one of a class and `[^a-z]` one beside
 //! it, `\` takes the next character as it is; none reaches over a `/`. Of entries that reach equally deep the one that is the folder's

@@ -30,7 +30,7 @@ pub struct Note {
     pub at: Clocks,
 }
 
-/// The last entry that carried a renewal of this node, for the stopped-clock test (1.4).
+/// The last entry that carried a renewal of this node, for the stopped-clock test (`docs/protocol.md` 1.4).
 struct Carried {
     term: u64,
     leader_clock_ms: u64,

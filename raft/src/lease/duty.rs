@@ -1,4 +1,4 @@
-//! The leader's duty for all leases: one renewal entry per round, and the end of those whose time is over (`PROTOCOL.md` 1.1, 1.3).
+//! The leader's duty for all leases: one renewal entry per round, and the end of those whose time is over (`docs/protocol.md` 1.1, 1.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Keeps this node's lease: registers when the old one is dead, sends numbered renewals while it lives (`PROTOCOL.md` 1.1, 1.5).
+//! Keeps this node's lease: registers when the old one is dead, sends numbered renewals while it lives (`docs/protocol.md` 1.1, 1.5).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -118,7 +118,7 @@ impl Receiving {
         };
         let sent = lock(&self.sent).pop_front();
         if let (Ok(Some(matched)), Some(sent)) = (&result, sent) {
-            // A store that later shows less is refused (`DESIGN.md` 6).
+            // A store that later shows less is refused.
             let memory = &self.peers.us().memory;
             if let Err(why) = memory.acknowledged(self.node, &self.start, sent.term, matched.index, sent.committed) {
                 return Some(Err(RPCError::Network(NetworkError::from_string(why))));

@@ -83,7 +83,7 @@ impl Network {
         self.channels().map(|channels| channels.control)
     }
 
-    /// Remembers what the peer acknowledged: a store that later shows less is refused (`DESIGN.md` 6).
+    /// Remembers what the peer acknowledged: a store that later shows less is refused.
     fn remember(
         &self,
         start: &Start,

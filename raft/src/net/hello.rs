@@ -1,4 +1,4 @@
-//! The hello: the first bytes on every connection, both ways, before Raft sees a message (`DESIGN.md` 6).
+//! The hello: the first bytes on every connection, both ways, before Raft sees a message.
 //!
 //! Each side says who it is, which start of which store runs, and how far its log reaches. A side that knows better
 //! (another identity, a later start, more acknowledged than is shown now) refuses, with the reason as text.

@@ -27,7 +27,7 @@ use crate::types::SnapshotMeta;
 
 /// A question about cuts waits at most this long, whatever was asked.
 const LONGEST: Duration = Duration::from_secs(30);
-/// A login elsewhere waits 2 s for a probe (`PROTOCOL.md` 2.5).
+/// A login elsewhere waits 2 s for a probe (`docs/protocol.md` 2.5).
 const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
 /// Size limit of a received snapshot: the folder's file system bounds it, this bounds nonsense.
 const SNAPSHOT_MAX: u64 = 64 << 30;

@@ -1,4 +1,4 @@
-//! How much goes into one entry: 256 commands, 1 MiB, 20,000 rows, one registration (`DESIGN.md` 3).
+//! How much goes into one entry: 256 commands, 1 MiB, 20,000 rows, one registration.
 
 use flotilla_model::command::ENTRY_ROWS;
 use flotilla_model::{Command, Envelope};

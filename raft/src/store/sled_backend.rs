@@ -1,4 +1,4 @@
-//! The log on sled 0.34.7, under the rules that make it durable (`reference/raft.md` 3d).
+//! The log on sled 0.34.7, under the rules that make it durable.
 //!
 //! Plain `flush` never calls fsync: acknowledged entries were lost in eight power cuts of eight. So each group is one
 //! batch on one tree, then `flush`, then `fdatasync` of our own descriptor of sled's file. Values stay below 4 KiB, else

@@ -1,5 +1,5 @@
 //! What stands above the core on each node: sessions with their lease, opened, served, cut and closed by the rules of
-//! `PROTOCOL.md` 2, and a little of the ledger.
+//! `docs/protocol.md` 2, and a little of the ledger.
 
 mod ledger;
 

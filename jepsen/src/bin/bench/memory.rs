@@ -8,7 +8,7 @@ use futures::stream::{self, StreamExt};
 use crate::Size;
 use crate::sshd::Sshd;
 
-/// What a session may take, and what 10,000 of them may take on a node (`reference/testing.md` T10), KiB.
+/// What a session may take, and what 10,000 of them may take on a node, KiB.
 const SESSION_BUDGET: f64 = 60.0;
 const NODE_BUDGET: f64 = 600.0 * 1024.0;
 

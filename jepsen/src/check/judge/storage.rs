@@ -84,7 +84,7 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
 
 /// From each power cut of the storage to the answer of the account's first change behind it, once every node has answered again, so that
 /// the epochs of before are over. Meanwhile what was unlinked in a staging folder without a sync may be there again beside what took its
-/// room; whoever changes the account removes it first (`PROTOCOL.md` 8.5).
+/// room; whoever changes the account removes it first (`docs/protocol.md` 8.5).
 fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     let answered = |one: &&Operation| one.f.starts_with("W4.") && one.is_ok();
     let changes = |one: &&Operation| {

@@ -1,4 +1,4 @@
-//! A file that is read and written at its name: no staging. Growth is charged before it is written, a shrink earns no credit (6.3).
+//! A file that is read and written at its name: no staging. Growth is charged before it is written, a shrink earns no credit (`docs/protocol.md` 6.3).
 
 mod growth;
 

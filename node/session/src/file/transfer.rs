@@ -56,7 +56,7 @@ impl Transfer {
         }
     }
 
-    /// One line per transfer, in the sender that its direction has (`reference/sftpgo.md` 2.11).
+    /// One line per transfer, in the sender that its direction has.
     pub fn log(&self, session: &Session, for_writing: bool, outcome: &Result<(), Failure>) {
         let (sender, size) = if for_writing { ("Upload", &self.written) } else { ("Download", &self.read) };
         let connection = session.connection();

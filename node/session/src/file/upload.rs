@@ -1,4 +1,4 @@
-//! An upload: staged, charged by its largest size, published by its first CLOSE (`PROTOCOL.md` 8.2, 8.3). Its handles share it.
+//! An upload: staged, charged by its largest size, published by its first CLOSE (`docs/protocol.md` 8.2, 8.3). Its handles share it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -69,7 +69,7 @@ impl Inner {
         let mut books = self.books.lock().expect("no panic while locked");
         let open = || {
             let book = Book::new(key, Arc::clone(lease), holder.confirmed);
-            // The last settlement is a total of the row's whole life (7.1), should an earlier book of it have settled and be forgotten.
+            // The last settlement is a total of the row's whole life (`docs/protocol.md` 7.1), should an earlier book of it have settled and be forgotten.
             book.lock().total = holder.settled_total;
             book
         };

@@ -143,7 +143,7 @@ impl Book {
     }
 
     /// Returns once nothing is charged any more by an earlier state than the one that is visible now: a new or lower
-    /// limit binds from this moment on (4.4). Part of the cut that it waits for.
+    /// limit binds from this moment on (`docs/protocol.md` 4.4). Part of the cut that it waits for.
     pub fn take_up_limits(&self) {
         drop(self.lock());
     }

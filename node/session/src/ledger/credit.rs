@@ -100,7 +100,7 @@ impl Seat {
 
 impl Book {
     /// Makes a held credit due, in one step: a review between a look at it and the credit might let the log forget the name, and the
-    /// inode would be credited twice (6.2). `false`: a review has dropped it.
+    /// inode would be credited twice (`docs/protocol.md` 6.2). `false`: a review has dropped it.
     fn release_held(&self, token: u64, charged: u64, known_at: LogIndex) -> bool {
         self.lock().release_held(token, charged, known_at)
     }

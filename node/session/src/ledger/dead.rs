@@ -1,4 +1,4 @@
-//! A process that outlived its lease settles its dead epoch itself, once all jobs of it have returned (7.1).
+//! A process that outlived its lease settles its dead epoch itself, once all jobs of it have returned (`docs/protocol.md` 7.1).
 
 use std::sync::Arc;
 

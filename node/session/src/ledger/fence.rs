@@ -1,4 +1,4 @@
-//! Fences dead epochs of an account before the first change after their end, and before its scans (8.5).
+//! Fences dead epochs of an account before the first change after their end, and before its scans (`docs/protocol.md` 8.5).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

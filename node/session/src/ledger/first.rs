@@ -1,4 +1,4 @@
-//! The first grant, which travels with a session's open (2.1): taken up when its row is seen, before anybody can ask for an answer
+//! The first grant, which travels with a session's open (`docs/protocol.md` 2.1): taken up when its row is seen, before anybody can ask for an answer
 //! that would overlook it.
 
 use std::collections::BTreeSet;

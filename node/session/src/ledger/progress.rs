@@ -1,4 +1,4 @@
-//! Whether a session can go on while some of its jobs wait for room (5.2).
+//! Whether a session can go on while some of its jobs wait for room (`docs/protocol.md` 5.2).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

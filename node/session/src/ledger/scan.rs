@@ -1,4 +1,4 @@
-//! Scans accounts that are marked or left behind by dead epochs: while nobody uses them (7.2), or, where it presses, in use (7.3).
+//! Scans accounts that are marked or left behind by dead epochs: while nobody uses them (7.2), or, where it presses, in use (`docs/protocol.md` 7.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Scans an account while it is used (7.3): the nodes confirm, the tree is walked, the nodes report. What was renamed under the walk makes
+//! Scans an account while it is used (`docs/protocol.md` 7.3): the nodes confirm, the tree is walked, the nodes report. What was renamed under the walk makes
 //! it begin again; apply counts the tries.
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A node's part in the scan of an account that it uses (7.3): it confirms the begin and settles, and after the walk it settles again.
+//! A node's part in the scan of an account that it uses (`docs/protocol.md` 7.3): it confirms the begin and settles, and after the walk it settles again.
 
 use std::sync::Arc;
 use std::time::Duration;

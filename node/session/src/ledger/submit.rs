@@ -1,4 +1,4 @@
-//! Brings a command to the log and repeats it under its number until its outcome is known (`PROTOCOL.md` 2.4).
+//! Brings a command to the log and repeats it under its number until its outcome is known (`docs/protocol.md` 2.4).
 
 use std::time::Duration;
 

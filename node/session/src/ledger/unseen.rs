@@ -1,4 +1,4 @@
-//! What sessions do that the walk of a scan may miss: noted while it is under way, told once it is over (7.3).
+//! What sessions do that the walk of a scan may miss: noted while it is under way, told once it is over (`docs/protocol.md` 7.3).
 
 use std::sync::Arc;
 

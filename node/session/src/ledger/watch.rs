@@ -106,7 +106,7 @@ impl Inner {
         }
     }
 
-    /// Answers a recall: settles, returns what is unspent, lists what is unpublished (5.1).
+    /// Answers a recall: settles, returns what is unspent, lists what is unpublished (`docs/protocol.md` 5.1).
     async fn answer(self: Arc<Self>, book: Arc<Book>) {
         // No grant is on its way while the answer is made: what the state says was granted is in the book.
         let _carrying = book.carrying.lock().await;

@@ -1,4 +1,4 @@
-//! Admits a session: its slot in the log, its account, its root (`PROTOCOL.md` 2.1).
+//! Admits a session: its slot in the log, its account, its root (`docs/protocol.md` 2.1).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Judges a credential against the local state, and against a fresh one before it is refused (`PROTOCOL.md` 3.4).
+//! Judges a credential against the local state, and against a fresh one before it is refused (`docs/protocol.md` 3.4).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! The owner of one open session: proposes the open until its outcome is known, also after the client has gone, and owes the log
-//! its close (`PROTOCOL.md` 2.4).
+//! its close (`docs/protocol.md` 2.4).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Changes of the storage: none compiles without the fence before it (`PROTOCOL.md` 8.5).
+//! Changes of the storage: none compiles without the fence before it (`docs/protocol.md` 8.5).
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! File-transfer channels of one connection and the slots they need (`PROTOCOL.md` 2.2).
+//! File-transfer channels of one connection and the slots they need (`docs/protocol.md` 2.2).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

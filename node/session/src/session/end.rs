@@ -1,4 +1,4 @@
-//! The end of a session: uploads abandoned, the account left. Then its owner gives the slots back (`PROTOCOL.md` 2.2).
+//! The end of a session: uploads abandoned, the account left. Then its owner gives the slots back (`docs/protocol.md` 2.2).
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -63,7 +63,7 @@ impl Session {
         );
     }
 
-    /// One line per command that changed names (`reference/sftpgo.md` 2.11). Successes only.
+    /// One line per command that changed names. Successes only.
     pub(crate) fn log_command(&self, sender: &'static str, path: &VPath, target: Option<&VPath>) {
         tracing::info!(
             sender,

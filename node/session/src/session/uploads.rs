@@ -1,4 +1,4 @@
-//! A session's own unpublished uploads, found by (parent inode, name) (8.2), and the caught files whose credit is on the way.
+//! A session's own unpublished uploads, found by (parent inode, name) (`docs/protocol.md` 8.2), and the caught files whose credit is on the way.
 
 use std::sync::{Arc, PoisonError};
 

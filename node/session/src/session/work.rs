@@ -45,7 +45,7 @@ impl Session {
         Ok(Work { guard: Arc::clone(&self.guard), makes_a_file, _permit: permit, _job: job })
     }
 
-    /// The first check (2.3), which every request passes; for what is answered without a job the only one.
+    /// The first check (`docs/protocol.md` 2.3), which every request passes; for what is answered without a job the only one.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.connection.note_request();
         self.connection.gate().check().map_err(|reason| Failure::SessionOver(reason.to_string()))

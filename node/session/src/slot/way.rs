@@ -1,4 +1,4 @@
-//! Sessions in the way of a login: no ghost keeps a user out (`PROTOCOL.md` 2.5).
+//! Sessions in the way of a login: no ghost keeps a user out (`docs/protocol.md` 2.5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

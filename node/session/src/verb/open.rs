@@ -1,4 +1,4 @@
-//! OPEN: decides what kind of open the flags ask for (`PROTOCOL.md` 8.2).
+//! OPEN: decides what kind of open the flags ask for (`docs/protocol.md` 8.2).
 //!
 //! | flags | the file is there | it is missing |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! OPEN that begins an upload, or joins one that this session has begun (`PROTOCOL.md` 8.2).
+//! OPEN that begins an upload, or joins one that this session has begun (`docs/protocol.md` 8.2).
 
 use std::sync::Arc;
 

@@ -105,7 +105,7 @@ fn authorize_existing(
     if existing == Existing::DanglingLink && !flags.create { Err(Failure::NotFound) } else { Ok(rights) }
 }
 
-/// Makes the file at its name, charged before it is there (8.4).
+/// Makes the file at its name, charged before it is there (`docs/protocol.md` 8.4).
 async fn exclusive(
     session: &Session,
     change: &Change<'_>,

@@ -1,4 +1,4 @@
-//! posix-rename: replaces a file at the target; what it replaced is caught and credited (`PROTOCOL.md` 8.3).
+//! posix-rename: replaces a file at the target; what it replaced is caught and credited (`docs/protocol.md` 8.3).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! REMOVE: the file is caught before it is credited (`PROTOCOL.md` 6.1). The answer does not wait for the credit.
+//! REMOVE: the file is caught before it is credited (`docs/protocol.md` 6.1). The answer does not wait for the credit.
 
 use flotilla_model::Permission;
 use flotilla_vfs::VfsError;

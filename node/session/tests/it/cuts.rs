@@ -1,4 +1,4 @@
-//! What ends a session, and that nothing of it passes afterwards (`PROTOCOL.md` 1.5, 2.3, 3; P1, P3).
+//! What ends a session, and that nothing of it passes afterwards (`docs/protocol.md` 1.5, 2.3, 3; P1, P3).
 
 use std::collections::BTreeMap;
 use std::io;

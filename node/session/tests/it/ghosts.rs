@@ -1,4 +1,4 @@
-//! No ghost keeps a user out, and no living session is taken for one (`PROTOCOL.md` 2.5).
+//! No ghost keeps a user out, and no living session is taken for one (`docs/protocol.md` 2.5).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Who is let in, who is refused, and how fresh a refusal is (`PROTOCOL.md` 2.1, 2.4, 3.4, 9).
+//! Who is let in, who is refused, and how fresh a refusal is (`docs/protocol.md` 2.1, 2.4, 3.4, 9).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

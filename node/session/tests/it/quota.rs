@@ -1,4 +1,4 @@
-//! Ways around the quota, each closed (`reference/security.md` 4.7; P2).
+//! Ways around the quota, each closed (`docs/evasion.md`; P2).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

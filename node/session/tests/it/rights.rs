@@ -1,4 +1,4 @@
-//! Permissions (`reference/sftpgo.md` 2.1): which right each verb needs, on which folder.
+//! Permissions: which right each verb needs, on which folder.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

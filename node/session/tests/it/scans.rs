@@ -1,4 +1,4 @@
-//! Scans of accounts in use (7.3): one node with real files, several nodes with real files, and nodes that do not answer.
+//! Scans of accounts in use (`docs/protocol.md` 7.3): one node with real files, several nodes with real files, and nodes that do not answer.
 
 use std::time::Duration;
 

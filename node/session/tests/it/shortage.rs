@@ -1,4 +1,4 @@
-//! Uploads that do not fit together, on one, two and three nodes: exactly as many succeed as the protocol promises (`PROTOCOL.md` 5).
+//! Uploads that do not fit together, on one, two and three nodes: exactly as many succeed as the protocol promises (`docs/protocol.md` 5).
 
 use std::sync::Arc;
 
@@ -146,7 +146,7 @@ fn what_fits_to_the_last_byte_is_never_refused() {
     always(3, 3, (10 * MIB, 3), &[(0, 4 * MIB), (1, 3 * MIB), (2, 3 * MIB)]);
 }
 
-/// The cases of `models/shortage_cases*.py`, a unit being a mebibyte.
+/// Cases of shortage, a unit being a mebibyte.
 #[test]
 fn the_cases_of_the_protocols_own_search_have_the_numbers_it_found() {
     let mib = |uploads: &[(usize, u64)]| -> Vec<(usize, u64)> {

@@ -1,4 +1,4 @@
-//! Who is in the way of a slot: all sessions of the user are asked about, however many there are (`PROTOCOL.md` 2.5).
+//! Who is in the way of a slot: all sessions of the user are asked about, however many there are (`docs/protocol.md` 2.5).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a client's files look like while, and after, it writes them (`PROTOCOL.md` 8.2 to 8.4, P5).
+//! What a client's files look like while, and after, it writes them (`docs/protocol.md` 8.2 to 8.4, P5).
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! A client that does not read, or writes faster than the storage takes: bounded memory, no deadlock (`performance.md` H1).
+//! A client that does not read, or writes faster than the storage takes: bounded memory, no deadlock.
 
 use std::sync::atomic::Ordering;
 

@@ -47,7 +47,7 @@ fn conversation(handle: &Bytes) -> Vec<Vec<u8>> {
     packets
 }
 
-/// Lengths that have hurt others (`security.md` 4.3: 0, 1, 2³¹, 2³²−1).
+/// Lengths that have hurt others (0, 1, 2³¹, 2³²−1).
 const LENGTHS: [u32; 6] = [0, 1, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff, 262_144];
 
 fn damage(dice: &mut Dice, bytes: &mut Vec<u8>) {

@@ -16,7 +16,7 @@ use super::outlet::Outlet;
 use super::subsystem::{Starting, lock};
 use super::{Ended, Handler};
 
-/// A channel's slot in the session, left to the next channel when dropped (`PROTOCOL.md` 2.2).
+/// A channel's slot in the session, left to the next channel when dropped (`docs/protocol.md` 2.2).
 pub(super) struct Slot(pub(super) Arc<Session>);
 
 impl Drop for Slot {

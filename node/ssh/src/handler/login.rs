@@ -1,4 +1,4 @@
-//! Logins: our own counters, one user name per connection, and every outcome told so that the client shows the truth (`apis.md` 2.1).
+//! Logins: our own counters, one user name per connection, and every outcome told so that the client shows the truth.
 
 use std::sync::Arc;
 use std::time::Duration;

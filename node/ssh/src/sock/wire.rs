@@ -42,7 +42,7 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    /// Arms the gate: a cut resets the connection, whoever else holds the descriptor (`apis.md` 1). From now on the client can be asked
+    /// Arms the gate: a cut resets the connection, whoever else holds the descriptor. From now on the client can be asked
     /// for, also while its login takes long: a rival's login must not take it for a ghost.
     pub(crate) fn new(tcp: TcpStream, connection: Arc<Connection>, login_deadline: Instant) -> Arc<Self> {
         let tcp = Arc::new(tcp);

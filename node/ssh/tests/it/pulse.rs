@@ -1,4 +1,4 @@
-//! Who is there, who is gone, who only does nothing (`PROTOCOL.md` 2.5).
+//! Who is there, who is gone, who only does nothing (`docs/protocol.md` 2.5).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! What a remove or replace took from its name: measured after its folder was synced, then unlinked (`PROTOCOL.md` 6.1).
+//! What a remove or replace took from its name: measured after its folder was synced, then unlinked (`docs/protocol.md` 6.1).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Which folders must be synced for a name to survive a power cut (`PROTOCOL.md` 8.6).
+//! Which folders must be synced for a name to survive a power cut (`docs/protocol.md` 8.6).
 
 use std::collections::HashSet;
 use std::os::fd::{AsFd, OwnedFd};

@@ -1,4 +1,4 @@
-//! When an exchange caught a directory: it goes back, and whatever else is in the way is not lost (`PROTOCOL.md` 8.3).
+//! When an exchange caught a directory: it goes back, and whatever else is in the way is not lost (`docs/protocol.md` 8.3).
 
 use rustix::fs::{Mode, RenameFlags};
 use rustix::io::Errno;

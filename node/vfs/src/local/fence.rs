@@ -1,4 +1,4 @@
-//! Ends an epoch's staging folder for good, so that a late publish of a frozen node fails (`PROTOCOL.md` 8.5).
+//! Ends an epoch's staging folder for good, so that a late publish of a frozen node fails (`docs/protocol.md` 8.5).
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;

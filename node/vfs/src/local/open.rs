@@ -20,7 +20,7 @@ impl OpenRoot {
         opened.map(|file| file.appending(how.append))
     }
 
-    /// 8.4: made at its name, written in place. Its name is synced with its first `sync`.
+    /// `docs/protocol.md` 8.4: made at its name, written in place. Its name is synced with its first `sync`.
     fn make_exclusive(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let spot = self.spot(path, Access::Sync, guard)?;
         let mode = how.mode & MODE_BITS & !UMASK;

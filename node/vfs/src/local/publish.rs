@@ -1,4 +1,4 @@
-//! Gives an upload its name and catches what had it before (`PROTOCOL.md` 8.3, 8.6).
+//! Gives an upload its name and catches what had it before (`docs/protocol.md` 8.3, 8.6).
 
 use std::os::fd::OwnedFd;
 

@@ -1,5 +1,5 @@
 //! posix-rename: replaces a file at the target, never by an exchange: killed after one and repeated by the client, it would bring
-//! the old file back and remove the new one (`PROTOCOL.md` 8.3).
+//! the old file back and remove the new one (`docs/protocol.md` 8.3).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Counts what a root stores, its staging folders included (`PROTOCOL.md` 7.2, 7.3).
+//! Counts what a root stores, its staging folders included (`docs/protocol.md` 7.2, 7.3).
 
 use crate::backend::{GuardRef, Usage, UsageInUse, VfsResult};
 

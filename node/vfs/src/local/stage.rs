@@ -1,4 +1,4 @@
-//! Begins an upload in the epoch's staging folder, and finds the name that it will have (`PROTOCOL.md` 8.2).
+//! Begins an upload in the epoch's staging folder, and finds the name that it will have (`docs/protocol.md` 8.2).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;

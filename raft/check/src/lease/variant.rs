@@ -4,7 +4,7 @@
 pub enum Variant {
     /// What the product does.
     Product,
-    /// A renewal counts once a leader has it in memory (1.2).
+    /// A renewal counts once a leader has it in memory (`docs/protocol.md` 1.2).
     CountsInMemory,
     /// An applied renewal extends from the last send, not from its own (1.2).
     FromLastSend,

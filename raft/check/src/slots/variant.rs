@@ -4,7 +4,7 @@
 pub enum Variant {
     /// What the product does.
     Product,
-    /// A session is served before its open is answered (2.1).
+    /// A session is served before its open is answered (`docs/protocol.md` 2.1).
     ServesBeforeTheAnswer,
     /// An open of unknown outcome is given up when its client leaves (2.4).
     GivesUpUnknownOpens,

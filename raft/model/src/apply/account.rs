@@ -1,4 +1,4 @@
-//! The quota escrow in the log (`PROTOCOL.md` 4 to 8.5): one file per verb, and `decide` for those who wait for room.
+//! The quota escrow in the log (`docs/protocol.md` 4 to 8.5): one file per verb, and `decide` for those who wait for room.
 //!
 //! Always: used + outstanding grants + what dead epochs may have spent stays within the limit of the user that is granted.
 //! Nothing happens here when an epoch ends: its grants stay in its holder row and so stay charged.

@@ -1,4 +1,4 @@
-//! Takes one more slot for a further file-transfer channel of a session (`PROTOCOL.md` 2.2).
+//! Takes one more slot for a further file-transfer channel of a session (`docs/protocol.md` 2.2).
 
 use super::{Scope, open_session};
 use crate::command::AddSlot;

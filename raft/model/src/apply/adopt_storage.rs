@@ -1,4 +1,4 @@
-//! Makes a storage known and names the one node that writes its marker (`PROTOCOL.md` 8.1).
+//! Makes a storage known and names the one node that writes its marker (`docs/protocol.md` 8.1).
 
 use super::{Scope, validate};
 use crate::command::AdoptStorage;

@@ -1,4 +1,4 @@
-//! Changes a user's row: what update and replacement have in common. Decides what the change cuts (`PROTOCOL.md` 3.1).
+//! Changes a user's row: what update and replacement have in common. Decides what the change cuts (`docs/protocol.md` 3.1).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

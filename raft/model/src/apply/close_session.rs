@@ -1,4 +1,4 @@
-//! Gives all slots of a connection back; remembered if it comes before its open (`PROTOCOL.md` 2.4).
+//! Gives all slots of a connection back; remembered if it comes before its open (`docs/protocol.md` 2.4).
 
 use super::{Scope, account, validate};
 use crate::command::CloseSession;

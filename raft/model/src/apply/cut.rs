@@ -1,4 +1,4 @@
-//! Cuts sessions: single marks, or one pointer for all sessions of a user. Nothing here is ever unmarked (`PROTOCOL.md` 3.1).
+//! Cuts sessions: single marks, or one pointer for all sessions of a user. Nothing here is ever unmarked (`docs/protocol.md` 3.1).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

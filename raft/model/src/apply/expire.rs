@@ -1,4 +1,4 @@
-//! Ends an epoch whose lease is over, unless it was renewed since (`PROTOCOL.md` 1.3).
+//! Ends an epoch whose lease is over, unless it was renewed since (`docs/protocol.md` 1.3).
 
 use super::{Scope, remove_node};
 use crate::command::Expire;

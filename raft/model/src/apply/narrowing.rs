@@ -1,4 +1,4 @@
-//! Which changes of a user take something away, and so cut, and which only add (`PROTOCOL.md` 3.1).
+//! Which changes of a user take something away, and so cut, and which only add (`docs/protocol.md` 3.1).
 
 use crate::record::session::{PRECISE_CUTS, key_text};
 use crate::rights::{Permissions, has_patterns};

@@ -1,4 +1,4 @@
-//! Takes each command once: a repeated id answers the same and does nothing (`PROTOCOL.md` 2.4, `DESIGN.md` 3).
+//! Takes each command once: a repeated id answers the same and does nothing (`docs/protocol.md` 2.4).
 
 use super::{Scope, dispatch};
 use crate::{

@@ -1,4 +1,4 @@
-//! Opens a session: the one place where a user's session limit is decided (`PROTOCOL.md` 2.1).
+//! Opens a session: the one place where a user's session limit is decided (`docs/protocol.md` 2.1).
 
 use std::sync::Arc;
 

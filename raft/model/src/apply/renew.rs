@@ -1,4 +1,4 @@
-//! Notes one round of renewals; those of epochs that are gone, and older ones, are ignored (`PROTOCOL.md` 1.2).
+//! Notes one round of renewals; those of epochs that are gone, and older ones, are ignored (`docs/protocol.md` 1.2).
 
 use super::Scope;
 use crate::command::Renew;

@@ -1,5 +1,5 @@
 //! Roots and accounts: no root lies in the root of a limited account, and none contains one unless its users only read
-//! (`PROTOCOL.md` 4.1). So nothing is stored in a limited account that it is not charged for.
+//! (`docs/protocol.md` 4.1). So nothing is stored in a limited account that it is not charged for.
 
 use imbl::OrdMap;
 

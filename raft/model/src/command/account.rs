@@ -1,4 +1,4 @@
-//! Commands of accounts: grants, settlements, recalls, credits, fences, scans (`PROTOCOL.md` 4 to 7).
+//! Commands of accounts: grants, settlements, recalls, credits, fences, scans (`docs/protocol.md` 4 to 7).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Commands of membership: who is let in, who is put out, and what they knew (`DESIGN.md` 6).
+//! Commands of membership: who is let in, who is put out, and what they knew.
 
 use serde::{Deserialize, Serialize};
 

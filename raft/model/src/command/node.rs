@@ -1,4 +1,4 @@
-//! Commands of nodes and leases (`PROTOCOL.md` 1).
+//! Commands of nodes and leases (`docs/protocol.md` 1).
 
 use serde::{Deserialize, Serialize};
 

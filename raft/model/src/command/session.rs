@@ -1,4 +1,4 @@
-//! Commands of sessions and slots (`PROTOCOL.md` 2).
+//! Commands of sessions and slots (`docs/protocol.md` 2).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! What is granted under a limit is within it: used + outstanding grants + what dead epochs may have spent (4.1).
+//! What is granted under a limit is within it: used + outstanding grants + what dead epochs may have spent (`docs/protocol.md` 4.1).
 
 use super::{Violation, holds};
 use crate::{Account, Amount, State};

@@ -1,4 +1,4 @@
-//! No root lies in the root of a limited account, and none contains one unless its users only read (4.1).
+//! No root lies in the root of a limited account, and none contains one unless its users only read (`docs/protocol.md` 4.1).
 
 use super::{Violation, holds};
 use crate::{AccountId, State, rights};

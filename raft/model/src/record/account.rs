@@ -1,4 +1,4 @@
-//! A quota account: the ledger of one root. Owned by the escrow rules (`PROTOCOL.md` 4 to 7).
+//! A quota account: the ledger of one root. Owned by the escrow rules (`docs/protocol.md` 4 to 7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Add, AddAssign, Neg, Sub, SubAssign};

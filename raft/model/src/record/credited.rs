@@ -1,4 +1,4 @@
-//! How removed files are named, so that each is credited once (`PROTOCOL.md` 6.2).
+//! How removed files are named, so that each is credited once (`docs/protocol.md` 6.2).
 
 use serde::{Deserialize, Serialize};
 

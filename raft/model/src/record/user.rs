@@ -13,7 +13,7 @@ pub enum Status {
     Enabled,
 }
 
-/// What a user may do in a folder. Wire names are SFTPGo's (`reference/sftpgo.md` 2.1).
+/// What a user may do in a folder. Wire names are SFTPGo's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Permission {
     Any,

@@ -1,4 +1,4 @@
-//! A credential that is taken away ends the sessions that it opened; those of the others go on (`PROTOCOL.md` 3.1).
+//! A credential that is taken away ends the sessions that it opened; those of the others go on (`docs/protocol.md` 3.1).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The rules of scans of accounts in use, one by one (7.3). The games of `escrow` play them together.
+//! The rules of scans of accounts in use, one by one (`docs/protocol.md` 7.3). The games of `escrow` play them together.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

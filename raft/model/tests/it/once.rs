@@ -167,7 +167,7 @@ fn a_number_at_or_below_the_floor_is_forgotten_and_that_is_not_definite() {
     assert_eq!(world.state.slots_in_use(&name("demo")), 5);
 }
 
-/// `models/slots.py`, the open that is not repeated: the floor must stand still for it.
+/// The open that is not repeated: the floor must stand still for it.
 #[test]
 fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     let mut world = World::new(1);
@@ -179,7 +179,7 @@ fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     assert!(matches!(world.run_as(lost, open), Ok(Done::Opened { .. })));
 }
 
-/// `models/slots.py`, the close that comes first and is not remembered: the open would leak its slot.
+/// The close that comes first and is not remembered: the open would leak its slot.
 #[test]
 fn a_forgotten_close_cannot_leak_a_slot_across_the_floor() {
     let mut world = World::new(1);

@@ -1,4 +1,4 @@
-//! Registration, renewal and expiry: the schedules that broke the variants in `models/registration.py`, and their neighbours.
+//! Registration, renewal and expiry: the schedules that break weaker rules, and their neighbours.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

@@ -1,4 +1,4 @@
-//! What the walk of a scan may miss (7.3): renames and shrinks, and writes in place whose growth was judged by a size from before the scan.
+//! What the walk of a scan may miss (`docs/protocol.md` 7.3): renames and shrinks, and writes in place whose growth was judged by a size from before the scan.
 
 use flotilla_model::LogIndex;
 

@@ -1,4 +1,4 @@
-//! A node's answer to a recall (5.1): it settles, gives back what is unspent and lists what is unpublished.
+//! A node's answer to a recall (`docs/protocol.md` 5.1): it settles, gives back what is unspent and lists what is unpublished.
 
 use super::decide::decide;
 use super::settle::{check, settle};

@@ -1,4 +1,4 @@
-//! A node confirms a new limit: deltas reported, grants only from here (4.4).
+//! A node confirms a new limit: deltas reported, grants only from here (`docs/protocol.md` 4.4).
 
 use super::decide::decide;
 use super::settle::{check, settle};

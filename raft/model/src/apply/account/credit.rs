@@ -1,4 +1,4 @@
-//! Credits caught files, each inode once (6.1, 6.2).
+//! Credits caught files, each inode once (`docs/protocol.md` 6.1, 6.2).
 
 use std::sync::Arc;
 

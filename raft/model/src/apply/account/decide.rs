@@ -1,4 +1,4 @@
-//! Who gets room, who waits, who is refused (5.2, 5.3).
+//! Who gets room, who waits, who is refused (`docs/protocol.md` 5.2, 5.3).
 //!
 //! Freed room goes to those that wait, oldest first. Only one that asks is ever refused: when no room is left for it, every living
 //! holder has answered since its last grant, and neither a younger upload nor a failed one holds room that may come back.

@@ -1,4 +1,4 @@
-//! A dead epoch's staging folder of an account is gone for good (8.5).
+//! A dead epoch's staging folder of an account is gone for good (`docs/protocol.md` 8.5).
 
 use super::presence::sum_up_ended;
 use super::{Scope, edit};

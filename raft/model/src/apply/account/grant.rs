@@ -1,4 +1,4 @@
-//! Gives room (4.2): what is needed and, while nobody waits, some ahead. A need that does not fit waits and wants a recall (5.1).
+//! Gives room (4.2): what is needed and, while nobody waits, some ahead. A need that does not fit waits and wants a recall (`docs/protocol.md` 5.1).
 
 use super::decide::{decide, fits};
 use super::sheet::Sheet;

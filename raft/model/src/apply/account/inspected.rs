@@ -1,4 +1,4 @@
-//! What lay in a root before its first use. The first answer counts; before it no grant is given (7.2).
+//! What lay in a root before its first use. The first answer counts; before it no grant is given (`docs/protocol.md` 7.2).
 
 use super::decide::decide;
 use super::{Scope, edit};

@@ -1,4 +1,4 @@
-//! Who uses an account: sessions opened and closed, users placed and limited (4.1, 4.4).
+//! Who uses an account: sessions opened and closed, users placed and limited (`docs/protocol.md` 4.1, 4.4).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Scans begin when the dead epochs are fenced. One of an idle account (7.2) is committed if nothing of it has lived since.
+//! Scans begin when the dead epochs are fenced. One of an idle account (`docs/protocol.md` 7.2) is committed if nothing of it has lived since.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Scans of accounts in use (7.3). Every node with sessions or grants confirms the begin and settles; behind that barrier the scanner
+//! Scans of accounts in use (`docs/protocol.md` 7.3). Every node with sessions or grants confirms the begin and settles; behind that barrier the scanner
 //! walks; then each settles again, which is its report. What was found and what was settled behind the barrier is together at least
 //! what is stored: a file that the walk missed was stored behind the barrier, or was renamed under the walk, and that is told.
 

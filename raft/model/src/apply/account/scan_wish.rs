@@ -1,4 +1,4 @@
-//! Which accounts want a scan, what is in its way, and which goes first (7.2, 7.3).
+//! Which accounts want a scan, what is in its way, and which goes first (`docs/protocol.md` 7.2, 7.3).
 
 use crate::reply::AccountRefusal;
 use crate::{Account, Epoch, Holder, NodeId, State};

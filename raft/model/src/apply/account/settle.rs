@@ -1,4 +1,4 @@
-//! Settles: from granted to used, back to the account, reported without a grant, credited (4.2, 6.1). Batched over accounts.
+//! Settles: from granted to used, back to the account, reported without a grant, credited (`docs/protocol.md` 4.2, 6.1). Batched over accounts.
 
 use super::decide::decide;
 use super::sheet::Sheet;

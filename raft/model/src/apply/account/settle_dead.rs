@@ -1,4 +1,4 @@
-//! A process that outlived its lease settles its dead epoch (7.1). After a scan it changes no number and marks.
+//! A process that outlived its lease settles its dead epoch (`docs/protocol.md` 7.1). After a scan it changes no number and marks.
 
 use super::decide::decide;
 use super::{Scope, credit, edit, scan_live};

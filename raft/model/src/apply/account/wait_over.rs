@@ -1,4 +1,4 @@
-//! A node's word about its waiter: its 10 s are over, its session's buffer is full, nobody waits any more; or: decide anew (5.2, 5.3).
+//! A node's word about its waiter: its 10 s are over, its session's buffer is full, nobody waits any more; or: decide anew (`docs/protocol.md` 5.2, 5.3).
 
 use super::decide::decide;
 use super::{Scope, Sender, edit};
