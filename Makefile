@@ -79,7 +79,8 @@ SOAK_F ?= $(F),pause-holder,pause-holder,pause-holder
 # Of these each run of a soak has one, every third none: they change the storage, or how often a snapshot is made, for the whole run.
 IN_TURN ?= behind,storage-power-cut
 SEEDS ?= 5
-OUT ?= /tmp/flotilla-jepsen-$(shell date +%Y%m%d-%H%M%S)
+STARTED := $(shell date +%Y%m%d-%H%M%S)
+OUT ?= /tmp/flotilla-jepsen-$(STARTED)
 TARGET = $(shell $(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')
 
 jepsen:          ## one fault run: W=workloads F=faults N=nodes S=seconds OUT=folder
@@ -102,7 +103,7 @@ test-long:       ## the simulation, then fault runs with all workloads and fault
 soak:            ## HOURS=n: run after run on five nodes, all faults, all workloads
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/flotilla-jepsen soak --hours $(HOURS) --out $(OUT) --first-seed $(SEED) $(if $(IN_TURN),--in-turn $(IN_TURN)) \
-	  --results jepsen/results/$(shell date +%Y-%m-%d-%H%M).md -- -w $(W) -f $(SOAK_F) -n $(SOAK_NODES) -s 300
+	  --results $(OUT)/summary.md -- -w $(W) -f $(SOAK_F) -n $(SOAK_NODES) -s 300
 
 mutants:         ## builds with planted bugs; each must be caught by its workload
 	$(CARGO) build --locked -p flotilla-jepsen

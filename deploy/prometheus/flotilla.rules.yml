@@ -1,5 +1,5 @@
 # Alerts for a Flotilla cluster. Expects the job's name to be `flotilla`, one target per node.
-# How to scrape, and what each metric means: docs/metrics.md. What to do: docs/operate.md.
+# How to scrape, and what each metric means: docs/metrics.md. What to do: docs/troubleshooting.md.
 groups:
   - name: flotilla-availability
     rules:

@@ -231,7 +231,7 @@ fn list(lines: impl Iterator<Item = impl std::fmt::Display>) -> String {
     lines.map(|line| format!("- {line}\n")).collect()
 }
 
-/// What no run can show; for operators in `docs/operate.md`.
+/// What no run can show; for operators in `docs/limits.md`.
 const LIMITS: &str = "\n## Expected limits\n\
 - A node that is frozen on shared storage finishes, when it is thawed, the one system call that each of its threads had begun or was about to begin: a write of up to 255 KiB into a file that \
 was there already, a truncation, a rename, a new or removed folder. It may land on what others wrote meanwhile. Its client gets no answer, and nothing more follows. An upload that it was publishing appears whole, and only if \

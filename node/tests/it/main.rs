@@ -3,5 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod dependencies;
+mod log_lines;
 mod metrics;
+mod pages;
 mod tidy;

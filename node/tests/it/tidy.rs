@@ -105,23 +105,24 @@ fn plants(manifest: &toml::Table) -> Vec<String> {
     found
 }
 
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
+/// The files below a folder, without what is hidden, built or generated.
+pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if path.is_dir() && !name.starts_with('.') && name != "target" && name != "gen" {
-            sources(&path, found);
-        } else if name.ends_with(".rs") {
+        let name = path.file_name().unwrap().to_string_lossy();
+        if !path.is_dir() {
             found.push(path);
+        } else if !name.starts_with('.') && !["target", "gen", "dev-data"].contains(&&*name) {
+            found.extend(files(&path));
         }
     }
+    found
 }
 
 pub(crate) fn all_sources() -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for folder in ["proto", "raft", "node", "api", "sql-import", "jepsen"] {
-        sources(&root().join(folder), &mut found);
-    }
+    let mut found = files(&root());
+    found.retain(|file| file.extension().is_some_and(|kind| kind == "rs"));
     assert!(found.len() > 50, "the walk found too little: {}", found.len());
     found
 }
@@ -224,11 +225,11 @@ fn no_test_is_switched_off_and_no_module_is_called_mod() {
 /// A name in backticks with three underscores or more is a test.
 #[test]
 fn every_test_that_the_proofs_name_exists() {
-    let proofs = std::fs::read_to_string(root().join("docs/proofs.md")).unwrap();
+    let proofs = std::fs::read_to_string(root().join("TESTING.md")).unwrap();
     let sources: String = all_sources().iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
     let names = proofs.split('`').skip(1).step_by(2).filter(|name| name.matches('_').count() >= 3);
     let missing: Vec<&str> = names.filter(|name| !sources.contains(&format!("fn {name}("))).collect();
-    assert!(missing.is_empty(), "docs/proofs.md names tests that do not exist: {missing:#?}");
+    assert!(missing.is_empty(), "TESTING.md names tests that do not exist: {missing:#?}");
 }
 
 /// The crates by the short names that `docs/evasion.md` gives them.
