@@ -8,7 +8,7 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::{Failure, is_transport, root_cause};
 use super::output::{Data, Format, Output};
 use super::progress::{self, Followed};
 use crate::join_token::JoinToken;
@@ -152,7 +152,15 @@ async fn token(client: &Client, life: u32) -> Result<Output, Failure> {
 
 async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output, Failure> {
     let asked = client.cluster().get_status(v1::GetStatusRequest {}).await?.into_inner().node;
-    client.membership().drain_node(v1::DrainNodeRequest { node }).await?;
+    match client.membership().drain_node(v1::DrainNodeRequest { node }).await {
+        Err(status) if is_transport(&status) => {
+            let why = root_cause(&status);
+            return Err(Failure::other(format!(
+                "node {node} may drain; whether it has ended is not known: the connection broke ({why})"
+            )));
+        }
+        answer => answer?,
+    };
     let Some(within) = within else { return Ok(Output::done(format!("node {node} drains and ends"))) };
     let mut last = None;
     let down = async {

@@ -71,7 +71,7 @@ impl Failure {
 }
 
 /// The answer was lost on the way: tonic makes such statuses itself, out of a transport error.
-fn is_transport(status: &Status) -> bool {
+pub(super) fn is_transport(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
 }
 
