@@ -43,7 +43,7 @@ async fn the_data_folders_of_the_first_release_open_with_their_users_usage_and_m
         let mut log = LogStore::open_chosen(store, &folder.log_dir(), ())?;
         let shared = Shared::new(NodeId(node), 2, Arc::new(SystemClock), rosters);
         let mut machine = Machine::open(&folder.snapshot_dir(), shared)?;
-        assert_eq!(machine.state().applied_index() > 0, node != 2, "which nodes have a snapshot");
+        assert_eq!(machine.snapshot_reaches()?.is_some(), node != 2, "which nodes have a snapshot");
         machine.replay(&mut log).await?;
         assert_eq!(machine.applied_state().await?.1.voter_ids().collect::<Vec<_>>(), [1, 2, 3]);
 
