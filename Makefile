@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-needs deploy-check test-boot bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-needs test-programs deploy-check test-boot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -29,30 +29,45 @@ fix:             ## what verify would complain about, as far as tools can mend i
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, PostgreSQL, MariaDB, python3-venv
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass haproxy:haproxy faketime:faketime /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, lftp, PuTTY, curl, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo apt-get install -y -qq "$${need[@]}" >/dev/null; \
-	else echo "what the tests need is here: sftp, ssh-keygen, sshpass, haproxy, faketime, sftp-server, strace, logrotate, ip, nft, PostgreSQL, MariaDB, python3 with venv"; fi
+	else echo "what the tests need is here"; fi
 
 # Most tests wait for processes: twice as many at once as there are processors.
+LANE = RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$((2 * $$(nproc)))} $(CARGO) test --workspace --locked --quiet --no-fail-fast \
+  --config "target.'cfg(unix)'.runner = ['$(CURDIR)/.ci/lane', '$(1)']"
 test: test-needs ## all tests, against real OpenSSH clients and real processes
 	deploy/check.sh gate
-	RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$((2 * $$(nproc)))} $(CARGO) test --workspace --locked --quiet --no-fail-fast
+	$(CARGO) test --workspace --locked --quiet --no-run
+	@$(call LANE,models) & $(call LANE,others); others=$$?; wait $$! && exit $$others
 
 deploy-check:    ## everything under deploy/, by the tools that are installed (deploy/check.sh install)
 	deploy/check.sh
 
-test-boot:       ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
-	deploy/boot.sh install
+test-programs:
 	$(CARGO) test --workspace --locked --quiet --no-run
+
+test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
+	deploy/boot.sh install
 	deploy/boot.sh $(TARGET)/debug/flotilla
+
+test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
+	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
+bench-stores: build ## figures of S3, encryption and moves beside their peers (ten minutes; 20 GiB of disk)
+	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
 
 ssh-audit:       ## ssh-audit against a node: fails on anything beyond the decided findings
 	$(CARGO) build --locked -p flotilla
 	jepsen/scripts/ssh-audit.sh
+
+suites:          ## the test suites of OpenSSH, paramiko and pkg/sftp against a node (root on Debian, with Go; some minutes)
+	$(CARGO) build --release --locked -p flotilla
+	unshare --mount jepsen/scripts/suites.sh $(TARGET)/release/flotilla $(ARGS)
 
 join-million:    ## how long a machine takes to join a cluster with 1,000,000 users (some minutes; 4 GiB of memory)
 	$(CARGO) build --release --locked -p flotilla
@@ -95,9 +110,9 @@ jepsen-smoke:    ## a fault run of some two minutes, the last part of .ci/run: t
 
 # Before a release, or when sessions, quotas, storage or consensus have changed.
 LONG ?= 600
-test-long:       ## the simulation, then fault runs with all workloads and faults: LONG seconds each
+test-long:       ## the stores' faults; then the simulation, and a run with all workloads and faults: LONG seconds each
+	$(MAKE) test-stores ARGS="-m long"
 	$(SIM) soak $(LONG) $(SEED)
-	$(CARGO) test --workspace --locked --quiet --no-run
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) -o $(OUT) $(ARGS)
 
 soak:            ## HOURS=n: run after run on five nodes, all faults, all workloads
@@ -119,7 +134,7 @@ SIM = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked -
 sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed until one fails
 	$(SIM) soak $(SECONDS) $(SEED)
 
-sim-gate:        ## the simulation's share of .ci/run: same seed, same trace; then seeds for six minutes
+sim-gate:        ## the simulation's share of .ci/run: same seed, same trace; then seeds for twelve minutes of processor time
 	$(SIM) gate
 
 sim-replay:      ## SEED=n: one run with its trace

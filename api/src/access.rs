@@ -1,6 +1,6 @@
-//! Who may do what: the one table of verbs, their permissions, and the gRPC calls and REST routes that are those verbs.
+//! Who may do what: the verbs, their permissions, and the verb of each gRPC call. A REST route names its verb in `rest.rs`.
 //!
-//! What is not in the table is refused, so a new call or route without an entry cannot be reached.
+//! A call that is not in the table is refused.
 
 use flotilla_model::RecordKind;
 
@@ -33,6 +33,12 @@ pub enum Verb {
     GetQuota,
     ScanQuota,
     ListScans,
+    StartMove,
+    GetMove,
+    ListMoves,
+    PauseMove,
+    ResumeMove,
+    CancelMove,
     GetStatus,
     CreateToken,
     ListTokens,
@@ -67,6 +73,8 @@ impl Verb {
             Verb::CreateUser => Some("add_users"),
             Verb::GetUser | Verb::ListUsers | Verb::GetQuota => Some("view_users"),
             Verb::UpdateUser => Some("edit_users"),
+            Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => Some("edit_users"),
+            Verb::GetMove | Verb::ListMoves => Some("view_users"),
             Verb::DeleteUser => Some("del_users"),
             Verb::ListSessions | Verb::ListRefusedLogins => Some("view_conns"),
             Verb::KillSession => Some("close_conns"),
@@ -93,6 +101,9 @@ impl Verb {
     pub fn concerns_all_users(self) -> bool {
         match self {
             Verb::ReadEvents | Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
+            // A move names homes anywhere, and uses the nodes' time and keys.
+            Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
+            Verb::GetMove | Verb::ListMoves => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => !matches!(act, Act::Get | Act::List),
             _ => false,
         }
@@ -148,6 +159,13 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Quotas/ScanQuota", Verb::ScanQuota),
     ("/flotilla.admin.v1.Quotas/ListScans", Verb::ListScans),
     ("/flotilla.admin.v1.Quotas/WatchScan", Verb::ListScans),
+    ("/flotilla.admin.v1.Moves/StartMove", Verb::StartMove),
+    ("/flotilla.admin.v1.Moves/GetMove", Verb::GetMove),
+    ("/flotilla.admin.v1.Moves/WatchMove", Verb::GetMove),
+    ("/flotilla.admin.v1.Moves/ListMoves", Verb::ListMoves),
+    ("/flotilla.admin.v1.Moves/PauseMove", Verb::PauseMove),
+    ("/flotilla.admin.v1.Moves/ResumeMove", Verb::ResumeMove),
+    ("/flotilla.admin.v1.Moves/CancelMove", Verb::CancelMove),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/Ping", Verb::Look),
@@ -204,66 +222,9 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Look),
 ];
 
-/// REST routes by method and path under `/api/v2`.
-pub const ROUTES: &[(&str, &str, Verb)] = &[
-    ("GET", "/version", Verb::Look),
-    ("GET", "/token", Verb::Login),
-    ("GET", "/logout", Verb::Logout),
-    ("GET", "/events", Verb::ReadEvents),
-    ("GET", "/dumpdata", Verb::Dump),
-    ("POST", "/loaddata", Verb::Load),
-    ("GET", "/admins", Verb::Record(Act::List, RecordKind::Admin)),
-    ("POST", "/admins", Verb::Record(Act::Create, RecordKind::Admin)),
-    ("GET", "/admins/{username}", Verb::Record(Act::Get, RecordKind::Admin)),
-    ("PUT", "/admins/{username}", Verb::Record(Act::Update, RecordKind::Admin)),
-    ("DELETE", "/admins/{username}", Verb::Record(Act::Delete, RecordKind::Admin)),
-    ("GET", "/groups", Verb::Record(Act::List, RecordKind::Group)),
-    ("POST", "/groups", Verb::Record(Act::Create, RecordKind::Group)),
-    ("GET", "/groups/{name}", Verb::Record(Act::Get, RecordKind::Group)),
-    ("PUT", "/groups/{name}", Verb::Record(Act::Update, RecordKind::Group)),
-    ("DELETE", "/groups/{name}", Verb::Record(Act::Delete, RecordKind::Group)),
-    ("GET", "/folders", Verb::Record(Act::List, RecordKind::Folder)),
-    ("POST", "/folders", Verb::Record(Act::Create, RecordKind::Folder)),
-    ("GET", "/folders/{name}", Verb::Record(Act::Get, RecordKind::Folder)),
-    ("PUT", "/folders/{name}", Verb::Record(Act::Update, RecordKind::Folder)),
-    ("DELETE", "/folders/{name}", Verb::Record(Act::Delete, RecordKind::Folder)),
-    ("GET", "/roles", Verb::Record(Act::List, RecordKind::Role)),
-    ("POST", "/roles", Verb::Record(Act::Create, RecordKind::Role)),
-    ("GET", "/roles/{name}", Verb::Record(Act::Get, RecordKind::Role)),
-    ("PUT", "/roles/{name}", Verb::Record(Act::Update, RecordKind::Role)),
-    ("DELETE", "/roles/{name}", Verb::Record(Act::Delete, RecordKind::Role)),
-    ("GET", "/apikeys", Verb::Record(Act::List, RecordKind::ApiKey)),
-    ("POST", "/apikeys", Verb::Record(Act::Create, RecordKind::ApiKey)),
-    ("GET", "/apikeys/{id}", Verb::Record(Act::Get, RecordKind::ApiKey)),
-    ("PUT", "/apikeys/{id}", Verb::Record(Act::Update, RecordKind::ApiKey)),
-    ("DELETE", "/apikeys/{id}", Verb::Record(Act::Delete, RecordKind::ApiKey)),
-    ("GET", "/status", Verb::GetStatus),
-    ("GET", "/cluster", Verb::GetStatus),
-    ("GET", "/users", Verb::ListUsers),
-    ("POST", "/users", Verb::CreateUser),
-    ("GET", "/users/{username}", Verb::GetUser),
-    ("PUT", "/users/{username}", Verb::UpdateUser),
-    ("DELETE", "/users/{username}", Verb::DeleteUser),
-    ("GET", "/connections", Verb::ListSessions),
-    ("DELETE", "/connections/{id}", Verb::KillSession),
-    ("GET", "/logins/refused", Verb::ListRefusedLogins),
-    ("GET", "/logins/held", Verb::ListHeldAddresses),
-    ("DELETE", "/logins/held/{address}", Verb::ReleaseAddress),
-    ("GET", "/quotas/users/scans", Verb::ListScans),
-    ("POST", "/quotas/users/{username}/scan", Verb::ScanQuota),
-    ("PUT", "/quotas/users/{username}/usage", Verb::UpdateUser),
-    ("PUT", "/quotas/users/{username}/transfer-usage", Verb::UpdateUser),
-];
-
 /// The verb of a gRPC call; `None`: there is no such call.
 pub fn call(path: &str) -> Option<Verb> {
     CALLS.iter().find(|(known, _)| *known == path).map(|(_, verb)| *verb)
-}
-
-/// The verb of a REST route; `None`: not in the table.
-pub fn route(method: &str, path: &str) -> Option<Verb> {
-    let method = if method == "HEAD" { "GET" } else { method };
-    ROUTES.iter().find(|(known, route, _)| *known == method && *route == path).map(|(_, _, verb)| *verb)
 }
 
 /// What a caller proves itself by.
@@ -295,7 +256,7 @@ mod tests {
 
     #[test]
     fn every_permission_of_the_table_is_one_that_a_token_can_hold() {
-        let verbs = CALLS.iter().map(|(_, verb)| *verb).chain(ROUTES.iter().map(|(_, _, verb)| *verb));
+        let verbs = CALLS.iter().map(|(_, verb)| *verb).chain(crate::rest::ROUTES.iter().map(|(_, _, verb)| *verb));
         for permission in verbs.filter_map(Verb::permission) {
             assert!(PERMISSIONS.contains(&permission), "{permission}");
         }

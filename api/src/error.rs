@@ -174,6 +174,7 @@ fn code(refusal: &Refusal) -> Code {
         Refusal::UserNotFound { .. }
         | Refusal::SessionNotFound { .. }
         | Refusal::NodeNotFound { .. }
+        | Refusal::Move(flotilla_model::MoveRefusal::NotMoving { .. })
         | Refusal::NameNotFound { .. } => Code::NotFound,
         Refusal::UserExists { .. } | Refusal::NameExists { .. } | Refusal::AlreadyInitialised { .. } => {
             Code::AlreadyExists
@@ -203,6 +204,7 @@ fn code(refusal: &Refusal) -> Code {
         | Refusal::InUse { .. }
         | Refusal::Membership(_)
         | Refusal::Import(_)
+        | Refusal::Move(_)
         | Refusal::Account(_) => Code::Conflict,
     }
 }

@@ -8,6 +8,7 @@ mod health;
 mod imports;
 mod logins;
 mod membership;
+mod moves;
 mod progress;
 mod quotas;
 mod records;
@@ -58,6 +59,7 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, endin
         .add_service(v1::sessions_server::SessionsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::logins_server::LoginsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::quotas_server::QuotasServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::moves_server::MovesServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::cluster_server::ClusterServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::admins_server::AdminsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::groups_server::GroupsServer::new(admin()).max_decoding_message_size(limit))

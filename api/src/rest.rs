@@ -7,6 +7,7 @@ mod dump;
 mod events;
 pub(crate) mod json;
 mod logins;
+mod moves;
 mod page;
 mod quotas;
 mod records;
@@ -24,10 +25,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, RoleSpec};
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, RecordKind, RoleSpec};
 use tokio_util::sync::CancellationToken;
 
-use crate::access::{self, Verb};
+use crate::access::{Act, Verb};
 use crate::error::{ApiError, Code};
 use crate::requests;
 use crate::service::identity::Origin;
@@ -36,37 +37,63 @@ use document::{Method, Routes};
 pub(crate) use reply::{Changing, Failed, Once, Reading};
 use shape::Shape;
 
-/// All routes that need a token, with what the document says of them.
+/// All routes that need a token, each with the verb whose permission it needs and with what the document says of it.
 fn described() -> Routes {
     use Method::{Delete, Get, Post, Put};
+    use Verb::*;
+    let key = |act| Record(act, RecordKind::ApiKey);
     let routes = Routes::new()
-        .route(Get, "/version", "The version of the node that answers", cluster::version)
-        .route(Get, "/status", "Services, and how far the node is", cluster::status)
-        .route(Get, "/cluster", "Nodes, leader, indices; answers without a quorum too", cluster::cluster)
-        .route(Get, "/token", "A token for an admin's password, good at every node", tokens::token)
-        .route(Get, "/logout", "Ends the token that the call was made with", tokens::logout)
-        .route(Get, "/apikeys", "API keys", tokens::list)
-        .route(Post, "/apikeys", "Makes an API key and shows it once", tokens::create)
-        .route(Get, "/apikeys/{id}", "An API key", tokens::get)
-        .route(Put, "/apikeys/{id}", "Replaces what is said of an API key", tokens::replace)
-        .route(Delete, "/apikeys/{id}", "Deletes an API key", tokens::delete)
-        .route(Get, "/events", "The history, a page or a stream", events::events)
-        .route(Get, "/dumpdata", "All records with their passwords' hashes", dump::dump)
-        .route(Post, "/loaddata", "Loads a dump, checked as a whole first", dump::load)
-        .route(Get, "/users", "Users", users::list)
-        .route(Post, "/users", "Makes a user", users::create)
-        .route(Get, "/users/{username}", "A user", users::get)
-        .route(Put, "/users/{username}", "Replaces a user", users::replace)
-        .route(Delete, "/users/{username}", "Deletes a user and ends its sessions", users::delete)
-        .route(Get, "/connections", "Sessions of all nodes", connections::list)
-        .route(Delete, "/connections/{id}", "Ends a session", connections::kill)
-        .route(Get, "/logins/refused", "Logins over SFTP that were refused, on all nodes", logins::refused)
-        .route(Get, "/logins/held", "Addresses that nodes hold off for a while", logins::held)
-        .route(Delete, "/logins/held/{address}", "Lets an address or a range in again, at all nodes", logins::release)
-        .route(Get, "/quotas/users/scans", "Scans that wait or run", quotas::scans)
-        .route(Post, "/quotas/users/{username}/scan", "Asks for a scan of a user's quota", quotas::scan)
-        .route(Put, "/quotas/users/{username}/usage", "Not served: usage is counted", quotas::usage)
-        .route(Put, "/quotas/users/{username}/transfer-usage", "Not served: usage is counted", quotas::usage);
+        .route(Get, "/version", Look, "The version of the node that answers", cluster::version)
+        .route(Get, "/status", GetStatus, "Services, and how far the node is", cluster::status)
+        .route(Get, "/cluster", GetStatus, "Nodes, leader, indices; answers without a quorum too", cluster::cluster)
+        .route(Get, "/token", Login, "A token for an admin's password, good at every node", tokens::token)
+        .route(Get, "/logout", Logout, "Ends the token that the call was made with", tokens::logout)
+        .route(Get, "/apikeys", key(Act::List), "API keys", tokens::list)
+        .route(Post, "/apikeys", key(Act::Create), "Makes an API key and shows it once", tokens::create)
+        .route(Get, "/apikeys/{id}", key(Act::Get), "An API key", tokens::get)
+        .route(Put, "/apikeys/{id}", key(Act::Update), "Replaces what is said of an API key", tokens::replace)
+        .route(Delete, "/apikeys/{id}", key(Act::Delete), "Deletes an API key", tokens::delete)
+        .route(Get, "/events", ReadEvents, "The history, a page or a stream", events::events)
+        .route(Get, "/dumpdata", Dump, "All records with their passwords' hashes", dump::dump)
+        .route(Post, "/loaddata", Load, "Loads a dump, checked as a whole first", dump::load)
+        .route(Get, "/users", ListUsers, "Users", users::list)
+        .route(Post, "/users", CreateUser, "Makes a user", users::create)
+        .route(Get, "/users/{username}", GetUser, "A user", users::get)
+        .route(Put, "/users/{username}", UpdateUser, "Replaces a user", users::replace)
+        .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
+        .route(Get, "/connections", ListSessions, "Sessions of all nodes", connections::list)
+        .route(Delete, "/connections/{id}", KillSession, "Ends a session", connections::kill)
+        .route(
+            Get,
+            "/logins/refused",
+            ListRefusedLogins,
+            "Logins over SFTP that were refused, on all nodes",
+            logins::refused,
+        )
+        .route(Get, "/logins/held", ListHeldAddresses, "Addresses that nodes hold off for a while", logins::held)
+        .route(
+            Delete,
+            "/logins/held/{address}",
+            ReleaseAddress,
+            "Lets an address or a range in again, at all nodes",
+            logins::release,
+        )
+        .route(Get, "/moves", ListMoves, "Moves of users' files: the open ones, and the last that ended", moves::list)
+        .route(Post, "/moves", StartMove, "Begins to move a user's files to another home", moves::start)
+        .route(Get, "/moves/{username}", GetMove, "A user's last move", moves::get)
+        .route(Post, "/moves/{username}/pause", PauseMove, "Stops a move until it is resumed", moves::pause)
+        .route(Post, "/moves/{username}/resume", ResumeMove, "Lets a move go on", moves::resume)
+        .route(Post, "/moves/{username}/cancel", CancelMove, "Ends a move and removes its copies", moves::cancel)
+        .route(Get, "/quotas/users/scans", ListScans, "Scans that wait or run", quotas::scans)
+        .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Asks for a scan of a user's quota", quotas::scan)
+        .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not served: usage is counted", quotas::usage)
+        .route(
+            Put,
+            "/quotas/users/{username}/transfer-usage",
+            UpdateUser,
+            "Not served: usage is counted",
+            quotas::usage,
+        );
     let routes = records::<AdminSpec>(routes);
     let routes = records::<GroupSpec>(routes);
     let routes = records::<FolderSpec>(routes);
@@ -76,13 +103,17 @@ fn described() -> Routes {
 fn records<S: Shape>(routes: Routes) -> Routes {
     let (path, word) = (records::path::<S>(), S::KIND.word());
     let (all, one) = (format!("/{path}"), format!("/{path}/{{{}}}", S::KEY));
+    let verb = |act| Verb::Record(act, S::KIND);
     routes
-        .route(Method::Get, &all, &format!("All: {path}"), records::list::<S>)
-        .route(Method::Post, &all, &format!("Makes: {word}"), records::create::<S>)
-        .route(Method::Get, &one, &format!("One {word}"), records::get::<S>)
-        .route(Method::Put, &one, &format!("Replaces one {word}"), records::replace::<S>)
-        .route(Method::Delete, &one, &format!("Deletes one {word}"), records::delete::<S>)
+        .route(Method::Get, &all, verb(Act::List), &format!("All: {path}"), records::list::<S>)
+        .route(Method::Post, &all, verb(Act::Create), &format!("Makes: {word}"), records::create::<S>)
+        .route(Method::Get, &one, verb(Act::Get), &format!("One {word}"), records::get::<S>)
+        .route(Method::Put, &one, verb(Act::Update), &format!("Replaces one {word}"), records::replace::<S>)
+        .route(Method::Delete, &one, verb(Act::Delete), &format!("Deletes one {word}"), records::delete::<S>)
 }
+
+/// Method, path under the base, and verb of each route.
+pub static ROUTES: LazyLock<Vec<(&str, String, Verb)>> = LazyLock::new(|| described().verbs);
 
 /// The OpenAPI 3.1 document of this interface.
 pub fn openapi() -> serde_json::Value {
@@ -117,7 +148,7 @@ pub(crate) fn routes(service: Arc<Service>, ending: CancellationToken) -> Router
 
 const BASE: &str = "/api/v2";
 
-/// Every route asks for a bearer token and for the permission that `access.rs` names.
+/// Every route asks for a bearer token and for the permission of its verb.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let (method, target) = (request.method().to_string(), request.uri().to_string());
     asked::serve(&[method.as_bytes(), target.as_bytes()], None, answered(&service, request, next)).await
@@ -126,12 +157,11 @@ async fn authenticate(State(service): State<Arc<Service>>, request: Request, nex
 async fn answered(service: &Service, mut request: Request, next: Next) -> Response {
     let verb = verb(&request);
     let origin = Origin::of(request.extensions());
-    let asked_for = verb.as_ref().ok().copied().flatten();
     let mut response = match caller(service, request.headers(), &origin, verb).await {
         Ok(caller) => {
             request.extensions_mut().insert::<Caller>(caller.clone());
             let response = next.run(request).await;
-            match asked_for.map_or(Ok(()), |verb| service.still(&caller, verb)) {
+            match verb.map_or(Ok(()), |verb| service.still(&caller, verb)) {
                 Ok(()) => response,
                 Err(error) => Failed(error).into_response(),
             }
@@ -145,26 +175,21 @@ async fn answered(service: &Service, mut request: Request, next: Next) -> Respon
 }
 
 /// `None`: no such route or method; the fallbacks say so.
-fn verb(request: &Request) -> Result<Option<Verb>, ApiError> {
-    let path = request.extensions().get::<MatchedPath>().and_then(|path| path.as_str().strip_prefix(BASE));
-    path.map_or(Ok(None), |path| verb_of(request.method().as_str(), path))
+fn verb(request: &Request) -> Option<Verb> {
+    verb_of(request.method().as_str(), request.extensions().get::<MatchedPath>()?.as_str().strip_prefix(BASE)?)
 }
 
-/// A route that somebody added without a row in the table is refused, whoever asks.
-fn verb_of(method: &str, path: &str) -> Result<Option<Verb>, ApiError> {
-    if access::ROUTES.iter().any(|(_, known, _)| *known == path) {
-        return Ok(access::route(method, path));
-    }
-    Err(ApiError::new(Code::Internal, format!("{path} has no row in the table of permissions")))
+pub fn verb_of(method: &str, path: &str) -> Option<Verb> {
+    let method = if method == "HEAD" { "GET" } else { method };
+    ROUTES.iter().find(|(known, route, _)| *known == method && route == path).map(|(_, _, verb)| *verb)
 }
 
 async fn caller(
     service: &Service,
     headers: &HeaderMap,
     origin: &Origin,
-    verb: Result<Option<Verb>, ApiError>,
+    verb: Option<Verb>,
 ) -> Result<Caller, ApiError> {
-    let verb = verb?;
     let caller = service.identify(headers, origin, verb).await?;
     requests::comes_from(&caller.name);
     if let Some(verb) = verb {
@@ -175,7 +200,7 @@ async fn caller(
 
 /// For what stands beside `/api/v2`.
 pub(crate) async fn admit(service: &Service, headers: &HeaderMap, origin: &Origin, verb: Verb) -> Result<(), Failed> {
-    caller(service, headers, origin, Ok(Some(verb))).await.map(|_| ()).map_err(Failed)
+    caller(service, headers, origin, Some(verb)).await.map(|_| ()).map_err(Failed)
 }
 
 #[cfg(test)]
@@ -183,9 +208,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_route_without_a_row_in_the_table_is_refused_and_an_unknown_method_is_left_to_its_fallback() {
-        assert!(verb_of("GET", "/secrets").is_err());
-        assert_eq!(verb_of("PATCH", "/users").ok().flatten(), None);
-        assert_eq!(verb_of("HEAD", "/users").ok().flatten(), Some(Verb::ListUsers));
+    fn an_unknown_method_is_left_to_its_fallback() {
+        assert_eq!(verb_of("PATCH", "/users"), None);
+        assert_eq!(verb_of("HEAD", "/users"), Some(Verb::ListUsers));
     }
 }

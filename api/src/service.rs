@@ -8,12 +8,13 @@ pub mod cluster;
 pub mod connections;
 mod cuts;
 pub mod events;
+pub mod filesystem;
 pub(crate) mod identity;
 pub(crate) mod imports;
 pub mod input;
 pub mod logins;
 pub mod membership;
-pub mod patch;
+pub mod moves;
 pub mod progress;
 mod quorum;
 pub mod quotas;
@@ -32,7 +33,7 @@ use std::time::Duration;
 
 use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
-use flotilla_cluster::{Cluster, Lease, Submitted, new_request_id};
+use flotilla_cluster::{Cluster, Owed, Patience, Submitted, Unanswered, new_request_id};
 use flotilla_model::{
     Command, CommandId, Done, LogIndex, NodeId, Refusal, RequestId, Root, State, StorageName, Username,
 };
@@ -136,6 +137,7 @@ pub struct Service {
     throttle: Arc<Throttle>,
     /// Who holds the cluster's keys; none where there are none (tests).
     vault: Option<Arc<dyn vault::Vault>>,
+    filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
     pub(crate) loads: progress::Loads,
@@ -154,6 +156,7 @@ impl Service {
             decoys: Decoys::default(),
             throttle: Arc::default(),
             vault: None,
+            filesystems: None,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
         }
@@ -202,21 +205,19 @@ impl Service {
             Some(mark) => CommandId::Marked { request: request_id, mark },
             None => CommandId::Request(request_id),
         };
-        let until = tokio::time::Instant::now() + asked::within(DEADLINE);
-        let submitted = loop {
-            let lease = self.cluster.lease().filter(|lease| caller.in_bulk && id.is_none() && !lease.is_dead());
-            let part = lease.map(Part::of);
-            let taken_as = part.as_ref().map_or(asked_as, |part| part.id);
-            let left = until.saturating_duration_since(tokio::time::Instant::now());
-            let submitted = self.cluster.submit(taken_as, &caller.actor(), command.clone(), left).await;
-            let submitted = submitted.map_err(|error| ApiError { request_id: Some(request_id), ..error.into() })?;
-            // Not taken: a number of this node's has had no answer for long, and a large load ran far ahead of it.
-            let too_far = matches!(submitted.reply, Err(Refusal::NumberTooFar { .. }));
-            if !too_far || tokio::time::Instant::now() >= until {
-                break submitted;
+        let (time, actor) = (asked::within(DEADLINE), caller.actor());
+        // The replies to all callers are one table, which the parts of one bulk change must not fill. So they take the node's numbers.
+        let submitted = match self.cluster.lease().filter(|lease| caller.in_bulk && id.is_none() && !lease.is_dead()) {
+            Some(lease) => {
+                let part = Owed { lease: &lease, actor, command: command.clone(), patience: Patience::AtMost(time) };
+                self.cluster.submit_owed(part, drop).await.map_err(|unanswered| match unanswered {
+                    Unanswered::Unavailable(error) => error.into(),
+                    Unanswered::Over => Refusal::StaleEpoch { node: lease.node(), epoch: lease.epoch() }.into(),
+                })
             }
-            tokio::time::sleep(TOO_FAR).await;
+            None => self.cluster.submit(asked_as, &actor, command.clone(), time).await.map_err(ApiError::from),
         };
+        let submitted = submitted.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
         self.answered(request_id, cuts::user_changed(&command), submitted).await
     }
 
@@ -312,30 +313,6 @@ impl Service {
         let _turn = self.hashing.acquire().await.map_err(|error| internal(error.to_string()))?;
         let hashed = tokio::task::spawn_blocking(move || flotilla_auth::hash_password(password.as_bytes())).await;
         hashed.map_err(|error| internal(error.to_string()))?.map_err(|error| ApiError::field("password", error))
-    }
-}
-
-/// Pause before a part comes again whose number was too far ahead.
-const TOO_FAR: Duration = Duration::from_millis(100);
-
-/// A part of a bulk change, taken once by a number of this node's: the replies to all callers are one table, which must not fill up
-/// with those of one. Dropped, the number is given up: nobody asks under it again, and the node's later ones must not wait for it.
-struct Part {
-    lease: Arc<Lease>,
-    id: CommandId,
-}
-
-impl Part {
-    fn of(lease: Arc<Lease>) -> Part {
-        Part { id: lease.number(), lease }
-    }
-}
-
-impl Drop for Part {
-    fn drop(&mut self) {
-        if let CommandId::Node { number, .. } = self.id {
-            self.lease.answered(number);
-        }
     }
 }
 

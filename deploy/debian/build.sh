@@ -56,6 +56,7 @@ Version: $version
 Architecture: $arch
 Maintainer: The Flotilla authors <flotilla@flotilla.invalid>
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f1)
+Recommends: ca-certificates
 Depends: adduser, libc6 (>= ${libc#GLIBC_}), libgcc-s1 (>= 4.2)
 Section: net
 Priority: optional

@@ -13,6 +13,7 @@ RUN useradd --system --uid 10022 --home-dir /var/lib/flotilla --shell /usr/sbin/
     && install -d -o flotilla -g flotilla -m 0700 /var/lib/flotilla \
     && install -d -o flotilla -g flotilla -m 0750 /srv/flotilla /join
 COPY --from=build /out/flotilla /usr/bin/flotilla
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY deploy/docker/entrypoint.sh /usr/bin/flotilla-entrypoint
 COPY deploy/docker/flotilla.toml /etc/flotilla/flotilla.toml
 USER 10022:10022

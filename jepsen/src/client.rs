@@ -326,7 +326,11 @@ async fn run_sftp(mut command: Command, port: u16, user: &str, batch: &str) -> R
         .spawn()
         .context("OpenSSH's sftp and sshpass are needed: make test-needs installs them")?;
     let mut stdin = child.stdin.take().context("a pipe was asked for")?;
-    tokio::io::AsyncWriteExt::write_all(&mut stdin, batch.as_bytes()).await?;
+    match tokio::io::AsyncWriteExt::write_all(&mut stdin, batch.as_bytes()).await {
+        // One that met a closed port may have ended already: its output says so.
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => {}
+        written => written?,
+    }
     drop(stdin);
     let Ok(output) = tokio::time::timeout(Duration::from_secs(120), child.wait_with_output()).await else {
         bail!("sftp took over 120 s");

@@ -1,61 +1,39 @@
 //! Machines that an operator makes into a cluster: each command is one that is typed, on folders of its own.
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal};
 use serde_json::Value;
-use tokio::process::{Child, Command};
-use tokio::sync::SemaphorePermit;
+use tokio::process::Command;
 
-use crate::lab::{Ports, binary, password_of, turn};
+use crate::lab::password_of;
+pub use crate::launch::Output;
+use crate::launch::{self, PATIENCE, Process, Site, binary};
 use crate::rest::Rest;
-
-/// Longest time for a command, on a machine that does much else.
-const COMMAND: Duration = Duration::from_secs(60);
-const START: Duration = Duration::from_secs(60);
-
-/// What a command gave.
-#[derive(Debug)]
-pub struct Output {
-    pub code: i32,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-impl Output {
-    /// Data of a command that must have succeeded.
-    pub fn ok(self) -> Result<String> {
-        ensure!(self.code == 0, "exit code {}: {}{}", self.code, self.stdout, self.stderr);
-        Ok(self.stdout)
-    }
-    /// Words of a command that must have failed.
-    pub fn refused(self) -> Result<String> {
-        ensure!(self.code != 0, "it should have been refused: {}{}", self.stdout, self.stderr);
-        Ok(self.stderr)
-    }
-}
 
 /// Machines by number; a machine's node id may be another. Dropped, their processes are killed.
 pub struct Fleet {
-    folder: tempfile::TempDir,
-    ports: Ports,
-    processes: Vec<Option<Child>>,
+    processes: Vec<Option<Process>>,
     environment: Vec<(String, String)>,
-    _turn: SemaphorePermit<'static>,
+    site: Site,
+}
+
+impl std::ops::Deref for Fleet {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
 }
 
 impl Fleet {
     /// Nothing runs yet.
     pub async fn new(machines: usize) -> Result<Fleet> {
-        let (turn, ports) = turn().await?;
-        let parent = std::env::var_os("FLOTILLA_LAB_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-        let folder = tempfile::Builder::new().prefix("flotilla-fleet-").tempdir_in(parent)?;
-        std::fs::create_dir_all(folder.path().join("files"))?;
+        let site = Site::claim(1, None).await?;
+        std::fs::create_dir_all(site.files())?;
         let processes = std::iter::repeat_with(|| None).take(machines).collect();
-        Ok(Fleet { folder, ports, processes, environment: Vec::new(), _turn: turn })
+        Ok(Fleet { processes, environment: Vec::new(), site })
     }
 
     /// A variable of the environment of all nodes that are started from now on.
@@ -86,26 +64,11 @@ impl Fleet {
         Ok(fleet)
     }
 
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
-    }
-    pub fn files(&self) -> PathBuf {
-        self.folder.path().join("files")
-    }
     pub fn data(&self, machine: usize) -> PathBuf {
-        self.folder.path().join(format!("m{machine}/data"))
+        self.folder().join(format!("m{machine}/data"))
     }
     pub fn config(&self, machine: usize) -> PathBuf {
-        self.folder.path().join(format!("m{machine}/flotilla.toml"))
-    }
-    pub fn sftp_port(&self, machine: usize) -> u16 {
-        2021 + self.ports.offset + machine as u16
-    }
-    pub fn admin_port(&self, machine: usize) -> u16 {
-        7980 + self.ports.offset + 100 * machine as u16
-    }
-    pub fn peer_port(&self, machine: usize) -> u16 {
-        7982 + self.ports.offset + 100 * machine as u16
+        self.folder().join(format!("m{machine}/flotilla.toml"))
     }
     pub fn peer_address(&self, machine: usize) -> String {
         format!("127.0.0.1:{}", self.peer_port(machine))
@@ -125,14 +88,7 @@ impl Fleet {
 
     /// Runs `flotilla` in this environment.
     pub async fn run_in(&self, environment: &[(&str, &str)], arguments: &[&str]) -> Result<Output> {
-        let mut command = Command::new(binary()?);
-        command.args(arguments).envs(environment.iter().copied()).stdin(Stdio::null()).kill_on_drop(true);
-        let output = command.output();
-        let output = tokio::time::timeout(COMMAND, output).await;
-        let output = output.with_context(|| format!("flotilla {arguments:?} took over {COMMAND:?}"))??;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let code = output.status.code().unwrap_or(-1);
-        Ok(Output { code, stdout: text(&output.stdout), stderr: text(&output.stderr) })
+        launch::run(Command::new(binary()?).args(arguments).envs(environment.iter().copied())).await
     }
 
     /// Administration through this machine.
@@ -167,7 +123,7 @@ impl Fleet {
     pub async fn init(&self, machine: usize) -> Result<Output> {
         let options = self.machine_options(machine);
         let token = self.token_file().to_string_lossy().into_owned();
-        std::fs::create_dir_all(self.folder.path().join(format!("m{machine}")))?;
+        std::fs::create_dir_all(self.folder().join(format!("m{machine}")))?;
         let all: Vec<&str> =
             ["init", "--token-out", &token].into_iter().chain(options.iter().map(String::as_str)).collect();
         self.run(&all).await
@@ -207,58 +163,30 @@ impl Fleet {
     /// Starts the machine's node and waits until it answers `/livez`.
     pub async fn serve(&mut self, machine: usize) -> Result<()> {
         self.start(machine)?;
-        let port = self.admin_port(machine);
-        let what = format!("machine {machine} answers");
         let process = self.processes[machine - 1].as_mut().context("just started")?;
-        let end = tokio::time::Instant::now() + START;
-        let mut every = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            every.tick().await;
-            if Rest::new(port, None).get("/livez").await.is_ok_and(|(status, _)| status == 200) {
-                return Ok(());
-            }
-            if let Some(status) = process.try_wait()? {
-                let log = self.log(machine);
-                bail!("machine {machine} ended with {status}:\n{log}");
-            }
-            ensure!(tokio::time::Instant::now() < end, "waited {START:?} in vain: {what}");
-        }
+        process.answers(self.site.admin_port(machine)).await.with_context(|| self.log(machine))
     }
 
     /// Starts the machine's node; whether it comes up is the caller's question.
     pub fn start(&mut self, machine: usize) -> Result<()> {
-        let log = std::fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.folder.path().join(format!("m{machine}/log")))?;
-        let config = self.config(machine);
-        let child = Command::new(binary()?)
-            .args(["serve", "--config"])
-            .arg(config)
-            .envs(self.environment.iter().cloned())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()?;
-        self.processes[machine - 1] = Some(child);
+        let (config, log) = (self.config(machine), self.folder().join(format!("m{machine}/log")));
+        let process = Process::serve(Command::new(binary()?).envs(self.environment.iter().cloned()), &config, &log)?;
+        self.processes[machine - 1] = Some(process);
         Ok(())
     }
 
     pub fn pid(&self, machine: usize) -> Result<Pid> {
-        let id = self.processes[machine - 1].as_ref().and_then(Child::id).context("it does not run")?;
-        Pid::from_raw(id as i32).context("a pid is positive")
+        Ok(self.processes[machine - 1].as_ref().context("it does not run")?.pid)
     }
 
     pub fn signal(&self, machine: usize, signal: Signal) -> Result<()> {
-        Ok(kill_process(self.pid(machine)?, signal)?)
+        self.processes[machine - 1].as_ref().context("it does not run")?.signal(signal)
     }
 
     /// Waits until the machine's process has ended; its exit code.
     pub async fn ended(&mut self, machine: usize) -> Result<Option<i32>> {
         let mut process = self.processes[machine - 1].take().context("it does not run")?;
-        let status = tokio::time::timeout(START, process.wait()).await;
-        Ok(status.with_context(|| format!("machine {machine} does not end\n{}", self.log(machine)))??.code())
+        Ok(process.wait(PATIENCE).await.with_context(|| self.log(machine))?.code())
     }
 
     /// kill -9, and gone.
@@ -269,13 +197,13 @@ impl Fleet {
 
     /// The last lines of the machine's log.
     pub fn log(&self, machine: usize) -> String {
-        let log = std::fs::read_to_string(self.folder.path().join(format!("m{machine}/log"))).unwrap_or_default();
+        let log = std::fs::read_to_string(self.folder().join(format!("m{machine}/log"))).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
     pub fn log_contains(&self, machine: usize, text: &str) -> bool {
-        let log = std::fs::read_to_string(self.folder.path().join(format!("m{machine}/log"))).unwrap_or_default();
+        let log = std::fs::read_to_string(self.folder().join(format!("m{machine}/log"))).unwrap_or_default();
         log.contains(text)
     }
 
@@ -313,22 +241,10 @@ impl Fleet {
 
     /// Polls a condition of outside processes every 20 ms.
     pub async fn until(&self, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
-        let end = tokio::time::Instant::now() + START;
-        let mut every = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            every.tick().await;
-            match tokio::time::timeout_at(end, check()).await {
-                Ok(Ok(true)) => return Ok(()),
-                Ok(Ok(false)) if tokio::time::Instant::now() < end => {}
-                Ok(Err(error)) => return Err(error.context(what.to_owned())),
-                _ => {
-                    let logs: Vec<String> = (1..=self.processes.len())
-                        .map(|machine| format!("--- machine {machine}\n{}", self.log(machine)))
-                        .collect();
-                    bail!("waited {START:?} in vain: {what}\n{}", logs.join("\n"));
-                }
-            }
-        }
+        let log = |machine| format!("--- machine {machine}\n{}\n", self.log(machine));
+        launch::until(PATIENCE, what, check)
+            .await
+            .with_context(|| (1..=self.processes.len()).map(log).collect::<String>())
     }
 
     /// A user with a password equal to its name, as `Lab::user` makes it.

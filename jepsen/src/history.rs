@@ -3,15 +3,11 @@
 //! One JSON line per record. `invoke` opens an operation of a process; exactly one of `ok`, `fail`, `info` closes it, or
 //! nothing does and it stays open to the end, which means the same as `info`.
 
-mod edn;
 mod pair;
 mod recorder;
-mod register;
 
-pub use edn::write_edn;
 pub use pair::{Operation, pair};
 pub use recorder::{Open, Recorder};
-pub use register::write_registers;
 
 use std::io::BufRead;
 use std::path::Path;

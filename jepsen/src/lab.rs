@@ -2,63 +2,36 @@
 
 mod mount;
 mod plan;
-mod ports;
+mod shell;
+mod sshd;
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use rustix::process::Signal;
+use tokio::process::Command;
 
 pub use self::mount::{Filling, Mount};
 pub use self::plan::Plan;
-pub use self::ports::Ports;
+pub use self::sshd::Sshd;
+use crate::launch::{self, Dev, Process, Site};
+pub use crate::launch::{Ports, binary};
 use crate::rest::Rest;
-
-/// How long a cluster may take from its start to `ready`.
-const START: Duration = Duration::from_secs(60);
-
-/// Labs of one process that run at a time: each has three nodes, which wait more than they compute.
-const LABS: u32 = 3;
-static TURNS: Semaphore = Semaphore::const_new(LABS as usize);
-
-/// One node's process as `dev` printed it, or as restarted here.
-struct Node {
-    pid: Pid,
-    restart: Vec<String>,
-    /// Set when this lab restarted the node itself.
-    own: Option<Child>,
-}
 
 /// A running cluster. Dropping it ends `dev`, which ends its nodes.
 pub struct Lab {
-    dev: Child,
-    _output: Lines<BufReader<ChildStdout>>,
-    nodes: Vec<Node>,
-    ports: Ports,
+    dev: Dev,
     /// Small file systems under the folder, by the path that was given.
     mounts: Vec<(String, Mount)>,
-    folder: tempfile::TempDir,
-    _turn: SemaphorePermit<'static>,
+    site: Site,
 }
 
-/// The right to run processes, and ports of one's own.
-pub(crate) async fn turn() -> Result<(SemaphorePermit<'static>, Ports)> {
-    Ok((TURNS.acquire().await?, Ports::claim()?))
-}
+impl std::ops::Deref for Lab {
+    type Target = Site;
 
-/// The product's binary beside the test's own, or `FLOTILLA_BIN`.
-pub fn binary() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("FLOTILLA_BIN") {
-        return Ok(path.into());
+    fn deref(&self) -> &Site {
+        &self.site
     }
-    let own = std::env::current_exe()?;
-    let found = own.ancestors().skip(1).take(3).map(|folder| folder.join("flotilla")).find(|path| path.is_file());
-    found.context("no `flotilla` beside the test binary: run `cargo build -p flotilla` first")
 }
 
 impl Lab {
@@ -76,53 +49,27 @@ impl Lab {
         Lab::plan(nodes).arguments(arguments).start().await
     }
 
-    /// Starts with a piece of configuration in each node's `conf.d`, made from the node's number and the port offset.
-    pub async fn start_configured(nodes: usize, config: impl Fn(u16, u16) -> String) -> Result<Lab> {
-        Lab::plan_configured(nodes, config)?.start().await
-    }
-
-    /// As `start_configured`, before it starts.
+    /// With a piece of configuration in each node's `conf.d`, made from the node's number and the port offset.
     pub fn plan_configured(nodes: usize, config: impl Fn(u16, u16) -> String) -> Result<Plan> {
         let ports = Ports::claim()?;
         let settings = (1..=nodes).map(|node| (node, config(node as u16, ports.offset))).collect();
         Ok(Lab::plan(nodes).on(ports, settings))
     }
 
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
-    }
-    /// What demo's users stored.
-    pub fn files(&self) -> PathBuf {
-        self.folder.path().join("files")
-    }
-    /// Nodes are numbered from 1.
-    pub fn sftp_port(&self, node: usize) -> u16 {
-        2021 + self.ports.offset + node as u16
-    }
-    pub fn admin_port(&self, node: usize) -> u16 {
-        7980 + self.ports.offset + 100 * node as u16
-    }
-    pub fn peer_port(&self, node: usize) -> u16 {
-        7982 + self.ports.offset + 100 * node as u16
-    }
     /// The file system that the plan put at `path`.
     pub fn mounted(&self, path: &str) -> Result<&Mount> {
         let found = self.mounts.iter().find(|(own, _)| own == path);
         found.map(|(_, mount)| mount).with_context(|| format!("nothing is mounted at {path}"))
     }
-    /// Added to all ports of this lab.
-    pub fn port_offset(&self) -> u16 {
-        self.ports.offset
-    }
     pub fn size(&self) -> usize {
-        self.nodes.len()
+        self.dev.nodes.len()
     }
 
     pub fn demo_password(&self) -> Result<String> {
-        Ok(std::fs::read_to_string(self.folder.path().join("demo.password"))?.trim().to_owned())
+        Ok(std::fs::read_to_string(self.folder().join("demo.password"))?.trim().to_owned())
     }
     pub fn admin_token(&self) -> Result<String> {
-        Ok(std::fs::read_to_string(self.folder.path().join("admin.token"))?.trim().to_owned())
+        Ok(std::fs::read_to_string(self.folder().join("admin.token"))?.trim().to_owned())
     }
     pub fn rest(&self, node: usize) -> Result<Rest> {
         Ok(Rest::new(self.admin_port(node), Some(self.admin_token()?)))
@@ -133,11 +80,8 @@ impl Lab {
         let endpoint = format!("http://127.0.0.1:{}", self.admin_port(node));
         let mut command = Command::new(binary()?);
         command.args(arguments).args(["--endpoint", &endpoint, "--token-file"]);
-        command.arg(self.folder().join("admin.token")).stdin(Stdio::null()).kill_on_drop(true);
-        let output = tokio::time::timeout(Duration::from_secs(30), command.output()).await;
-        let output = output.with_context(|| format!("{arguments:?} took over 30 s"))??;
-        let text = [output.stdout, output.stderr].concat();
-        Ok((output.status.success(), String::from_utf8_lossy(&text).into_owned()))
+        let output = launch::run(command.arg(self.folder().join("admin.token"))).await?;
+        Ok((output.code == 0, output.stdout + &output.stderr))
     }
 
     /// Makes a user with a password equal to its name and the given limits.
@@ -182,11 +126,11 @@ impl Lab {
 
     /// The process id of a node.
     pub fn pid(&self, node: usize) -> i32 {
-        self.nodes[node - 1].pid.as_raw_pid()
+        self.dev.nodes[node - 1].pid.as_raw_pid()
     }
 
     pub fn signal(&self, node: usize, signal: Signal) -> Result<()> {
-        kill_process(self.nodes[node - 1].pid, signal).with_context(|| format!("signalling node {node}"))
+        self.dev.nodes[node - 1].signal(signal)
     }
     /// kill -9.
     pub fn kill(&mut self, node: usize) -> Result<()> {
@@ -194,18 +138,7 @@ impl Lab {
     }
     /// SIGSTOP, and waits until every thread has stopped: one that the signal has not reached yet may still answer.
     pub async fn freeze(&self, node: usize) -> Result<()> {
-        self.signal(node, Signal::STOP)?;
-        let tasks = format!("/proc/{}/task", self.pid(node));
-        self.until(Duration::from_secs(5), "every thread has stopped", async || {
-            for task in std::fs::read_dir(&tasks)? {
-                let stat = std::fs::read_to_string(task?.path().join("stat")).unwrap_or_default();
-                if !stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('T')) {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        })
-        .await
+        self.dev.nodes[node - 1].freeze().await
     }
     pub fn thaw(&self, node: usize) -> Result<()> {
         self.signal(node, Signal::CONT)
@@ -213,12 +146,7 @@ impl Lab {
 
     /// Waits until a node that was told to end has ended: by its last thread, and with it its sockets and locks.
     pub async fn gone(&mut self, node: usize) -> Result<()> {
-        // Reaped by us or, at first, by `dev`.
-        if let Some(mut own) = self.nodes[node - 1].own.take() {
-            tokio::time::timeout(START, own.wait()).await.context("the node does not end")??;
-        }
-        let process = PathBuf::from(format!("/proc/{}", self.pid(node)));
-        self.until(START, "the process is gone", async || Ok(!process.exists())).await
+        self.dev.nodes[node - 1].gone().await
     }
 
     /// SIGTERM, and waits until the node has ended.
@@ -230,11 +158,8 @@ impl Lab {
     /// Tries to start a node that must not start; what it says on standard error and in its log.
     pub async fn refuses_to_start(&mut self, node: usize) -> Result<String> {
         self.gone(node).await?;
-        let line = &self.nodes[node - 1].restart;
-        let output = Command::new(&line[0]).args(&line[1..]).kill_on_drop(true).stdin(Stdio::null()).output();
-        let output = tokio::time::timeout(START, output).await.context("the node runs although it must not")??;
-        ensure!(!output.status.success(), "the node ended well although it must not");
-        Ok(String::from_utf8_lossy(&output.stderr).into_owned())
+        let line = &self.dev.restarts[node - 1];
+        launch::run(Command::new(&line[0]).args(&line[1..])).await?.refused()
     }
 
     /// Waits until the log has so many sessions: one is closed there behind its last settlement.
@@ -254,18 +179,11 @@ impl Lab {
     /// As `restart`, with the program started by another: `faketime`, `unshare` and their like.
     pub async fn restart_under(&mut self, node: usize, wrapper: &[&str]) -> Result<()> {
         self.gone(node).await?;
-        let log = std::fs::File::create(self.folder.path().join(format!("node{node}.restarted.log")))?;
-        let own = self.nodes[node - 1].restart.iter().map(String::as_str);
+        let log = self.folder().join(format!("node{node}.restarted.log"));
+        let own = self.dev.restarts[node - 1].iter().map(String::as_str);
         let line: Vec<&str> = wrapper.iter().copied().chain(own).collect();
-        let child = Command::new(line[0]).args(&line[1..]).stderr(log).kill_on_drop(true).spawn();
-        let child = child.with_context(|| line.join(" "))?;
-        let pid = Pid::from_raw(child.id().context("just started")? as i32).context("a pid is positive")?;
-        self.nodes[node - 1].pid = pid;
-        self.nodes[node - 1].own = Some(child);
-        self.until(START, "restarted node answers", async || {
-            Ok(Rest::new(self.admin_port(node), None).get("/livez").await.is_ok_and(|(status, _)| status == 200))
-        })
-        .await
+        self.dev.nodes[node - 1] = Process::spawn(Command::new(line[0]).args(&line[1..]), &log)?;
+        self.dev.nodes[node - 1].answers(self.site.admin_port(node)).await.with_context(|| self.log_tails())
     }
 
     /// Waits until every node is ready.
@@ -282,22 +200,12 @@ impl Lab {
 
     /// Polls a condition of outside processes every 20 ms, for at most `limit`.
     pub async fn until(&self, limit: Duration, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
-        let end = tokio::time::Instant::now() + limit;
-        let mut every = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            every.tick().await;
-            match tokio::time::timeout_at(end, check()).await {
-                Ok(Ok(true)) => return Ok(()),
-                Ok(Ok(false)) if tokio::time::Instant::now() < end => {}
-                Ok(Err(error)) => return Err(error.context(what.to_owned())),
-                _ => bail!("waited {limit:?} in vain: {what}\n{}", self.log_tails()),
-            }
-        }
+        launch::until(limit, what, check).await.with_context(|| self.log_tails())
     }
 
     /// What a node logged so far, JSON lines.
     pub fn log(&self, node: usize) -> String {
-        std::fs::read_to_string(self.folder.path().join(format!("node{node}/node.log"))).unwrap_or_default()
+        std::fs::read_to_string(self.folder().join(format!("node{node}/node.log"))).unwrap_or_default()
     }
 
     /// A node's log lines in which `key` is `value`. Every line must be a JSON object with a time and a level.
@@ -353,15 +261,13 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        for node in &self.nodes {
-            let _ = kill_process(node.pid, Signal::CONT);
+        for node in &self.dev.nodes {
+            let _ = node.signal(Signal::CONT);
         }
-        if let Some(pid) = self.dev.id().and_then(|pid| Pid::from_raw(pid as i32)) {
-            let _ = kill_process(pid, Signal::TERM);
-        }
+        let _ = self.dev.process.signal(Signal::TERM);
         // `dev` ends its nodes on SIGTERM; a bounded wait, then kill_on_drop does the rest.
         for _ in 0..200 {
-            if matches!(self.dev.try_wait(), Ok(Some(_))) {
+            if self.dev.process.status().is_some() {
                 return;
             }
             std::thread::sleep(Duration::from_millis(50));
@@ -372,36 +278,4 @@ impl Drop for Lab {
 /// The password that `Lab::user` gives.
 pub fn password_of(name: &str) -> String {
     format!("{name}-password-1")
-}
-
-async fn read_until_ready(output: &mut Lines<BufReader<ChildStdout>>) -> Result<Vec<Node>> {
-    let mut nodes = Vec::new();
-    while let Some(line) = output.next_line().await? {
-        if line == "ready" {
-            return Ok(nodes);
-        }
-        // `node 1 pid 4711 … restart: COMMAND`
-        if let Some(rest) = line.strip_prefix("node ")
-            && let Some((_, rest)) = rest.split_once(" pid ")
-        {
-            let pid = rest.split_whitespace().next().and_then(|pid| pid.parse().ok()).and_then(Pid::from_raw);
-            let restart = rest.split_once("restart: ").map(|(_, command)| command).context("no restart command")?;
-            nodes.push(Node {
-                pid: pid.with_context(|| format!("no pid in {line:?}"))?,
-                restart: restart.split_whitespace().map(str::to_owned).collect(),
-                own: None,
-            });
-        }
-    }
-    bail!("output ended before `ready`")
-}
-
-async fn stderr_of(child: &mut Child) -> String {
-    let _ = child.start_kill();
-    let mut text = String::new();
-    if let Some(mut stderr) = child.stderr.take() {
-        let read = tokio::io::AsyncReadExt::read_to_string(&mut stderr, &mut text);
-        let _ = tokio::time::timeout(Duration::from_secs(2), read).await;
-    }
-    text
 }

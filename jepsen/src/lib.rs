@@ -11,6 +11,7 @@ pub mod figures;
 pub mod fleet;
 pub mod history;
 pub mod lab;
+pub mod launch;
 pub mod nemesis;
 pub mod net;
 pub mod probe;

@@ -1,9 +1,7 @@
 //! Reports: one self-contained page per run, without scripts, without anything from elsewhere.
 
-mod charts;
-mod domains;
+mod html;
 mod logs;
-mod svg;
 mod zoom;
 
 use std::path::Path;
@@ -11,31 +9,14 @@ use std::path::Path;
 use anyhow::Result;
 
 use crate::check::Findings;
-use crate::check::judge::disturbances;
 use crate::history::{Record, pair};
 use crate::run::{About, Verdict};
-use svg::{Axis, escape};
-
-/// Longest list of one kind that a page holds.
-const ROWS: usize = 20_000;
+use html::escape;
 
 /// The page as HTML. The run's folder has the nodes' logs.
 pub fn page(records: &[Record], about: &About, findings: &[Findings], folder: &Path) -> Result<String> {
     let operations = pair(records)?;
-    let end = records.last().map_or(1, |last| last.time).max(1);
-    let axis = Axis { from: 0, to: end };
-    let bands = svg::bands(&disturbances(records, &operations), axis);
     let mut body = head(about, findings);
-    body += &section("Faults", &charts::faults(&operations, axis));
-    body += &section("Leader and term", &charts::leaders(records, axis, &bands));
-    body += &section("Operations per second", &charts::rates(&operations, axis, &bands));
-    body += &section("Latency (log scale)", &charts::latencies(&operations, axis, &bands));
-    for (title, chart) in domains::slots(records, &operations, axis, &bands) {
-        body += &section(&title, &chart);
-    }
-    for (title, chart) in domains::quotas(records, axis, &bands) {
-        body += &section(&title, &chart);
-    }
     let first = findings.iter().flat_map(|one| &one.violations).filter(|one| one.at_ns > 0).min_by_key(|one| one.at_ns);
     if let Some(first) = first {
         let title = format!("First violation: {} at {:.3} s", first.rule, first.at_ns as f64 / 1e9);
@@ -52,7 +33,7 @@ pub fn page(records: &[Record], about: &About, findings: &[Findings], folder: &P
 
 const STYLE: &str = "body{font:14px/1.5 system-ui,sans-serif;margin:2em auto;max-width:1240px;color:#222}\
     h2{font-size:1.05em;margin:1.6em 0 .3em}table{border-collapse:collapse}td,th{padding:.15em .8em .15em 0;text-align:left;vertical-align:top}\
-    .valid{color:#1b7f3b}.violated{color:#b3261e}.unknown{color:#a15c00}svg{display:block;background:#fff}svg text{font:11px system-ui,sans-serif}\
+    .valid{color:#1b7f3b}.violated{color:#b3261e}.unknown{color:#a15c00}\
     h3{font-size:1em;margin:.8em 0 0}pre{font-size:11px;white-space:pre-wrap;overflow-wrap:anywhere;margin:0}";
 
 fn section(title: &str, content: &str) -> String {

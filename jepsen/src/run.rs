@@ -14,7 +14,7 @@ use crate::check::Findings;
 use crate::check::judge::{BROKEN, FAULTS, PROBLEM, judge};
 use crate::check::linear::Budget;
 use crate::cluster::{Fleet, Options};
-use crate::history::{Kind, Operation, Record, Recorder, pair, write_edn, write_registers};
+use crate::history::{Kind, Operation, Record, Recorder, pair};
 use crate::nemesis::{self, Fault};
 use crate::probe::Machine;
 use crate::stall::Meter;
@@ -208,7 +208,7 @@ async fn compare_states(world: &World) {
     }
 }
 
-/// Judges a history and writes results, EDN and report beside it.
+/// Judges a history and writes results and report beside it.
 pub fn conclude(folder: &Path, records: &[Record], about: &About) -> Result<Verdict> {
     let findings = judge(records, Budget::default())?;
     let verdict = Verdict::of(&findings);
@@ -218,9 +218,6 @@ pub fn conclude(folder: &Path, records: &[Record], about: &About) -> Result<Verd
         "verdict": verdict, "about": about, "findings": findings, "operations": counts, "figures_ms": figures,
     });
     std::fs::write(folder.join("results.json"), serde_json::to_string_pretty(&results)?)?;
-    let mut edn = std::io::BufWriter::new(std::fs::File::create(folder.join("history.edn"))?);
-    write_edn(records, &mut edn)?;
-    write_registers(&operations, folder)?;
     std::fs::write(folder.join("report.html"), crate::report::page(records, about, &findings, folder)?)?;
     print(&findings);
     println!("{verdict:?}; {}", folder.join("report.html").display());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use flotilla_cluster::{Cluster, new_request_id};
 use flotilla_model::command::{CreateUser, MakeJoinToken, PutSecret, PutToken};
-use flotilla_model::{Command, CommandId, Filters, Permission, Refusal, Root, Status, StorageName, UserSpec, Username};
+use flotilla_model::{Command, CommandId, Refusal, Root, StorageName, UserSpec, Username};
 use serde::{Deserialize, Serialize};
 
 /// The sealed host keys' name in the log. Present means: the cluster has been set up.
@@ -121,25 +121,10 @@ impl Bootstrap {
 impl Demo {
     fn command(&self) -> Result<CreateUser> {
         let spec = UserSpec {
-            status: Status::Enabled,
-            expiration_date: 0,
             password_hash: Some(self.password_hash.clone()),
             public_keys: vec![self.public_key.clone()],
-            home: Root::new(StorageName::parse(&self.storage)?, &self.username)?,
-            uid: 0,
-            gid: 0,
-            max_sessions: 0,
-            quota_size: 0,
-            quota_files: 0,
-            permissions: [("/".to_owned(), vec![Permission::Any])].into(),
-            upload_bandwidth: 0,
-            download_bandwidth: 0,
-            filters: Filters::default(),
-            email: String::new(),
             description: "made by flotilla dev".into(),
-            additional_info: String::new(),
-            groups: Vec::new(),
-            role: None,
+            ..UserSpec::new(Root::new(StorageName::parse(&self.storage)?, &self.username)?)
         };
         Ok(CreateUser { username: Username::parse(&self.username)?, spec })
     }

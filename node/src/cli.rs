@@ -12,6 +12,7 @@ mod failure;
 mod host_key;
 mod import;
 mod login;
+mod moves;
 mod output;
 pub(crate) mod progress;
 mod quota;
@@ -86,6 +87,9 @@ pub enum AdminCommand {
     /// Quotas: limits, usage, scans.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
+    /// Moves a user's files to another storage.
+    #[command(subcommand)]
+    Move(moves::MoveCommand),
     /// The cluster and its nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -175,6 +179,7 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, Fail
         AdminCommand::Session(command) => session::run(&client, command).await,
         AdminCommand::Login(command) => login::run(&client, command).await,
         AdminCommand::Quota(command) => quota::run(&client, command).await,
+        AdminCommand::Move(command) => moves::run(&client, command).await,
         AdminCommand::Cluster(command) => cluster::run(&client, command, format).await,
         AdminCommand::HostKey(command) => host_key::run(&client, command).await,
         AdminCommand::Token(command) => token::run(&client, command).await,

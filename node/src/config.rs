@@ -1,6 +1,7 @@
 //! Configuration: defaults < file < `conf.d/*.toml` beside it < `FLOTILLA_SECTION__KEY` < flags. Unknown keys are refused.
 //! Secrets are only ever named by keys that end with `_file`.
 
+mod actions;
 mod check;
 pub mod command;
 mod kind;
@@ -10,23 +11,30 @@ mod parse;
 mod problem;
 pub mod secret_file;
 pub mod service_user;
+mod sftp;
 mod show;
+mod storage;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::Result;
+use flotilla_raft::StoreChoice;
+pub use flotilla_ssh::{Listen, ProxyProtocol};
+pub use flotilla_vfs::Durability;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::actions::ActionsSection;
 pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
+pub use self::sftp::SftpSection;
 pub use self::show::flat;
+pub use self::storage::{StorageSection, StoresSection};
 
 /// Where the package and `init` put a machine's configuration.
 pub const INSTALLED: &str = "/etc/flotilla/flotilla.toml";
@@ -41,6 +49,10 @@ pub struct Config {
     #[serde(default)]
     pub sftp: SftpSection,
     #[serde(default)]
+    pub actions: ActionsSection,
+    /// With this section the node serves `flotilla subsystem`, for users whom this machine's sshd lets in.
+    pub subsystem: Option<SubsystemSection>,
+    #[serde(default)]
     pub admin: AdminSection,
     #[serde(default)]
     pub health: HealthSection,
@@ -48,6 +60,8 @@ pub struct Config {
     pub raft: RaftSection,
     #[serde(default)]
     pub log: LogSection,
+    #[serde(default)]
+    pub stores: StoresSection,
     /// At least one; a user without `home_dir` lives under the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,
@@ -102,93 +116,6 @@ impl PeersSection {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct SftpSection {
-    pub listen: Vec<SftpListen>,
-    /// Peers from which a PROXY header is believed; CIDR or addresses.
-    pub trusted_proxies: Vec<String>,
-    /// Key exchanges and MACs. `default`: with those that only older clients need, last in order. `strict`: without.
-    pub algorithms: Algorithms,
-    pub login_grace_seconds: u64,
-    /// Minutes. A session ends that has asked for nothing and transferred nothing for so long. 0: never.
-    pub idle_timeout: u32,
-    pub max_connections: usize,
-    /// Of connections without a login: from `startups_begin` on this percentage is dropped, rising to all at `startups_full`.
-    pub startups_begin: usize,
-    pub startups_percent: u32,
-    pub startups_full: usize,
-    /// Connections without a login from one address (IPv6: /64). Addresses with many of them are dropped from first.
-    pub startups_per_source: usize,
-    pub penalties: PenaltiesSection,
-    /// `close`: CLOSE is answered when the bytes are on disk. `none`: as OpenSSH does.
-    pub durability: Durability,
-    /// After SIGTERM or `cluster drain` transfers that run may go on for so long; then they are cut. At most an hour.
-    pub drain_seconds: u32,
-}
-
-/// Sources whose connections come to nothing are refused for a while, as with OpenSSH's `PerSourcePenalties`. Seconds.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct PenaltiesSection {
-    pub auth_failed_seconds: u64,
-    pub no_auth_seconds: u64,
-    pub grace_seconds: u64,
-    pub crash_seconds: u64,
-    /// A source is refused once its penalties come to this much.
-    pub min_seconds: u64,
-    pub max_seconds: u64,
-    /// Sources that are remembered; 0 turns penalties off.
-    pub sources: usize,
-    /// Addresses or CIDR ranges that are never refused.
-    pub exempt: Vec<String>,
-}
-
-impl Default for PenaltiesSection {
-    fn default() -> Self {
-        PenaltiesSection {
-            auth_failed_seconds: 5,
-            no_auth_seconds: 1,
-            grace_seconds: 10,
-            crash_seconds: 90,
-            min_seconds: 15,
-            max_seconds: 600,
-            sources: 65_536,
-            exempt: vec!["127.0.0.0/8".into(), "::1".into()],
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Algorithms {
-    Default,
-    Strict,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Durability {
-    Close,
-    None,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2022\" }")]
-pub struct SftpListen {
-    pub address: SocketAddr,
-    #[serde(default)]
-    pub proxy_protocol: ProxyProtocol,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum ProxyProtocol {
-    #[default]
-    Off,
-    Required,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
 pub struct AdminSection {
     /// REST, gRPC, metrics and health on one listener. Anything but loopback needs `[admin.tls]`.
     pub listen: SocketAddr,
@@ -223,21 +150,13 @@ pub struct HealthSection {
 #[serde(deny_unknown_fields, default)]
 pub struct RaftSection {
     /// The engine that keeps the log: `sled` or `redb`. A data folder stays with the one that began it.
-    pub store: LogEngine,
+    pub store: StoreChoice,
     /// A snapshot is written, and the log purged, after this many entries since the last one …
     pub snapshot_entries: u64,
     /// … or this many bytes of them.
     pub snapshot_bytes: u64,
     /// Entries kept behind a snapshot for followers that were away; one that missed more gets the snapshot.
     pub keep_entries: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum LogEngine {
-    #[default]
-    Sled,
-    Redb,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -249,39 +168,29 @@ pub struct LogSection {
     pub file: Option<PathBuf>,
     /// A line for each REST and gRPC request: who, from where, route, status, time taken.
     pub requests: bool,
+    /// `sftpgo-0.9`: lines about files have that version's senders, such as `SFTPUpload`.
+    pub compat: Option<LogCompat>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+pub enum LogCompat {
+    #[serde(rename = "sftpgo-0.9")]
+    Sftpgo09,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct StorageSection {
-    pub name: String,
-    pub path: PathBuf,
+#[serde(deny_unknown_fields, default)]
+pub struct SubsystemSection {
+    pub socket: PathBuf,
+    /// Accounts with a smaller uid are the system's own, and are refused.
+    pub min_uid: u32,
+    /// The only folder that `flotilla subsystem -d` may name. Any user can run that command.
+    pub base_home_dir: Option<PathBuf>,
 }
 
-impl Default for SftpSection {
+impl Default for SubsystemSection {
     fn default() -> Self {
-        SftpSection {
-            listen: Vec::new(),
-            trusted_proxies: Vec::new(),
-            algorithms: Algorithms::Default,
-            login_grace_seconds: 30,
-            idle_timeout: 15,
-            max_connections: 10_000,
-            startups_begin: 128,
-            startups_percent: 30,
-            startups_full: 512,
-            startups_per_source: 256,
-            penalties: PenaltiesSection::default(),
-            durability: Durability::Close,
-            drain_seconds: 30,
-        }
-    }
-}
-
-impl SftpSection {
-    /// Zero: none.
-    pub fn longest_rest(&self) -> Duration {
-        Duration::from_secs(u64::from(self.idle_timeout) * 60)
+        SubsystemSection { socket: "/run/flotilla/subsystem.sock".into(), min_uid: 1_000, base_home_dir: None }
     }
 }
 
@@ -293,13 +202,18 @@ impl Default for AdminSection {
 
 impl Default for RaftSection {
     fn default() -> Self {
-        RaftSection { store: LogEngine::Sled, snapshot_entries: 20_000, snapshot_bytes: 64 << 20, keep_entries: 5_000 }
+        RaftSection {
+            store: StoreChoice::default(),
+            snapshot_entries: flotilla_raft::Config::SNAPSHOT_ENTRIES,
+            snapshot_bytes: flotilla_raft::Config::SNAPSHOT_BYTES,
+            keep_entries: flotilla_raft::Config::KEEP_ENTRIES,
+        }
     }
 }
 
 impl Default for LogSection {
     fn default() -> Self {
-        LogSection { level: "info".into(), file: None, requests: false }
+        LogSection { level: "info".into(), file: None, requests: false, compat: None }
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::bootstrap::{Demo, FIRST_TOKEN};
 use crate::config::{
-    AdminSection, Config, Durability, HealthSection, LogSection, NodeSection, PeersSection, RaftSection, SftpListen,
+    AdminSection, Config, Durability, HealthSection, Listen, LogSection, NodeSection, PeersSection, RaftSection,
     SftpSection, StorageSection,
 };
 use crate::init::{First, found, join_folder};
@@ -35,7 +35,7 @@ const STOP: Duration = Duration::from_secs(20);
 
 #[derive(clap::Args)]
 pub struct DevArgs {
-    /// How many nodes (an odd number up to 7).
+    /// How many nodes (an odd number up to 9).
     #[arg(long, default_value_t = 3)]
     nodes: u16,
     /// Where everything is kept.
@@ -62,7 +62,7 @@ impl DevArgs {
 }
 
 pub async fn run(mut arguments: DevArgs) -> Result<()> {
-    ensure!((1..=7).contains(&arguments.nodes), "--nodes {}: between 1 and 7", arguments.nodes);
+    ensure!((1..=9).contains(&arguments.nodes), "--nodes {}: between 1 and 9", arguments.nodes);
     // What is refused leaves no folder behind.
     durability(&arguments)?;
     arguments.port_offset = Some(ports::free_offset(arguments.nodes, arguments.port_offset)?);
@@ -238,6 +238,8 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
     let own = arguments.ports(node);
     let local = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
     Ok(Config {
+        actions: Default::default(),
+        subsystem: None,
         node: NodeSection { id: Some(u64::from(node)), name: format!("node{node}"), data: folder.join("data") },
         peers: PeersSection {
             cluster_id: Some(cluster_id.to_owned()),
@@ -245,7 +247,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
             ..PeersSection::default()
         },
         sftp: SftpSection {
-            listen: vec![SftpListen { address: local(own.sftp), proxy_protocol: Default::default() }],
+            listen: vec![Listen { address: local(own.sftp), proxy_protocol: Default::default() }],
             durability: durability(arguments)?,
             drain_seconds: DRAIN,
             ..SftpSection::default()
@@ -258,7 +260,8 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
             file: Some(folder.join("node.log")),
             ..LogSection::default()
         },
-        storage: vec![StorageSection { name: "files".into(), path: dir.join("files") }],
+        stores: Default::default(),
+        storage: vec![StorageSection::folder("files", dir.join("files"))],
     })
 }
 
@@ -296,7 +299,7 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
     }
     // Ready is said when the cluster stands the failures that its size promises.
     let token = std::fs::read_to_string(dir.join("admin.token"))?;
-    let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2));
+    let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MOST_VOTERS);
     while voters(arguments.ports(1).admin, token.trim()).await < wanted {
         every.tick().await;
         ensure!(tokio::time::Instant::now() < end, "fewer than {wanted} nodes have a vote after {START:?}");

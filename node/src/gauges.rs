@@ -23,7 +23,13 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
     every(LOOK, move || node(&*look, &readiness));
     every(COUNT, move || accounts(&*cluster));
     let mut folders = vec![("data".to_owned(), config.node.data.clone())];
-    folders.extend(config.storage.iter().map(|storage| (storage.name.clone(), storage.path.clone())));
+    folders.extend(
+        config
+            .storage
+            .iter()
+            .filter(|storage| storage.is_folder())
+            .map(|storage| (storage.name.clone(), storage.path.clone())),
+    );
     // One look each: a share that hangs holds one thread and its own figures, nothing else.
     for (name, path) in folders {
         every(LOOK, move || space(&name, &path));

@@ -13,9 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::addresses;
 use crate::bootstrap::{Bootstrap, CA_KEY, Demo, FIRST_TOKEN, HOST_KEYS, hex};
-use crate::config::{
-    AdminSection, Config, ConfigArgs, INSTALLED, NodeSection, PeersSection, SftpListen, StorageSection,
-};
+use crate::config::{AdminSection, Config, ConfigArgs, INSTALLED, Listen, NodeSection, PeersSection, StorageSection};
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
 use crate::join_token::JoinToken;
 use crate::owner;
@@ -142,16 +140,19 @@ impl MachineArgs {
         };
         let storage = self.storage.iter().map(|text| parse_storage(text)).collect::<Result<Vec<_>>>()?;
         Ok(Config {
+            actions: Default::default(),
+            subsystem: None,
             node: NodeSection { id: None, name: self.name.clone().unwrap_or_default(), data: data.clone() },
             peers: PeersSection { listen: peer, ..PeersSection::default() },
             sftp: crate::config::SftpSection {
-                listen: vec![SftpListen { address: sftp, proxy_protocol: Default::default() }],
+                listen: vec![Listen { address: sftp, proxy_protocol: Default::default() }],
                 ..Default::default()
             },
             admin: AdminSection { listen: self.admin.unwrap_or(AdminSection::default().listen), tls: None },
             health: Default::default(),
             log: Default::default(),
             raft: Default::default(),
+            stores: Default::default(),
             storage,
         })
     }
@@ -166,7 +167,7 @@ impl MachineArgs {
 
 fn parse_storage(text: &str) -> Result<StorageSection> {
     let (name, path) = text.split_once('=').with_context(|| format!("--storage {text}: expected NAME=PATH"))?;
-    Ok(StorageSection { name: name.to_owned(), path: PathBuf::from(path) })
+    Ok(StorageSection::folder(name, path))
 }
 
 /// The name in the configuration, else the host's.

@@ -7,10 +7,12 @@ mod backup;
 mod bootstrap;
 mod cli;
 mod config;
+mod decrypt;
 mod descriptors;
 mod desk;
 mod dev;
 mod gauges;
+mod hook;
 mod identity;
 mod init;
 mod join_token;
@@ -21,6 +23,8 @@ mod readiness;
 mod reload;
 mod secrets;
 mod serve;
+mod stores;
+mod subsystem;
 mod telemetry;
 mod upkeep;
 mod watchdog;
@@ -53,9 +57,13 @@ enum Command {
     Join(init::JoinArgs),
     /// Runs a node.
     Serve(serve::ServeArgs),
+    /// Serves SFTP on standard input and output through this machine's node: for `Subsystem sftp` in sshd_config.
+    Subsystem(subsystem::command::SubsystemArgs),
     /// Checks, shows or describes a node's configuration.
     #[command(subcommand)]
     Config(config::command::ConfigCommand),
+    /// Prints the content of a file from an encrypted storage. It needs no cluster.
+    Decrypt(decrypt::DecryptArgs),
     /// Prints a shell's completions.
     Completions { shell: clap_complete::Shell },
     /// Prints the OpenAPI document of the REST interface; a node serves it at /api/v2/openapi.json.
@@ -93,10 +101,12 @@ fn main() -> ExitCode {
             let started = allocator::give_back().map_err(Into::into).and_then(|()| runtime());
             outcome(started.and_then(|runtime| to_the_end(runtime, serve::run(serve))))
         }
+        Command::Subsystem(arguments) => outcome(subsystem::command::run(&arguments)),
         Command::Config(command) => match config::command::run(command) {
             Ok(output) => output.print(arguments.globals.output),
             Err(error) => outcome(Err(error)),
         },
+        Command::Decrypt(arguments) => outcome(decrypt::run(&arguments)),
         Command::Completions { shell } => {
             manual::completions(Arguments::command(), shell);
             ExitCode::SUCCESS

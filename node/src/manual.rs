@@ -23,6 +23,7 @@ Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
   flotilla import --help           users of another server, with their passwords
   flotilla session list            who is connected, on which node
   flotilla quota show NAME         limits and what is used
+  flotilla move --help             a user's files to another storage
   flotilla admin add NAME          admins; also token, api-key
   flotilla events --follow         who changes what, as it happens
   flotilla token reset --data D    a lost admin token, made anew on a node

@@ -101,9 +101,7 @@ impl Reloader {
         let changes = compare(&config, &next, self.tls.is_some())?;
         let applied = self.merged(&config, &next);
         // All that can fail comes first.
-        let trusted: Result<Vec<flotilla_auth::Cidr>, _> =
-            applied.sftp.trusted_proxies.iter().map(|text| text.parse()).collect();
-        let trusted_proxies = trusted.context("sftp.trusted_proxies")?;
+        let ssh = flotilla_ssh::Reloadable::of(applied.sftp.trusted_proxies()?, &applied.sftp.limits()?);
         let material = admin_tls::load_valid(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.
@@ -111,12 +109,7 @@ impl Reloader {
             tls.replace(material).context("admin.tls")?;
         }
         self.logs.replace(log);
-        self.ssh.reload(flotilla_ssh::Reloadable {
-            trusted_proxies,
-            login_grace: std::time::Duration::from_secs(applied.sftp.login_grace_seconds),
-            connections: applied.sftp.max_connections,
-            idle: applied.sftp.longest_rest(),
-        });
+        self.ssh.reload(ssh);
         self.running.replace(applied);
         Ok(changes)
     }

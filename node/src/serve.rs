@@ -9,20 +9,18 @@ use flotilla_api::{ApiServer, Service};
 use flotilla_cluster::Cluster;
 use flotilla_model::{NodeId, StorageName};
 use flotilla_raft::Handle;
-use flotilla_session::{Core, CoreConfig, EndReason};
+use flotilla_session::{Core, CoreConfig, EndReason, StoragePaths};
 use flotilla_ssh::SshServer;
-use flotilla_vfs::{LocalStorage, Storage};
 use tokio_util::sync::CancellationToken;
 
 use crate::bootstrap::{Bootstrap, HOST_KEYS, parse_host_keys};
-use crate::config::{
-    Algorithms, Config, ConfigArgs, Durability, LogEngine, PenaltiesSection, ProxyProtocol, StorageSection,
-};
+use crate::config::{Config, ConfigArgs, ProxyProtocol};
 use crate::desk::NodeDesk;
 use crate::identity::{Identity, Member};
 use crate::readiness::NodeReadiness;
 use crate::reload::{Reloader, Running};
 use crate::secrets::Keyring;
+use crate::stores::{Stores, UsersStores};
 use crate::telemetry::Logs;
 use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
 
@@ -91,7 +89,11 @@ async fn serve(
     let identity = Arc::new(Identity::open(&config.node.data)?);
     check_pins(&config, &identity.member)?;
     let keyring = Arc::new(identity.keyring()?);
-    let storages = open_storages(&config);
+    let stores = Stores::new(&config.stores);
+    let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
+    let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
+    let own =
+        Arc::new(UsersStores { stores, keyring: Arc::clone(&keyring), cluster_id: identity.member.cluster_id.clone() });
     let raft_config = raft_config(&config, &identity)?;
     let (raft, handle) = flotilla_raft::RaftNode::start(raft_config).await.context("starting consensus")?;
     let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
@@ -102,12 +104,14 @@ async fn serve(
         certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
         ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
     });
+    let paths =
+        StoragePaths(config.storage.iter().map(|storage| (storage.name.clone(), storage.path.clone())).collect());
     let core_config = CoreConfig {
-        durability: match config.sftp.durability {
-            Durability::Close => flotilla_vfs::Durability::Close,
-            Durability::None => flotilla_vfs::Durability::None,
-        },
-        ..CoreConfig::default()
+        actions: crate::hook::actions(&config.actions, &paths)?,
+        sender_prefix: if config.log.compat.is_some() { "SFTP" } else { "" },
+        storage_paths: paths.clone(),
+        opener: Some(Arc::clone(&own) as _),
+        ..config.sftp.core()
     };
     let core = Core::new(core_config, Arc::clone(&cluster), storages);
     let draining = Arc::new(AtomicBool::new(false));
@@ -122,7 +126,7 @@ async fn serve(
     let told = tokio::spawn(notify::follow(Arc::clone(&readiness)));
     let stop_api = CancellationToken::new();
     let tls = admin_tls::start(&config)?;
-    let api = api_server(&config, &cluster, Arc::clone(&desk), readiness, metrics, tls.clone()).await?;
+    let api = api_server(&config, &cluster, Arc::clone(&desk), own, readiness, metrics, tls.clone()).await?;
     let mut api = tokio::spawn(api.run(stop_api.clone()));
     watchdog::start(tokio::runtime::Handle::current(), handle.clone(), drain.clone())?;
     stop.ends(Bootstrap::once(&identity.bootstrap_file(), &cluster)).await?;
@@ -131,7 +135,13 @@ async fn serve(
     let host_keys = parse_host_keys(&host_keys)?;
     let running = Arc::new(Running::new(config.clone()));
     let upkeep = tokio::spawn(upkeep::run(desk, Arc::clone(&running), tls.clone()));
-    let ssh = SshServer::bind(ssh_config(&config, host_keys)?, Arc::clone(&core), Arc::clone(&cluster))?;
+    let ssh = ssh_config(&config, host_keys)?;
+    if let Some(section) = config.subsystem.clone() {
+        let (engine, idle, core, cluster) =
+            (ssh.engine.clone(), ssh.limits.idle, Arc::clone(&core), Arc::clone(&cluster));
+        crate::subsystem::listener::Listener { section, paths, engine, idle, core, cluster }.start()?;
+    }
+    let ssh = SshServer::bind(ssh, Arc::clone(&core), Arc::clone(&cluster))?;
     let reloader = Reloader { arguments: arguments.config.clone(), running, logs, ssh: ssh.handle(), tls };
     tokio::spawn(reloader.run(hangup));
     let host_keys =
@@ -151,7 +161,7 @@ async fn serve(
         }
     };
     tracing::info!(sender = "node", node = identity.member.node, "draining");
-    let transfers = drain_time(&config);
+    let transfers = config.sftp.limits()?.drain;
     told.abort();
     notify::stopping(transfers + STOP);
     draining.store(true, Ordering::Release);
@@ -188,10 +198,6 @@ async fn serve(
     Ok(())
 }
 
-fn drain_time(config: &Config) -> Duration {
-    Duration::from_secs(u64::from(config.sftp.drain_seconds))
-}
-
 /// `cluster recover`: a survivor becomes a cluster of one.
 pub fn recover(config: &std::path::Path) -> Result<flotilla_raft::Recovered> {
     let config = ConfigArgs::of(config).load()?.config;
@@ -200,12 +206,6 @@ pub fn recover(config: &std::path::Path) -> Result<flotilla_raft::Recovered> {
         check_pins(&config, &identity.member)?;
         Ok(flotilla_raft::recover(&raft_config(&config, &identity)?).await?)
     })
-}
-
-/// One that cannot be used is refused, as one that vanishes later is, and tried again: a share may come later than its nodes.
-fn open_storages(config: &Config) -> Vec<Arc<dyn Storage>> {
-    let open = |section: &StorageSection| LocalStorage::begin(&section.name, &section.path, Default::default());
-    config.storage.iter().map(|section| open(section) as Arc<dyn Storage>).collect()
 }
 
 /// Whether somebody who asks `/readyz` sends the clients.
@@ -356,10 +356,7 @@ pub fn raft_config(config: &Config, identity: &Identity) -> Result<flotilla_raft
     raft.certificate_pem = identity.certificate_pem.clone();
     raft.key_pem = identity.key_pem.clone();
     raft.version = env!("CARGO_PKG_VERSION").to_owned();
-    raft.store = match config.raft.store {
-        LogEngine::Sled => flotilla_raft::StoreChoice::Sled,
-        LogEngine::Redb => flotilla_raft::StoreChoice::Redb,
-    };
+    raft.store = config.raft.store;
     raft.snapshot_entries = config.raft.snapshot_entries;
     raft.snapshot_bytes = config.raft.snapshot_bytes;
     raft.keep_entries = config.raft.keep_entries;
@@ -370,6 +367,7 @@ async fn api_server(
     config: &Config,
     cluster: &Arc<dyn Cluster>,
     desk: Arc<NodeDesk>,
+    own: Arc<UsersStores>,
     readiness: Arc<NodeReadiness>,
     metrics: metrics_exporter_prometheus::PrometheusHandle,
     tls: Option<Arc<flotilla_api::Tls>>,
@@ -379,7 +377,7 @@ async fn api_server(
         .iter()
         .map(|section| StorageName::parse(&section.name).map(|name| (name, section.path.clone())))
         .collect();
-    let service = Arc::new(Service::new(Arc::clone(cluster), storages?).with_vault(desk));
+    let service = Arc::new(Service::new(Arc::clone(cluster), storages?).with_vault(desk).with_filesystems(own));
     readiness.core.door().add(service.holds());
     let listen = flotilla_api::Config {
         listen: config.admin.listen,
@@ -390,51 +388,14 @@ async fn api_server(
     Ok(ApiServer::bind(listen, service, readiness, metrics).await?)
 }
 
-fn penalties(section: &PenaltiesSection) -> Result<flotilla_ssh::PenaltyRules> {
-    let exempt: Result<Vec<flotilla_auth::Cidr>, _> = section.exempt.iter().map(|text| text.parse()).collect();
-    Ok(flotilla_ssh::PenaltyRules {
-        auth_failed: Duration::from_secs(section.auth_failed_seconds),
-        no_auth: Duration::from_secs(section.no_auth_seconds),
-        grace: Duration::from_secs(section.grace_seconds),
-        crashed: Duration::from_secs(section.crash_seconds),
-        least: Duration::from_secs(section.min_seconds),
-        most: Duration::from_secs(section.max_seconds),
-        sources: section.sources,
-        exempt: exempt.context("sftp.penalties.exempt")?,
-    })
-}
-
 fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flotilla_ssh::Config> {
-    let trusted: Result<Vec<flotilla_auth::Cidr>, _> =
-        config.sftp.trusted_proxies.iter().map(|text| text.parse()).collect();
-    let listen = config.sftp.listen.iter().map(|listen| flotilla_ssh::Listen {
-        address: listen.address,
-        proxy_protocol: match listen.proxy_protocol {
-            ProxyProtocol::Off => flotilla_ssh::ProxyProtocol::Off,
-            ProxyProtocol::Required => flotilla_ssh::ProxyProtocol::Required,
-        },
-    });
     Ok(flotilla_ssh::Config {
-        listen: listen.collect(),
-        trusted_proxies: trusted.context("sftp.trusted_proxies")?,
+        listen: config.sftp.listen.clone(),
+        trusted_proxies: config.sftp.trusted_proxies()?,
         host_keys,
-        algorithms: match config.sftp.algorithms {
-            Algorithms::Default => flotilla_ssh::Algorithms::Default,
-            Algorithms::Strict => flotilla_ssh::Algorithms::Strict,
-        },
+        algorithms: config.sftp.algorithms,
         login_banner: String::new(),
-        limits: flotilla_ssh::Limits {
-            login_grace: Duration::from_secs(config.sftp.login_grace_seconds),
-            connections: config.sftp.max_connections,
-            idle: config.sftp.longest_rest(),
-            startups_begin: config.sftp.startups_begin,
-            startups_percent: config.sftp.startups_percent,
-            startups_full: config.sftp.startups_full,
-            startups_per_source: config.sftp.startups_per_source,
-            penalties: penalties(&config.sftp.penalties)?,
-            drain: drain_time(config),
-            ..flotilla_ssh::Limits::default()
-        },
+        limits: config.sftp.limits()?,
         engine: flotilla_sftp::Config::default(),
     })
 }

@@ -12,7 +12,8 @@ use flotilla_model::NodeId;
 use crate::roster::{Member, Roster, Voucher};
 
 /// Which engine keeps the log. A data folder stays with the one that began it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum StoreChoice {
     #[default]
     Sled,
@@ -101,6 +102,10 @@ pub struct Config {
 }
 
 impl Config {
+    pub const SNAPSHOT_ENTRIES: u64 = 20_000;
+    pub const SNAPSHOT_BYTES: u64 = 64 << 20;
+    pub const KEEP_ENTRIES: u64 = 5_000;
+
     /// Who is believed to be a member before the log says so.
     pub fn first_roster(&self) -> Roster {
         let member = |address: &PeerAddress| Member {
@@ -129,9 +134,9 @@ impl Config {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             timing: Timing::default(),
             store: StoreChoice::default(),
-            snapshot_entries: 20_000,
-            snapshot_bytes: 64 << 20,
-            keep_entries: 5_000,
+            snapshot_entries: Self::SNAPSHOT_ENTRIES,
+            snapshot_bytes: Self::SNAPSHOT_BYTES,
+            keep_entries: Self::KEEP_ENTRIES,
             clock: Arc::new(SystemClock),
             route: Arc::new(|_, address| address.to_owned()),
         }

@@ -134,11 +134,6 @@ impl Handle {
         self.shared.failed.subscribe()
     }
 
-    /// Writes a snapshot now; returns when it was asked for, not when it is written.
-    pub async fn write_snapshot(&self) -> bool {
-        self.raft.trigger().snapshot().await.is_ok()
-    }
-
     /// Whether the engine's loop answers; for a watchdog, which gives it a time limit.
     pub async fn is_responsive(&self) -> bool {
         let raft = self.raft.clone();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -48,7 +49,7 @@ impl RaftNode {
     pub async fn start_on(config: Config, listener: StdListener) -> Result<(RaftNode, Handle), StartError> {
         let engine = runtime("flotilla-raft", 2)?;
         let leases = runtime("flotilla-lease", 1)?;
-        let started = engine.spawn(start(config, listener, leases.handle().clone())).await;
+        let started = spawn_start(&engine, config, listener, leases.handle().clone()).await;
         let started = started.unwrap_or_else(|error| Err(StartError::Engine(error.to_string())));
         match started {
             Ok(parts) => {
@@ -120,6 +121,17 @@ struct Parts {
     handle: Handle,
     peer_address: SocketAddr,
     stop: CancellationToken,
+}
+
+/// Not `async`: the body of an async function is compiled in each crate that awaits it, and this one holds all of openraft.
+#[inline(never)]
+fn spawn_start(
+    engine: &Runtime,
+    config: Config,
+    listener: StdListener,
+    leases: tokio::runtime::Handle,
+) -> JoinHandle<Result<Parts, StartError>> {
+    engine.spawn(start(config, listener, leases))
 }
 
 async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Handle) -> Result<Parts, StartError> {

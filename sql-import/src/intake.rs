@@ -5,6 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::fields::{self, FIELDS, Field, Type};
 use crate::mapping::{Mapping, Rule};
 use crate::row::{Bound, Mapper, Outcome, Row};
+use crate::value::keys;
 
 /// How a source was read.
 #[derive(Debug, Default)]
@@ -14,6 +15,16 @@ pub struct Layout {
     pub unused_columns: Vec<String>,
     /// What the source holds beside its users.
     pub notes: Vec<String>,
+}
+
+/// None of these columns is known to hold the names.
+#[derive(Debug)]
+pub(crate) struct NoNames(pub Vec<String>);
+
+impl std::fmt::Display for NoNames {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "which column holds the names? Say --field username=COLUMN, with one of: {}", self.0.join(", "))
+    }
 }
 
 pub(crate) struct Intake<'a> {
@@ -34,6 +45,8 @@ impl<'a> Intake<'a> {
         if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
             bail!("{unknown:?} is no field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
+        check_left_behind(&mapping)?;
+        mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
         let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
         let free: Vec<String> = columns.iter().filter(|column| !is_named(column)).cloned().collect();
         for field in FIELDS.iter().filter(|field| !mapping.leaves_behind(field.name)) {
@@ -43,11 +56,7 @@ impl<'a> Intake<'a> {
         }
         mapping.fields =
             self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
-        ensure!(
-            mapping.fields.contains_key("username"),
-            "which column holds the names? Say --field username=COLUMN, with one of: {}",
-            columns.join(", ")
-        );
+        ensure!(mapping.fields.contains_key("username"), NoNames(columns));
         let unserved = mapping.unserved.iter().filter(|name| !mapping.leaves_behind(name));
         self.mapper.unserved =
             unserved.filter_map(|name| Some((name.clone(), position(&columns, name).ok()?))).collect();
@@ -68,6 +77,16 @@ impl<'a> Intake<'a> {
         // A line that did not split may hold a password.
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
         (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
+    }
+}
+
+/// A misspelt one would bring along what was meant to stay behind.
+fn check_left_behind(mapping: &Mapping) -> Result<()> {
+    let known =
+        Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));
+    match mapping.without.iter().find(|name| !known.contains(&name.as_str()) && !name.starts_with("filters.")) {
+        Some(unknown) => bail!("--without {unknown:?} is none of: {}, filters.NAME", known.join(", ")),
+        None => Ok(()),
     }
 }
 

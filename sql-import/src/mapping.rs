@@ -101,6 +101,16 @@ impl Mapping {
         }
     }
 
+    /// Whether a user's field comes from the source, or is left behind on purpose.
+    pub fn speaks_of(&self, field: &str) -> bool {
+        let feeding = match field {
+            "filters" => &["filters", "allowed_ip", "denied_ip"][..],
+            _ => &[field],
+        };
+        let is_said = |name: &&str| self.fields.contains_key(*name) || self.leaves_behind(name);
+        feeding.iter().any(is_said) || field == "public_keys" && self.keys.is_some()
+    }
+
     pub(crate) fn leaves_behind(&self, name: &str) -> bool {
         self.without.iter().any(|left| left == name)
     }

@@ -5,7 +5,9 @@ use std::fmt::Write;
 
 use anyhow::Result;
 
-use crate::mapping::Mapping;
+use crate::fields::plain;
+use crate::intake::NoNames;
+use crate::mapping::{Mapping, Rule};
 use crate::row::{Outcome, Row, User};
 use crate::source::Source;
 use crate::summary::Summary;
@@ -13,7 +15,20 @@ use crate::summary::Summary;
 const MOST_REASONS: usize = 20;
 
 /// As TOML, for `--map`.
-pub async fn mapping(source: &Source, said: Mapping) -> Result<String> {
+pub async fn mapping(source: &Source, mut said: Mapping) -> Result<String> {
+    let error = match tried(source, said.clone()).await {
+        Ok(text) => return Ok(text),
+        Err(error) => error,
+    };
+    let is_number = |column: &&String| ["id", "nr", "no", "number"].iter().any(|end| plain(column).ends_with(end));
+    let columns = error.downcast_ref().map_or(&[][..], |NoNames(columns)| columns);
+    let Some(first) = columns.iter().find(|column| !is_number(column)).or(columns.first()) else { return Err(error) };
+    said.fields.insert("username".into(), Rule { column: Some(first.clone()), ..Rule::default() });
+    Ok(comment(&format!("No column has a usual name for `username`, so {first} is a guess."))
+        + &tried(source, said).await?)
+}
+
+async fn tried(source: &Source, said: Mapping) -> Result<String> {
     let (mut seen, mut reasons) = (Summary::default(), BTreeMap::<String, (u64, String)>::new());
     let mut look = |row: Row| {
         seen.rows_read += 1;

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::Admin;
 use super::reply::{answer, caller, page_size};
-use crate::service::events::{EventView, Since};
+use crate::service::events::{EventView, Search, Since};
 
 #[tonic::async_trait]
 impl Events for Admin {
@@ -19,13 +19,13 @@ impl Events for Admin {
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<v1::ListEventsResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::ListEventsRequest { since, resume_token, page_size: size } = request.into_inner();
+        let v1::ListEventsRequest { since, resume_token, page_size: size, search: asked } = request.into_inner();
         let otherwise = match since {
             0 => Since::Beginning,
             number => Since::Number(number),
         };
         let since = Since::of(&resume_token, Some(since), otherwise)?;
-        let page = self.service.events(&caller, since, page_size(size)?).await?;
+        let page = self.service.events(&caller, since, &search(asked), page_size(size)?).await?;
         let message = v1::ListEventsResponse {
             events: page.events.into_iter().map(event).collect(),
             resume_token: page.resume_token,
@@ -43,12 +43,17 @@ impl Events for Admin {
         request: Request<v1::WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
         let caller = caller(&request)?;
-        let v1::WatchEventsRequest { since, resume_token } = request.into_inner();
+        let v1::WatchEventsRequest { since, resume_token, search: asked } = request.into_inner();
         let since = Since::of(&resume_token, since, since.map_or(Since::Now, Since::Number))?;
-        let events = Arc::clone(&self.service).watch_events(caller, since).await?;
+        let events = Arc::clone(&self.service).watch_events(caller, since, search(asked)).await?;
         let events = events.map(|told| told.map(event).map_err(Status::from));
         Ok(Response::new(Box::pin(events.take_until(self.ending.clone().cancelled_owned()))))
     }
+}
+
+fn search(asked: Option<v1::EventSearch>) -> Search {
+    let v1::EventSearch { username, path, from_time, until_time } = asked.unwrap_or_default();
+    Search { username, path, from_time, until_time }
 }
 
 fn event(event: EventView) -> v1::Event {

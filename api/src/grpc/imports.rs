@@ -188,8 +188,8 @@ impl Admin {
     fn run(&self, source: &Name, advanced: Advanced) -> Response<v1::RunResponse> {
         let state = self.service.local_state();
         let source = state.source(source).map(|source| shown(&state, source));
-        let unconfirmed_nodes = numbers(&advanced.unconfirmed);
-        answer(state.applied_index(), v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes })
+        let (unconfirmed_nodes, log_index) = (numbers(&advanced.unconfirmed), state.applied_index());
+        answer(log_index, v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes, log_index })
     }
 }
 

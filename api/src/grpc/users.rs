@@ -1,7 +1,7 @@
 //! `flotilla.admin.v1.Users`.
 
 use flotilla_auth::name;
-use flotilla_model::{State, User, UserPatch, Username};
+use flotilla_model::{State, User, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
 use flotilla_proto::convert;
@@ -70,7 +70,7 @@ impl Users for Admin {
         let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
         let username = name::username(&user.username).map_err(ApiError::from)?;
         let mask = request.update_mask.unwrap_or_default().paths;
-        let patch: UserPatch = self.service.patch(&mask, input(user, request.password)?).await?;
+        let patch = self.service.patch(&username, &mask, input(user, request.password)?).await?;
         let expected = request.expected_revision;
         let changed = self.service.update_user(&caller, id, username.clone(), expected, patch).await?;
         Ok(self.changed(&caller, &username, &changed))
@@ -92,7 +92,11 @@ impl Users for Admin {
 impl Admin {
     fn shown(&self, state: &State, user: &User) -> v1::User {
         let account = state.account(user.account).map(std::sync::Arc::as_ref);
-        convert::user(user, account, self.service.home_dir(&user.home))
+        let filesystem = self.service.filesystem_shown(state, &user.username).map(|shown| shown.to_string());
+        v1::User {
+            filesystem: filesystem.unwrap_or_default(),
+            ..convert::user(user, account, self.service.home_dir(&user.home))
+        }
     }
 
     /// The record as it is after the change; it may be gone already when somebody deleted it since.
@@ -111,6 +115,7 @@ fn input(user: v1::User, password: Option<String>) -> Result<UserInput, ApiError
         password_kind: password_kind(user.password_kind)?,
         public_keys: user.public_keys,
         home_dir: user.home_dir,
+        filesystem: filesystem(&user.filesystem)?,
         uid: user.uid,
         gid: user.gid,
         max_sessions: user.max_sessions,
@@ -126,4 +131,11 @@ fn input(user: v1::User, password: Option<String>) -> Result<UserInput, ApiError
         groups: user.groups.into_iter().map(|one| (one.name, one.r#type)).collect(),
         role: user.role,
     })
+}
+
+pub(super) fn filesystem(json: &str) -> Result<serde_json::Value, ApiError> {
+    match json {
+        "" => Ok(serde_json::Value::Null),
+        _ => serde_json::from_str(json).map_err(|error| ApiError::field("filesystem", error)),
+    }
 }

@@ -26,6 +26,7 @@ use crate::service::Service;
 /// Routes with what the document says of them.
 pub(crate) struct Routes {
     router: Router<Arc<Service>>,
+    pub verbs: Vec<(&'static str, String, access::Verb)>,
     paths: Map<String, Value>,
     /// Schemas of what is read and of what is written: of one type they may differ.
     taken: SchemaGenerator,
@@ -80,6 +81,7 @@ impl Routes {
     pub(crate) fn new() -> Routes {
         Routes {
             router: Router::new(),
+            verbs: Vec::new(),
             paths: Map::new(),
             taken: settings_of_taken().into_generator(),
             given: settings().for_serialize().into_generator(),
@@ -87,14 +89,22 @@ impl Routes {
     }
 
     /// `path` is under the base; `summary` says what it does, in a few words. Parameters that are not described are refused.
-    pub(crate) fn route<H, A, D>(mut self, method: Method, path: &str, summary: &str, handler: H) -> Routes
+    pub(crate) fn route<H, A, D>(
+        mut self,
+        method: Method,
+        path: &str,
+        verb: access::Verb,
+        summary: &str,
+        handler: H,
+    ) -> Routes
     where
         H: Handler<A, Arc<Service>> + Documented<D>,
         A: 'static,
     {
         let mut operation = Operation::new(method, &mut self.taken, &mut self.given);
         <H as Documented<D>>::describe(&mut operation);
-        let body = operation.finish(path, summary, permission(method, path));
+        let body = operation.finish(path, summary, Some(permission(verb)));
+        self.verbs.push((method.name(), path.to_owned(), verb));
         let known = Arc::new(Known { parameters: parameters(&body), without_effect: without_effect(path) });
         let judged = from_fn(move |request: Request, next: Next| understood(Arc::clone(&known), request, next));
         self.add(method, path, body);
@@ -186,14 +196,13 @@ const ABOUT: &str = "Records have SFTPGo's names and shapes where the concept is
     parameters are refused by name.";
 
 /// What the table of permissions says of a route.
-fn permission(method: Method, path: &str) -> Option<String> {
-    let verb = access::route(method.name(), path)?;
-    Some(match verb.permission() {
+fn permission(verb: access::Verb) -> String {
+    match verb.permission() {
         Some("*") => "Permission: * (all).".to_owned(),
         Some(name) => format!("Permission: {name}."),
         None if verb == access::Verb::Login => "An admin's name and password.".to_owned(),
         None => "Any valid token.".to_owned(),
-    })
+    }
 }
 
 /// One table for all routes.

@@ -19,7 +19,7 @@ use super::document::{Described, Operation};
 use super::page::Asked;
 use super::reply::{Answer, error_body};
 use crate::error::ApiError;
-use crate::service::events::{EventView, Since};
+use crate::service::events::{EventView, Search, Since};
 use crate::service::{Caller, Service};
 
 /// Rows of a page.
@@ -35,6 +35,14 @@ pub(super) struct Query {
     resume_token: Option<String>,
     /// Rows of a page, at most 1000.
     limit: Option<usize>,
+    /// Only events of this user.
+    username: Option<String>,
+    /// Only events of this file, or of files below this folder, as its user sees it.
+    path: Option<String>,
+    /// Only events from this time on. Milliseconds since 1970.
+    from_time: Option<u64>,
+    /// Only events before this time.
+    until_time: Option<u64>,
 }
 
 /// A page of the history.
@@ -114,12 +122,18 @@ pub(super) async fn events(
     headers: HeaderMap,
 ) -> Result<Told, Failed> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let search = Search {
+        username: query.username.unwrap_or_default(),
+        path: query.path.unwrap_or_default(),
+        from_time: query.from_time.unwrap_or_default(),
+        until_time: query.until_time.unwrap_or_default(),
+    };
     if text("accept").is_some_and(|accept| accept.contains("text/event-stream")) {
         let token = text("last-event-id").map(str::to_owned).or(query.resume_token);
-        return stream(service, caller, ending, point(query.since, token, Since::Now)?).await;
+        return stream(service, caller, ending, point(query.since, token, Since::Now)?, search).await;
     }
     let since = point(query.since, query.resume_token, Since::Beginning)?;
-    let page = service.events(&caller, since, query.limit.unwrap_or(100).min(MAX)).await?;
+    let page = service.events(&caller, since, &search, query.limit.unwrap_or(100).min(MAX)).await?;
     let body = PageShown {
         events: page.events.iter().map(shown).collect(),
         resume_token: page.resume_token,
@@ -134,8 +148,9 @@ async fn stream(
     caller: Caller,
     ending: CancellationToken,
     since: Since,
+    search: Search,
 ) -> Result<Told, Failed> {
-    let events = service.watch_events(caller, since).await?;
+    let events = service.watch_events(caller, since, search).await?;
     let told = events.map(|event| {
         let event = match event {
             Ok(event) => sse::Event::default()

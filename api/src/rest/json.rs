@@ -38,6 +38,8 @@ pub(crate) struct UserBody {
     public_keys: Vec<String>,
     /// An absolute path under a storage of the nodes; empty: one of the user's name in the first storage.
     home_dir: String,
+    /// The user's own storage, which takes the place of `home_dir`: see docs/object-storage.md.
+    filesystem: Value,
     /// Whose new files are on the nodes; 0: the service's own user.
     uid: u32,
     gid: u32,
@@ -144,6 +146,7 @@ impl From<UserBody> for UserInput {
             password_kind: body.password_kind,
             public_keys: body.public_keys,
             home_dir: body.home_dir,
+            filesystem: body.filesystem,
             uid: body.uid,
             gid: body.gid,
             max_sessions: body.max_sessions,

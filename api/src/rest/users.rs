@@ -19,7 +19,7 @@ use crate::service::{Caller, Service};
 
 /// With what its account counts.
 pub(super) fn shown(service: &Service, state: &flotilla_model::State, user: &User) -> UserShown {
-    UserShown::of(service, user, state.account(user.account).map(Arc::as_ref))
+    UserShown::of(service, state, user)
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -91,7 +91,7 @@ pub(super) async fn replace(
     }
     let status = body.status.is_none();
     let spec = service.spec(&username, body.into()).await?;
-    let unsaid = Unsaid { status, password: spec.password_hash.is_none() };
+    let unsaid = Unsaid { status, password: spec.record.password_hash.is_none() };
     let (id, expected) = (changing.request_id, changing.expected_revision);
     let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, unsaid).await?;
     let revision = changed.index;

@@ -17,6 +17,15 @@ pub(crate) use password::{Password, is_lock, password};
 /// SFTPGo's bound: a positive 32-bit number.
 const MAX_ID: u32 = i32::MAX as u32;
 const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
+/// What is not offered here is denied anyhow.
+const NOT_OFFERED: [&str; 6] = [
+    "DAV",
+    "keyboard-interactive",
+    "publickey+password",
+    "publickey+keyboard-interactive",
+    "TLSCertificate",
+    "TLSCertificate+password",
+];
 const PROTOCOLS: [&str; 3] = ["SSH", "FTP", "HTTP"];
 
 pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
@@ -82,7 +91,11 @@ fn folder(path: &str) -> Result<String, ApiError> {
     Ok(format!("/{}", names.join("/")))
 }
 
-pub(crate) fn filters(filters: Filters) -> Result<Filters, ApiError> {
+pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
+    for denied in [&mut filters.denied_login_methods, &mut filters.denied_protocols] {
+        denied.retain(|name| !NOT_OFFERED.contains(&name.as_str()));
+        denied.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
+    }
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
     one_of("filters.denied_login_methods", &filters.denied_login_methods, &LOGIN_METHODS)?;

@@ -41,14 +41,15 @@ impl Service {
 
 /// The user whose record a command changes, and may narrow.
 pub(super) fn user_changed(command: &Command) -> Option<&Username> {
-    let by_role = match command {
+    let change = match command {
         Command::UpdateUser(update) => return Some(&update.username),
         Command::ReplaceUser(replace) => return Some(&replace.username),
-        Command::ChangeOfRole(of_role) => of_role,
-        Command::ChangeOfRoleSeen(seen) => &seen.change,
+        Command::ChangeOfRole(of_role) => &of_role.change,
+        Command::ChangeOfRoleSeen(seen) => &seen.change.change,
+        Command::WithFilesystem(with) => &with.change,
         _ => return None,
     };
-    match &by_role.change {
+    match change {
         UserChange::Update(update) => Some(&update.username),
         UserChange::Replace(replace) => Some(&replace.username),
         UserChange::Create(_) | UserChange::Delete(_) => None,

@@ -2,6 +2,7 @@
 //! longer.
 
 mod log;
+mod search;
 mod told;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use super::identity::split_actor;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+pub use search::Search;
 
 /// Events that a stream takes out of the state at one time.
 const BATCH: usize = 256;
@@ -32,9 +34,15 @@ pub enum Which {
 impl Which {
     /// Those that are kept behind a number, at most so many.
     fn after(self, state: &State, number: u64, most: usize) -> Result<Vec<Arc<Event>>, EventsError> {
+        self.found(state, number, &Search::default(), most)
+    }
+
+    fn found(self, state: &State, number: u64, search: &Search, most: usize) -> Result<Vec<Arc<Event>>, EventsError> {
         Ok(match self {
-            Which::All => state.events_after(number)?.take(most).cloned().collect(),
-            Which::Changes => state.changes_after(number)?.take(most).cloned().collect(),
+            Which::All => state.events_after(number)?.filter(|event| search.finds(event)).take(most).cloned().collect(),
+            Which::Changes => {
+                state.changes_after(number)?.filter(|event| search.finds(event)).take(most).cloned().collect()
+            }
         })
     }
 
@@ -182,14 +190,22 @@ pub struct EventPage {
 }
 
 impl Service {
-    pub async fn events(&self, caller: &Caller, from: Since, limit: usize) -> Result<EventPage, ApiError> {
+    pub async fn events(
+        &self,
+        caller: &Caller,
+        from: Since,
+        search: &Search,
+        limit: usize,
+    ) -> Result<EventPage, ApiError> {
         caller.may(Verb::ReadEvents)?;
         let state = self.state(false).await?;
         let which = from.which();
         let after = start(&state, from)?;
-        let events = which.after(&state, after, limit)?;
+        let events = which.found(&state, after, search, limit)?;
         let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, which, event)).collect();
-        let at = events.last().map_or(after, |event| event.number);
+        // Those that were passed over need not be kept for this reader.
+        let is_all = events.len() < limit && which == Which::All;
+        let at = if is_all { state.last_event_number() } else { events.last().map_or(after, |event| event.number) };
         Ok(EventPage {
             resume_token: ResumeToken::at(&state, which, at).map(|token| token.to_string()).unwrap_or_default(),
             compacted_through: which.compacted_through(&state),
@@ -205,6 +221,7 @@ impl Service {
         self: Arc<Self>,
         caller: Caller,
         from: Since,
+        search: Search,
     ) -> Result<impl Stream<Item = Result<EventView, ApiError>> + Send + use<>, ApiError> {
         caller.may(Verb::ReadEvents)?;
         // What was acknowledged before the call is seen.
@@ -215,7 +232,7 @@ impl Service {
         which.after(&state, after, 0)?;
         let applied = self.cluster.applied();
         let ready = Vec::new().into_iter();
-        let follow = Follow { service: self, caller, applied, which, after, ready, failed: false };
+        let follow = Follow { service: self, caller, applied, which, search, after, ready, failed: false };
         Ok(futures::stream::unfold(follow, Follow::next))
     }
 }
@@ -240,6 +257,7 @@ struct Follow {
     caller: Caller,
     applied: tokio::sync::watch::Receiver<u64>,
     which: Which,
+    search: Search,
     after: u64,
     ready: std::vec::IntoIter<EventView>,
     failed: bool,
@@ -271,7 +289,7 @@ impl Follow {
     fn read(&mut self) -> Result<bool, ApiError> {
         self.caller = self.service.again(&self.caller, Verb::ReadEvents)?;
         let state = self.service.local_state();
-        let events = self.which.after(&state, self.after, BATCH)?;
+        let events = self.which.found(&state, self.after, &self.search, BATCH)?;
         let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, self.which, event)).collect();
         if events.is_empty() {
             // What came since is none that is read: it is not looked at again.

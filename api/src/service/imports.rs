@@ -39,7 +39,10 @@ impl Service {
         input: UserInput,
         password: Option<PasswordMark>,
     ) -> Result<ImportedUser, ApiError> {
-        let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
+        if !super::filesystem::is_local(&input.filesystem) {
+            return Err(ApiError::field("filesystem.provider", "an import takes only 0 (local): use loaddata"));
+        }
+        let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?.record;
         Ok(ImportedUser { username, spec, password })
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Filters, Status, UserSpec, Username};
+use flotilla_model::{Filters, Status, UserPatch, UserSpec, Username};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
+use super::filesystem::Described;
 use crate::error::ApiError;
 
 /// Creation and full replacement. Lengths and counts are apply's to judge.
@@ -19,6 +20,8 @@ pub struct UserInput {
     pub public_keys: Vec<String>,
     /// Empty: below the first storage, named like the user.
     pub home_dir: String,
+    /// Unless it is local, it takes the place of `home_dir`.
+    pub filesystem: serde_json::Value,
     pub uid: u32,
     pub gid: u32,
     pub max_sessions: u32,
@@ -39,12 +42,8 @@ pub struct UserInput {
 
 impl Service {
     /// Checks everything, then hashes the password, which costs most.
-    pub async fn spec(&self, username: &Username, input: UserInput) -> Result<UserSpec, ApiError> {
-        let home = if input.home_dir.is_empty() {
-            self.default_root(username.as_str())?
-        } else {
-            self.root_of(&input.home_dir)?
-        };
+    pub async fn spec(&self, username: &Username, input: UserInput) -> Result<Described<UserSpec>, ApiError> {
+        let Described { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
         let mut spec = UserSpec {
             status: input.status.map_or(Ok(Status::Enabled), checks::status)?,
             expiration_date: input.expiration_date,
@@ -69,6 +68,59 @@ impl Service {
         if let Some(password) = input.password.filter(|password| !password.is_empty()) {
             spec.password_hash = Some(self.hash(password, input.password_kind).await?);
         }
-        Ok(spec)
+        Ok(Described { record: spec, sealed })
+    }
+
+    /// Takes the fields named in `mask` out of `input`. An unknown name is refused, and so is an empty mask.
+    pub async fn patch(
+        &self,
+        username: &Username,
+        mask: &[String],
+        input: UserInput,
+    ) -> Result<Described<UserPatch>, ApiError> {
+        if mask.is_empty() {
+            return Err(ApiError::field("update_mask", "names no field"));
+        }
+        let mut patch = UserPatch::default();
+        let mut password = None;
+        let UserInput { permissions, filters, public_keys, .. } = &input;
+        for field in mask {
+            match field.as_str() {
+                "status" => patch.status = Some(checks::said_status(input.status)?),
+                "expiration_date" => patch.expiration_date = Some(input.expiration_date),
+                "password" => password = Some(input.password.clone()),
+                "public_keys" => patch.public_keys = Some(checks::public_keys(public_keys.clone())?),
+                "home_dir" => patch.home = Some(self.root_of(&input.home_dir)?),
+                "filesystem" => {}
+                "uid" => patch.uid = Some(checks::id("uid", input.uid)?),
+                "gid" => patch.gid = Some(checks::id("gid", input.gid)?),
+                "max_sessions" => patch.max_sessions = Some(input.max_sessions),
+                "quota_size" => patch.quota_size = Some(input.quota_size),
+                "quota_files" => patch.quota_files = Some(input.quota_files),
+                "permissions" => patch.permissions = Some(checks::permissions(permissions.clone())?),
+                "upload_bandwidth" => patch.upload_bandwidth = Some(input.upload_bandwidth),
+                "download_bandwidth" => patch.download_bandwidth = Some(input.download_bandwidth),
+                "filters" => patch.filters = Some(checks::filters(filters.clone())?),
+                "email" => patch.email = Some(input.email.clone()),
+                "description" => patch.description = Some(input.description.clone()),
+                "groups" => patch.groups = Some(checks::memberships(&input.groups)?),
+                "role" => patch.role = Some(checks::optional_name("role", &input.role)?),
+                "additional_info" => patch.additional_info = Some(input.additional_info.clone()),
+                other => {
+                    return Err(ApiError::field("update_mask", format_args!("{other:?} cannot be changed")));
+                }
+            }
+        }
+        if let Some(password) = password {
+            patch.password_hash = Some(match password {
+                Some(password) => Some(self.hash(password, input.password_kind).await?),
+                None => None,
+            });
+        }
+        if !mask.iter().any(|field| field == "filesystem") {
+            return Ok(patch.into());
+        }
+        let Described { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
+        Ok(Described { record: UserPatch { home: Some(home), ..patch }, sealed })
     }
 }

@@ -222,9 +222,13 @@ impl Service {
         let mut last = None;
         for _ in 0..RESEAL_TRIES {
             let command = vault.rotate_cluster_key().await.map_err(internal)?;
-            match self.change(caller, None, command).await {
+            let resealed = async {
+                self.change(caller, None, command).await?;
+                self.reseal_filesystems(caller).await
+            };
+            match resealed.await {
                 Err(error) if error.code == Code::RevisionMismatch => last = Some(error),
-                other => return other.map(|_| ()),
+                other => return other,
             }
         }
         Err(last.unwrap_or_else(|| internal("secrets keep changing".to_owned())))

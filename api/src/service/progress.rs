@@ -53,6 +53,7 @@ enum Watched {
         target: LogIndex,
     },
     Load(Arc<Load>),
+    Move(Username),
 }
 
 impl Service {
@@ -67,6 +68,15 @@ impl Service {
         let (_, user) = self.find(&caller, username, false).await?;
         let watched = Watched::Scan { username: user.username.clone(), after };
         Ok(stream(self, caller, Verb::ListScans, watched))
+    }
+
+    pub async fn watch_move(
+        self: Arc<Self>,
+        caller: Caller,
+        username: &str,
+    ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
+        self.move_of(&caller, username).await?;
+        Ok(stream(self, caller, Verb::GetMove, Watched::Move(flotilla_auth::name::username(username)?)))
     }
 
     /// Answers without a quorum too, from what this node knows.
@@ -105,6 +115,7 @@ impl Service {
             Watched::Scan { username, after } => self.scan(caller, username, *after),
             Watched::Node { node, goal: Goal::Gone, sessions, .. } => Ok(self.going(*node, *sessions)),
             Watched::Node { node, goal: Goal::Ready, target, .. } => Ok(self.coming(*node, *target)),
+            Watched::Move(username) => self.move_progress(username),
             Watched::Load(load) => Ok(load.progress()),
         }
     }

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{ChangeOfRole, CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange};
+use flotilla_model::command::{
+    ChangeOfRole, CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange, WithFilesystem,
+};
 use flotilla_model::{
     AccountId, Command, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime,
 };
 
-use super::patch::all_but_status;
+use super::filesystem::Described;
 use super::rows::Rows;
 use super::{Caller, Changed, Service, wall_ms};
 use crate::access::Verb;
@@ -94,12 +96,12 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         username: Username,
-        mut spec: UserSpec,
+        Described { record: mut spec, sealed }: Described<UserSpec>,
     ) -> Result<Created, ApiError> {
         caller.may(Verb::CreateUser)?;
         keep_role(caller, &mut spec.role)?;
         let change = UserChange::Create(CreateUser { username: username.clone(), spec: spec.clone() });
-        let changed = self.change_user(caller, id, change).await?;
+        let changed = self.change_user(caller, id, change, sealed).await?;
         let state = self.local_state();
         let there = state.user(&username).filter(|user| caller.sees(user));
         let account = state.account_by_root(&spec.home).map_or(AccountId(0), |account| account.id);
@@ -116,7 +118,7 @@ impl Service {
         id: Option<RequestId>,
         username: Username,
         expected_revision: Option<LogIndex>,
-        mut spec: UserSpec,
+        Described { record: mut spec, sealed }: Described<UserSpec>,
         unsaid: Unsaid,
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::UpdateUser)?;
@@ -128,7 +130,7 @@ impl Service {
         } else {
             UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password })
         };
-        self.change_user(caller, id, change).await
+        self.change_user(caller, id, change, sealed).await
     }
 
     pub async fn update_user(
@@ -137,12 +139,12 @@ impl Service {
         id: Option<RequestId>,
         username: Username,
         expected_revision: Option<LogIndex>,
-        mut patch: UserPatch,
+        Described { record: mut patch, sealed }: Described<UserPatch>,
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::UpdateUser)?;
         patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
         let change = UserChange::Update(UpdateUser { username, expected_revision, patch });
-        self.change_user(caller, id, change).await
+        self.change_user(caller, id, change, sealed).await
     }
 
     pub async fn delete_user(
@@ -153,7 +155,7 @@ impl Service {
         expected_revision: Option<LogIndex>,
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::DeleteUser)?;
-        self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision })).await
+        self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision }), None).await
     }
 
     /// Of an admin with a role, apply decides what is the role's own.
@@ -162,13 +164,16 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         change: UserChange,
+        sealed: Option<Vec<u8>>,
     ) -> Result<Changed, ApiError> {
-        let command = match (caller.role.clone(), change) {
-            (Some(role), change) => Command::ChangeOfRole(ChangeOfRole { role, change }),
-            (None, UserChange::Create(create)) => Command::CreateUser(create),
-            (None, UserChange::Update(update)) => Command::UpdateUser(update),
-            (None, UserChange::Replace(replace)) => Command::ReplaceUser(replace),
-            (None, UserChange::Delete(delete)) => Command::DeleteUser(delete),
+        let command = match (caller.role.clone(), sealed) {
+            (Some(role), None) => Command::ChangeOfRole(ChangeOfRole { role, change }),
+            // Stored keys and the node's own would reach the files of other tenants.
+            (Some(_), Some(_)) => {
+                return Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it"));
+            }
+            (None, Some(sealed)) => Command::WithFilesystem(WithFilesystem { change, sealed }),
+            (None, None) => change.into(),
         };
         self.change(caller, id, command).await
     }
@@ -184,4 +189,10 @@ fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
         }
         Some(own) => Err(ApiError::new(Code::Forbidden, format!("role: {} has the role {own}", caller.name))),
     }
+}
+
+/// What a replacement that says nothing of the status changes: all else, but for the password if that is kept too.
+fn all_but_status(spec: UserSpec, keep_password: bool) -> UserPatch {
+    let all = UserPatch::from(spec);
+    UserPatch { status: None, password_hash: all.password_hash.filter(|_| !keep_password), ..all }
 }

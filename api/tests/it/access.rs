@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
-use flotilla_api::access::{CALLS, PERMISSIONS, ROUTES, Verb};
+use flotilla_api::access::{CALLS, PERMISSIONS, Verb};
+use flotilla_api::rest::ROUTES;
 use flotilla_proto::FILE_DESCRIPTOR_SET;
 use prost::Message;
 use tonic::Code;
@@ -114,7 +115,7 @@ async fn a_slash_at_the_end_makes_no_other_route() {
 #[tokio::test]
 async fn no_route_answers_without_a_token() {
     let server = Server::start().await;
-    for (method, path, _) in ROUTES {
+    for (method, path, _) in ROUTES.iter() {
         assert_eq!(route(&server, method, path, None).await, StatusCode::UNAUTHORIZED, "{method} {path}");
         assert_eq!(route(&server, method, path, Some("guess")).await, StatusCode::UNAUTHORIZED, "{method} {path}");
     }

@@ -400,7 +400,8 @@ async fn an_admin_with_a_role_gives_no_home_beyond_it() {
 
 #[tokio::test]
 async fn what_concerns_the_users_of_all_roles_is_not_for_an_admin_with_a_role() {
-    use flotilla_api::access::{CALLS, PERMISSIONS, ROUTES, Verb};
+    use flotilla_api::access::{CALLS, PERMISSIONS, Verb};
+    use flotilla_api::rest::ROUTES;
     let server = Server::start().await;
     assert_eq!(server.send(Method::POST, "/roles", &json!({"name": "east"})).await.status, StatusCode::CREATED);
     let held: Vec<&str> = PERMISSIONS.into_iter().filter(|name| *name != "*").collect();

@@ -91,3 +91,13 @@ async fn a_name_of_an_api_key_shows_all_that_it_holds() {
         assert_eq!(made.status, status, "{name:?}: {}", made.text);
     }
 }
+
+#[tokio::test]
+async fn what_sftpgo_denies_is_taken_in_its_own_words() {
+    let server = Server::start().await;
+    let filters = json!({"denied_login_methods": ["keyboard-interactive", "password-over-SSH"], "denied_protocols": ["DAV", "FTP"]});
+    let user = json!({"username": "ann", "permissions": {"/": ["*"]}, "filters": filters});
+    server.call(axum::http::Method::POST, "/loaddata", &[], json!({"users": [user]}).to_string()).await;
+    let stored = server.get("/users/ann").await.json()["filters"].take();
+    assert_eq!(json!([stored["denied_login_methods"], stored["denied_protocols"]]), json!([["password"], ["FTP"]]));
+}

@@ -7,7 +7,8 @@ mod rest;
 use std::sync::LazyLock;
 
 use base64::Engine;
-use flotilla_api::access::{Act, CALLS, ROUTES, Verb};
+use flotilla_api::access::{Act, CALLS, Verb};
+use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{Expected, IssueToken, Put, PutApiKey, PutNode, PutToken};
 use flotilla_model::{AdminSpec, Command, FolderSpec, GroupSpec, Name, NodeId, RecordKind, RoleSpec, Spec, Status};
@@ -20,6 +21,7 @@ use crate::fixture::{Server, user};
 use crate::http::Answer;
 
 const THERE: &str = "there";
+const MOVING: &str = "moving";
 const NOWHERE: &str = "nowhere";
 /// What `description` is before and after a change.
 const BEFORE: &str = "as it was made";
@@ -51,9 +53,9 @@ fn changes(verb: Verb) -> bool {
         Record(act, _) => !matches!(act, Act::Get | Act::List),
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
-        | ImportHostKeys | Import => true,
+        | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove => true,
         GetUser | ListUsers | ListSessions | ListRefusedLogins | ListHeldAddresses | GetQuota | ListScans
-        | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Look => false,
+        | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Look | GetMove | ListMoves => false,
     }
 }
 
@@ -120,7 +122,20 @@ async fn alike() -> (Server, String) {
     let session = server.log_in(THERE).to_string();
     let scan = v1::ScanQuotaRequest { username: THERE.into(), ..Default::default() };
     server.quotas().scan_quota(scan).await.expect("asked");
+    let request = v1::CreateUserRequest { user: Some(user(MOVING)), ..Default::default() };
+    server.users().create_user(request).await.expect("made");
+    let start = v1::StartMoveRequest { username: MOVING.into(), home_dir: new_home(MOVING), ..Default::default() };
+    server.moves().start_move(start).await.expect("begun");
     (server, session)
+}
+
+/// A user whose files are being moved for what is there, none for what is not.
+fn moving(name: &str) -> &str {
+    if name == THERE { MOVING } else { name }
+}
+
+fn new_home(name: &str) -> String {
+    format!("/srv/files/cold/{name}")
 }
 
 /// An address for what is there, none for what is not.
@@ -228,7 +243,7 @@ fn every_verb_of_a_table_has_a_call_and_none_else() {
         let call = rest::of(verb, THERE, "1-2-3");
         assert_eq!(call.is_some(), ROUTES.iter().any(|(.., row)| *row == verb), "{verb:?}");
         if let Some(call) = call {
-            let found = flotilla_api::access::route(call.method.as_str(), call.route);
+            let found = flotilla_api::rest::verb_of(call.method.as_str(), call.route);
             assert_eq!(found, Some(verb), "{} {}", call.method, call.route);
         }
     }

@@ -2,7 +2,8 @@
 
 use axum::http::StatusCode;
 use flotilla_api::Tls;
-use flotilla_api::access::{PERMISSIONS, ROUTES, Verb};
+use flotilla_api::access::{PERMISSIONS, Verb};
+use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::{Delete, Expected, Put};
 use flotilla_model::{AdminSpec, Command, Name, Status};

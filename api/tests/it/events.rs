@@ -15,7 +15,7 @@ use crate::fixture::Server;
 use crate::lines::Lines;
 
 async fn watch(server: &Server, since: Option<u64>, resume_token: &str) -> tonic::Streaming<v1::Event> {
-    let request = v1::WatchEventsRequest { since, resume_token: resume_token.into() };
+    let request = v1::WatchEventsRequest { since, resume_token: resume_token.into(), search: None };
     server.events().watch_events(request).await.expect("a stream").into_inner()
 }
 
@@ -85,7 +85,7 @@ async fn a_token_of_another_cluster_or_history_or_of_the_future_is_an_error() {
         ("guess".to_owned(), Code::InvalidArgument, 400),
     ];
     for (token, code, status) in cases {
-        let request = v1::WatchEventsRequest { since: None, resume_token: token.clone() };
+        let request = v1::WatchEventsRequest { since: None, resume_token: token.clone(), search: None };
         assert_eq!(server.events().watch_events(request).await.expect_err("refused").code(), code, "{token}");
         assert_eq!(server.get(&format!("/events?resume_token={token}")).await.status.as_u16(), status, "{token}");
     }
@@ -118,7 +118,7 @@ async fn what_is_no_longer_kept_is_told_and_not_passed_over() {
     };
     assert_eq!(stream("?since=1").await, (StatusCode::GONE, json!(through)));
     assert_eq!(stream(&format!("?resume_token=other.7.{}", "0".repeat(64))).await, (StatusCode::CONFLICT, json!(null)));
-    let request = v1::WatchEventsRequest { since: Some(1), resume_token: String::new() };
+    let request = v1::WatchEventsRequest { since: Some(1), resume_token: String::new(), search: None };
     assert_eq!(server.events().watch_events(request).await.expect_err("gone").code(), Code::OutOfRange);
     assert!(status.message().contains(&through.to_string()), "{}", status.message());
     let beginning = server.get("/events").await.json();
@@ -264,7 +264,7 @@ async fn changes_are_read_alone_from_any_point_after_the_window_has_gone_on() {
     server.add("carol").await;
     assert_eq!(next(&mut stream).await.object_name, "carol");
     let since = alice["number"].as_u64().expect("a number");
-    let request = v1::ListEventsRequest { since, resume_token: "changes".into(), page_size: 1000 };
+    let request = v1::ListEventsRequest { since, resume_token: "changes".into(), page_size: 1000, search: None };
     let listed = server.events().list_events(request).await.expect("listed").into_inner();
     let names: Vec<&str> = listed.events.iter().map(|event| event.object_name.as_str()).collect();
     assert_eq!(names, ["bob", "carol"]);

@@ -164,6 +164,9 @@ impl Server {
     pub fn quotas(&self) -> v1::quotas_client::QuotasClient<Authenticated> {
         v1::quotas_client::QuotasClient::with_interceptor(self.channel.clone(), self.bearer())
     }
+    pub fn moves(&self) -> v1::moves_client::MovesClient<Authenticated> {
+        v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
     pub fn status(&self) -> v1::cluster_client::ClusterClient<Authenticated> {
         v1::cluster_client::ClusterClient::with_interceptor(self.channel.clone(), self.bearer())
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
-use flotilla_api::access::ROUTES;
+use flotilla_api::rest::ROUTES;
 use serde_json::{Value, json};
 
 use crate::document::{DOCUMENT, check, resolved};
@@ -29,7 +29,7 @@ fn operations() -> impl Iterator<Item = (&'static String, &'static String, &'sta
 #[test]
 fn every_route_of_the_table_is_described_and_nothing_else_but_the_document() {
     let mut table: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (method, path, _) in ROUTES {
+    for (method, path, _) in ROUTES.iter() {
         table.entry((*path).to_owned()).or_default().insert((*method).to_owned());
     }
     table.entry("/openapi.json".to_owned()).or_default().insert("GET".to_owned());

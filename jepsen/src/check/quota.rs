@@ -5,12 +5,15 @@ use serde::{Deserialize, Serialize};
 use super::{Findings, JUDGED_AT_REST};
 
 /// A walk over an account's storage between two instants at which everything in it certainly existed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Sample {
     pub at_ns: u64,
     /// Published and staged files that were there at one instant: a lower bound of what was stored then.
     pub bytes: u64,
     pub files: u64,
+    /// Bytes and files of these that had no name.
+    #[serde(default)]
+    pub staged: (u64, u64),
 }
 
 /// The ledger and the storage when nothing was running any more.
@@ -46,14 +49,24 @@ pub struct Quota {
     pub files: u64,
 }
 
-/// Q-bytes: no sample exceeds the quota.
-pub fn samples(user: &str, quota: Quota, samples: &[Sample], findings: &mut Findings) {
+/// An upload that may have replaced a file: how long both may have been stored, and the most that the smaller one holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overlap {
+    pub during: std::ops::RangeInclusive<u64>,
+    pub bytes: u64,
+}
+
+/// Q-bytes: what is stored never exceeds the quota. A file and the upload that replaces it count as the larger of the two.
+pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap], findings: &mut Findings) {
     findings.checked += samples.len() as u64;
     findings.count("samples", samples.len() as u64);
     for sample in samples {
-        let bytes = quota.bytes != 0 && sample.bytes > quota.bytes;
-        let files = quota.files != 0 && sample.files > quota.files;
-        if bytes || files {
+        let now = overlaps.iter().filter(|overlap| overlap.during.contains(&sample.at_ns));
+        let (bytes, files) = now.fold((0, 0), |(bytes, files), one| (one.bytes.saturating_add(bytes), files + 1));
+        let exceeds = |limit: u64, all: u64, lent: u64| limit != 0 && all > limit + lent.min(limit);
+        if exceeds(quota.bytes, sample.bytes, sample.staged.0.min(bytes))
+            || exceeds(quota.files, sample.files, sample.staged.1.min(files))
+        {
             let text = format!(
                 "{user}: {} bytes in {} files stored at once, quota {} and {}",
                 sample.bytes, sample.files, quota.bytes, quota.files

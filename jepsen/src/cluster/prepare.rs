@@ -2,18 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
+use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
 
 use super::Options;
+use crate::launch::{self, Dev, PATIENCE};
 use crate::net::bridge::{ip, port};
 use crate::net::{Network, Place, Plane, wire};
-
-const READY: Duration = Duration::from_secs(90);
 
 /// What `dev` made.
 pub struct Prepared {
@@ -24,41 +20,16 @@ pub struct Prepared {
 impl Prepared {
     /// Where a node's listener stands after `dev`; the admin listener stays there.
     pub fn listener(&self, plane: Plane, node: Place) -> SocketAddr {
-        let port = match plane {
-            Plane::Clients => 2021 + node as u16,
-            Plane::Peers => 7982 + 100 * node as u16,
-            Plane::Admin => 7980 + 100 * node as u16,
-        };
-        SocketAddr::from(([127, 0, 0, 1], port + self.offset))
+        SocketAddr::from(([127, 0, 0, 1], launch::port(self.offset, plane, node)))
     }
 }
 
 /// Runs `dev` until it is ready, so that identities, certificates and the first records exist, and ends it.
 pub async fn prepare(options: &Options, folder: &Path) -> Result<Prepared> {
     let offset = if options.namespaces { 0 } else { options.port_offset };
-    let mut dev = Command::new(&options.binary)
-        .args(["dev", "--nodes", &options.nodes.to_string(), "--port-offset", &offset.to_string(), "--dir"])
-        .arg(folder)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(std::fs::File::create(options.folder.join("dev.stderr"))?)
-        .kill_on_drop(true)
-        .spawn()
-        .with_context(|| format!("starting {} dev", options.binary.display()))?;
-    let mut lines = BufReader::new(dev.stdout.take().context("a pipe was asked for")?).lines();
-    let ready = async {
-        while let Some(line) = lines.next_line().await? {
-            if line == "ready" {
-                return anyhow::Ok(());
-            }
-        }
-        bail!("dev ended: {}", std::fs::read_to_string(options.folder.join("dev.stderr")).unwrap_or_default())
-    };
-    tokio::time::timeout(READY, ready).await.context("dev did not become ready")??;
-    let pid =
-        dev.id().and_then(|pid| rustix::process::Pid::from_raw(pid as i32)).context("dev was running just now")?;
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM)?;
-    let ended = tokio::time::timeout(READY, dev.wait()).await.context("dev did not end")??;
+    let mut dev = Dev::start(&options.binary, folder, options.nodes, offset, &[]).await?;
+    dev.process.signal(Signal::TERM)?;
+    let ended = dev.process.wait(PATIENCE).await?;
     ensure!(ended.success(), "dev was asked to end and ended with {ended}: its nodes may still be there");
     let token = std::fs::read_to_string(folder.join("admin.token"))?.trim().to_owned();
     Ok(Prepared { token, offset })

@@ -1,17 +1,18 @@
-//! One node's process.
+//! One node's process in a fault run, whose history notes each end that was not a kill.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::{Child, Command};
+use rustix::process::Signal;
+use tokio::process::Command;
 
 use super::clocks::Clocks;
 use crate::check::cluster::{EXIT, Exit};
 use crate::history::Recorder;
+use crate::launch::{self, PATIENCE};
 use crate::net::{Network, Place};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub struct Process {
     node: Place,
     binary: PathBuf,
     folder: PathBuf,
-    child: Option<Child>,
+    child: Option<launch::Process>,
     frozen: bool,
     pub starts: u64,
     recorder: Recorder,
@@ -92,16 +93,14 @@ impl Process {
             return Ok(());
         }
         ensure!(!self.condemned, "node {} has damaged files and was not replaced", self.node);
-        let errors = std::fs::OpenOptions::new().create(true).append(true).open(self.folder.join(ERRORS))?;
-        self.earlier_words = errors.metadata()?.len();
+        let errors = self.folder.join(ERRORS);
+        self.earlier_words = errors.metadata().map_or(0, |found| found.len());
         let mut command = match network {
             Network::Bridge(bridge) => bridge.command(self.node, &self.binary),
             Network::Switch(_) => Command::new(&self.binary),
         };
-        command.args(["serve", "--config"]).arg(self.folder.join("flotilla.toml"));
         self.clocks.load(&self.folder, &mut command)?;
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).kill_on_drop(true);
-        self.child = Some(command.spawn().with_context(|| format!("starting node {}", self.node))?);
+        self.child = Some(launch::Process::serve(&mut command, &self.folder.join("flotilla.toml"), &errors)?);
         (self.starts, self.noted, self.excuse) = (self.starts + 1, false, None);
         Ok(())
     }
@@ -115,14 +114,13 @@ impl Process {
     /// Writes down, once, that it ended although nobody killed it.
     pub fn life(&mut self) -> Life {
         let Some(child) = &mut self.child else { return Life::Down };
-        match child.try_wait() {
-            Ok(None) if self.frozen => Life::Frozen,
-            Ok(None) => Life::Running,
-            Ok(Some(status)) => {
+        match child.status() {
+            None if self.frozen => Life::Frozen,
+            None => Life::Running,
+            Some(status) => {
                 self.note(status);
                 Life::Ended
             }
-            Err(_) => Life::Ended,
         }
     }
 
@@ -144,23 +142,18 @@ impl Process {
     }
 
     pub fn exit_code(&mut self) -> Option<i32> {
-        self.child.as_mut()?.try_wait().ok()??.code()
+        self.child.as_mut()?.status()?.code()
     }
 
-    fn pid(&self) -> Option<Pid> {
-        Pid::from_raw(self.child.as_ref()?.id()? as i32)
-    }
-
-    fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = self.pid().with_context(|| format!("node {} is not running", self.node))?;
-        kill_process(pid, signal).with_context(|| format!("signalling node {}", self.node))
+    fn running(&mut self) -> Result<&mut launch::Process> {
+        self.child.as_mut().with_context(|| format!("node {} is not running", self.node))
     }
 
     pub async fn kill(&mut self) -> Result<()> {
         self.frozen = false;
         if let Some(mut child) = self.child.take() {
-            let _ = child.start_kill();
-            let status = child.wait().await?;
+            let _ = child.signal(Signal::KILL);
+            let status = child.wait(PATIENCE).await?;
             if status.signal() != Some(Signal::KILL.as_raw()) {
                 self.note(status);
             }
@@ -171,61 +164,38 @@ impl Process {
     pub async fn stop(&mut self, limit: Duration) -> Result<()> {
         ensure!(self.life() != Life::Ended, "node {} had ended by itself", self.node);
         self.may_end(ASKED, None);
-        self.signal(Signal::TERM)?;
+        self.running()?.signal(Signal::TERM)?;
         self.await_end(limit).await
     }
 
     /// Waits until it has ended well, after somebody asked for it.
     pub async fn await_end(&mut self, limit: Duration) -> Result<()> {
-        let child = self.child.as_mut().with_context(|| format!("node {} is not running", self.node))?;
-        let ended = tokio::time::timeout(limit, child.wait()).await;
-        let status = ended.with_context(|| format!("node {} did not end within {limit:?}", self.node))??;
+        let status = self.running()?.wait(limit).await.with_context(|| format!("node {}", self.node))?;
         self.child = None;
         self.note(status);
         ensure!(status.success(), "node {} ended with {status} when it was asked to end", self.node);
         Ok(())
     }
 
-    /// A thread that the signal has not reached yet may still answer: waits for all of them.
     pub async fn freeze(&mut self) -> Result<()> {
-        self.signal(Signal::STOP)?;
-        self.frozen = true;
-        let pid = self.pid().context("it was signalled")?;
-        let tasks = PathBuf::from(format!("/proc/{}/task", pid.as_raw_pid()));
-        let mut every = tokio::time::interval(Duration::from_millis(2));
-        for _ in 0..2_500 {
-            every.tick().await;
-            if all_stopped(&tasks)? {
-                return Ok(());
-            }
-        }
-        anyhow::bail!("node {}: not every thread stopped within 5 s", self.node)
+        self.frozen = matches!(self.life(), Life::Running | Life::Frozen);
+        self.running()?.freeze().await
     }
 
     pub fn thaw(&mut self) -> Result<()> {
         if self.frozen {
             self.frozen = false;
-            self.signal(Signal::CONT)?;
+            self.running()?.signal(Signal::CONT)?;
         }
         Ok(())
     }
 
     /// Open descriptors and resident memory in KiB.
     pub fn resources(&self) -> Option<(u64, u64)> {
-        let folder = PathBuf::from(format!("/proc/{}", self.pid()?.as_raw_pid()));
+        let folder = PathBuf::from(format!("/proc/{}", self.child.as_ref()?.pid.as_raw_pid()));
         let descriptors = std::fs::read_dir(folder.join("fd")).ok()?.count() as u64;
         let status = std::fs::read_to_string(folder.join("status")).ok()?;
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
         Some((descriptors, resident.split_whitespace().next()?.parse().ok()?))
     }
-}
-
-fn all_stopped(tasks: &Path) -> Result<bool> {
-    for task in std::fs::read_dir(tasks)? {
-        let stat = std::fs::read_to_string(task?.path().join("stat")).unwrap_or_default();
-        if !stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('T')) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

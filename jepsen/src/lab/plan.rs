@@ -1,13 +1,9 @@
 //! A lab before it starts: how many nodes, with which settings, on which file systems.
 
-use std::path::PathBuf;
-use std::process::Stdio;
+use anyhow::Result;
 
-use anyhow::{Context, Result, bail};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
-
-use super::{LABS, Lab, Mount, Ports, START, TURNS, binary, read_until_ready, stderr_of};
+use super::{Lab, Mount};
+use crate::launch::{ALL_TURNS, Dev, Ports, Site, binary};
 
 /// What a lab is to be, before it starts.
 pub struct Plan {
@@ -56,47 +52,24 @@ impl Plan {
 
     /// Beside no other lab: for what a busy machine would decide otherwise.
     pub fn alone(mut self) -> Plan {
-        self.turns = LABS;
+        self.turns = ALL_TURNS;
         self
     }
 
     /// Starts the nodes and waits for `ready`.
     pub async fn start(self) -> Result<Lab> {
-        let turn = TURNS.acquire_many(self.turns).await?;
-        let parent = std::env::var_os("FLOTILLA_LAB_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-        let folder = tempfile::Builder::new().prefix("flotilla-lab-").tempdir_in(parent)?;
+        let site = Site::claim(self.turns, self.ports).await?;
         let mut mounts = Vec::new();
         for (path, mib) in &self.mounts {
-            mounts.push((path.clone(), Mount::at(&folder.path().join(path), *mib)?));
+            mounts.push((path.clone(), Mount::at(&site.folder().join(path), *mib)?));
         }
         for (node, toml) in &self.settings {
-            let conf_d = folder.path().join(format!("node{node}/conf.d"));
+            let conf_d = site.folder().join(format!("node{node}/conf.d"));
             std::fs::create_dir_all(&conf_d)?;
             let number = std::fs::read_dir(&conf_d)?.count();
             std::fs::write(conf_d.join(format!("{number}-lab.toml")), toml)?;
         }
-        let ports = match self.ports {
-            Some(ports) => ports,
-            None => Ports::claim()?,
-        };
-        let mut dev = Command::new(binary()?)
-            .args(["dev", "--nodes", &self.nodes.to_string(), "--port-offset", &ports.offset.to_string(), "--dir"])
-            .arg(folder.path())
-            .args(&self.arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .context("starting flotilla dev")?;
-        let mut output = BufReader::new(dev.stdout.take().context("dev has a stdout")?).lines();
-        let nodes = match tokio::time::timeout(START, read_until_ready(&mut output)).await {
-            Ok(Ok(nodes)) => nodes,
-            failed => {
-                let text = stderr_of(&mut dev).await;
-                bail!("dev did not become ready: {:?}\n{text}", failed.map(|result| result.err()));
-            }
-        };
-        Ok(Lab { dev, _output: output, nodes, ports, mounts, folder, _turn: turn })
+        let dev = Dev::start(&binary()?, site.folder(), self.nodes, site.port_offset(), &self.arguments).await?;
+        Ok(Lab { dev, mounts, site })
     }
 }

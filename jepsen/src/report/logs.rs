@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use super::svg::escape;
+use super::html::escape;
 use super::zoom::AROUND;
 
 /// Most lines of one node, and letters of one line, that a page holds.

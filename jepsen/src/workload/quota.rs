@@ -1,6 +1,7 @@
 //! W4: uploads that do not all fit, over the same names, from all nodes at once, and files that are changed where they lie; what is
 //! stored is looked at from outside.
 
+mod resumed;
 mod scans;
 mod shared;
 
@@ -78,7 +79,7 @@ pub async fn run(world: Arc<World>) {
             tokio::join!(sample(&world, user), scans::scan(&world, user));
         }));
     }
-    futures::future::join_all(tasks).await;
+    tokio::join!(futures::future::join_all(tasks), resumed::one_client(&world, USERS[0].0));
 }
 
 /// A client with its session, made anew on any node when it is lost.
@@ -314,6 +315,8 @@ async fn find_account_at(world: &World, user: &'static str, node: SocketAddr) ->
     session.raw.write(&handle, 0, vec![1; size]).await.ok()?;
     let account = Account::find(&world.fleet.files(), world.fleet.files().join(user), size as u64);
     let account = account.map(|found| Account { staged_grow: user != shared::USER, ..found });
+    // A slow one would be kept, and make way for the upload that is to be refused at the end.
+    ssh::remove(&session, "/probe", STEP).await;
     session.leave().await;
     account
 }
@@ -351,6 +354,7 @@ pub async fn settle(world: &World) -> Result<()> {
 }
 
 async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<()> {
+    resumed::remove_kept(world, user).await?;
     let account = tokio::time::timeout(AT_REST, async {
         loop {
             if let Some(account) = find_account(world, user).await {

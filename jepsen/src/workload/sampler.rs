@@ -15,6 +15,7 @@ pub struct Seen {
     /// Inode numbers are reused at once.
     born: Option<SystemTime>,
     only_grows: bool,
+    is_staged: bool,
 }
 
 /// Files by inode.
@@ -54,12 +55,15 @@ impl Account {
 
     /// What two walks both saw.
     pub fn both(first: &Walk, second: &Walk, at_ns: u64) -> Sample {
-        let mut sample = Sample { at_ns, bytes: 0, files: 0 };
+        let mut sample = Sample { at_ns, ..Sample::default() };
         for (inode, before) in first {
             if let Some(after) = second.get(inode).filter(|after| after.born == before.born) {
                 let same = before.changed == after.changed;
-                sample.files += 1;
-                sample.bytes += if same || before.only_grows { before.size.min(after.size) } else { 0 };
+                let bytes = if same || before.only_grows { before.size.min(after.size) } else { 0 };
+                (sample.bytes, sample.files) = (sample.bytes + bytes, sample.files + 1);
+                if before.is_staged || after.is_staged {
+                    sample.staged = (sample.staged.0 + bytes, sample.staged.1 + 1);
+                }
             }
         }
         sample
@@ -75,6 +79,7 @@ impl Account {
         let mut found = BTreeMap::new();
         // Staging first: what is published meanwhile is seen twice under one inode, not missed.
         walk(&self.staging, self.staged_grow, &mut found);
+        found.values_mut().for_each(|seen| seen.is_staged = true);
         walk(&self.root, false, &mut found);
         found
     }
@@ -93,6 +98,7 @@ fn walk(folder: &Path, only_grows: bool, found: &mut BTreeMap<u64, Seen>) {
                 changed: (meta.ctime(), meta.ctime_nsec()),
                 born: meta.created().ok(),
                 only_grows,
+                is_staged: false,
             };
             found.entry(meta.ino()).or_insert(seen);
         }

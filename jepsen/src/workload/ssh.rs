@@ -207,6 +207,7 @@ pub async fn read(sftp: &Sftp, path: &str, limit: Duration) -> Result<Option<Vec
         let handle = match sftp.raw.open(path, OpenFlags::READ, FileAttributes::empty()).await {
             Ok(handle) => handle.handle,
             Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile => return Ok(None),
+            Err(Error::Status(status)) if status.error_message.contains("interrupted upload") => return Ok(None),
             Err(error) => return Err(error.to_string()),
         };
         let mut content = Vec::new();

@@ -137,7 +137,7 @@ async fn follow(
     since: Option<u64>,
     enough: impl Fn(&[v1::Event]) -> bool,
 ) -> Vec<v1::Event> {
-    let request = v1::WatchEventsRequest { since, resume_token: resume.to_owned() };
+    let request = v1::WatchEventsRequest { since, resume_token: resume.to_owned(), search: None };
     let mut stream = grpc.events().watch_events(request).await.expect("a stream").into_inner();
     let mut events = Vec::new();
     let reading = async {

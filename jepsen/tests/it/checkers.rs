@@ -1,7 +1,6 @@
 //! The checkers can fail: each against histories that must pass and histories that must not.
 
 mod cluster;
-mod edn;
 mod feed;
 mod files;
 mod history;

@@ -86,6 +86,36 @@ asyncio.run(links())
 print("right")
 "#;
 
+/// Extensions for which OpenSSH's client has no command.
+const EXTENSIONS: &str = r#"
+import hashlib
+from paramiko.sftp import CMD_EXTENDED, int64
+ask = lambda *request: sftp._request(CMD_EXTENDED, *request)[1]
+def refused(why, call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as error:
+        assert why in str(error), error
+    else:
+        raise SystemExit(f"not refused: {why}")
+content = os.urandom(600_000)
+sftp.putfo(io.BytesIO(content), "f")
+with sftp.open("f", "r+") as file, sftp.open("f", "r+") as same, sftp.open("part", "w") as part:
+    assert file.check("crc32,sha256") == hashlib.sha256(content).digest()
+    assert file.check("md5", 7, 600, 512) == hashlib.md5(content[7:519]).digest() + hashlib.md5(content[519:607]).digest()
+    refused("must fit", file.check, "sha512", 0, 0, 256)
+    for target in file, same:
+        refused("onto itself", ask, "copy-data", file.handle, int64(0), int64(0), target.handle, int64(9))
+    ask("copy-data", file.handle, int64(5), int64(10), part.handle, int64(2))
+    refused("reading", part.check, "md5")
+assert sftp.open("part").read() == bytes(2) + content[5:15]
+assert sftp.open("f").read() == content
+assert ask("space-available", "/").get_int64() == 1 << 20
+home = ask("home-directory", user)
+assert (home.get_int(), home.get_string()) == (1, b"/")
+print("right")
+"#;
+
 /// Runs the script as a user, with a Python that has the package; it ends with "right".
 async fn drive(lab: &Lab, package: &str, user: &str, script: &str) {
     let (module, _) = package.split_once("==").unwrap();
@@ -115,6 +145,13 @@ async fn links_lead_where_a_client_wants_them_that_judges_by_the_server_s_name()
     let lab = Lab::start(1).await.unwrap();
     lab.user("links", 0, 0, 0).await.unwrap();
     drive(&lab, ASYNCSSH, "links", LINKS).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paramiko_gets_checksums_and_copies_of_ranges_but_none_onto_itself() {
+    let lab = Lab::start(1).await.unwrap();
+    lab.user("sums", 0, MIB, 0).await.unwrap();
+    drive(&lab, PARAMIKO, "sums", &[CONNECT, EXTENSIONS].concat()).await;
 }
 
 /// flock(1) over sshfs opens its lock file so.

@@ -40,3 +40,4 @@ mod slots;
 mod snapshots;
 mod storages;
 mod terminal;
+mod transfers;

@@ -116,7 +116,7 @@ async fn sftp_frames(own: &LoggedIn) {
     channel.data(&[init, frame(99, &[0, 0, 0, 8, 1, 2, 3]), realpath].concat()[..]).await.unwrap();
     let mut answers = Vec::new();
     let both = tokio::time::timeout(SOON, async {
-        while !answers.windows(4).any(|id| id == [0, 0, 0, 9]) {
+        while !answers.windows(5).any(|name| name == [104, 0, 0, 0, 9]) {
             if let Some(ChannelMsg::Data { data }) = channel.wait().await {
                 answers.extend_from_slice(&data);
             }

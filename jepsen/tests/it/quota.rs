@@ -18,7 +18,7 @@ async fn race(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize]) -> Vec<Uplo
     let uploads = sizes.iter().zip(nodes).enumerate().map(|(n, (size, node))| async move {
         let sftp = match Sftp::login(lab.sftp_port(*node), user).await {
             Ok(Ok(sftp)) => sftp,
-            other => panic!("login: {:?}", other.map(|login| login.err())),
+            other => panic!("login: {:?}\n{}", other.map(|login| login.err()), lab.log_tails()),
         };
         let outcome = sftp.upload(&format!("/f{n}"), *size, 32 * 1024).await;
         sftp.leave().await;

@@ -48,7 +48,11 @@ impl Service {
         let mut lines = Vec::new();
         let mut buffer = [0; 4096];
         loop {
-            let length = self.told.recv(&mut buffer).unwrap_or_else(|error| panic!("{line}: {error}; {lines:?}"));
+            let length = match self.told.recv(&mut buffer) {
+                // Another test's child has ended. The kernel restarts no call that has a timeout.
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
+                received => received.unwrap_or_else(|error| panic!("{line}: {error}; {lines:?}")),
+            };
             let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
             lines.extend(text.lines().map(str::to_owned));
             if lines.iter().any(|told| told == line) {

@@ -101,12 +101,12 @@ async fn relay(listener: TcpListener, node: u16, offset: Arc<OnceLock<u16>>, ope
     }
 }
 
-/// Users with 8 KB of text each: entries that are purged, and a snapshot of several chunks.
-async fn large_users(lab: &Lab, prefix: &str, count: usize) {
+/// Users with 8 KB of text each, for a snapshot of several chunks.
+async fn large_users(lab: &Lab, count: usize) {
     let rest = lab.rest(1).unwrap();
     let text = "x".repeat(4_000);
     let made = (0..count).map(|n| {
-        let body = json!({"username": format!("{prefix}{n}"), "status": 1, "permissions": {"/": ["*"]},
+        let body = json!({"username": format!("large{n}"), "status": 1, "permissions": {"/": ["*"]},
             "description": text, "additional_info": text});
         let rest = rest.clone();
         async move { rest.post("/api/v2/users", &body).await.unwrap() }
@@ -117,6 +117,23 @@ async fn large_users(lab: &Lab, prefix: &str, count: usize) {
         "{:?}",
         answers.iter().find(|(status, _)| *status != 201)
     );
+}
+
+/// How many recalls node 1 has answered.
+async fn recalls(lab: &Lab) -> f64 {
+    lab.rest(1).unwrap().metric("flotilla_quota_commands_total", "\"answer\"").await.unwrap()
+}
+
+/// Commits until the leader has purged an entry, and no longer: the lease of the absent node runs meanwhile.
+async fn purge(lab: &Lab, index: u64) {
+    let leader = lab.leader().await.unwrap();
+    for batch in 0..100 {
+        lab.commits(leader, &format!("behind{index}b{batch}n"), 8).await.unwrap();
+        if lab.rest(leader).unwrap().metric("flotilla_raft_purged", "").await.unwrap() >= index as f64 {
+            return;
+        }
+    }
+    panic!("entry {index} was never purged\n{}", lab.log_tails());
 }
 
 /// One absence; whether the node kept its lease meanwhile, which a machine that does much else may not allow.
@@ -130,18 +147,18 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     // Leaves granted room behind, which the node settles at its leisure.
     assert!(matches!(lends.upload("/own", MIB, 32768).await, Upload::Stored));
     let borrows = Sftp::login(lab.sftp_port(1), &lender).await.unwrap().expect("login");
-    let before = lab.log(AWAY).len();
+    let (before, answered) = (lab.log(AWAY).len(), recalls(lab).await);
 
     ways.open.send_replace(false);
     let gone = Instant::now();
     let needs_all = tokio::spawn(async move { borrows.upload("/all", 9 * MIB, 32768).await });
-    let prefix = format!("large{round}n");
-    let (index, ()) = tokio::join!(disable(lab, 1, &disabled), large_users(lab, &prefix, 300));
+    lab.until(SOON, "the upload causes a recall", async || Ok(recalls(lab).await > answered)).await.unwrap();
+    let index = disable(lab, 1, &disabled).await;
+    purge(lab, index).await;
     // It has heard nothing: not of the cut, not of the recall for which the upload waits.
     let unaware = cut.raw.stat("/").await.is_ok() && other.raw.stat("/").await.is_ok();
     let waits = !needs_all.is_finished();
-    let (_, view) = lab.rest(AWAY).unwrap().get("/api/v2/cluster").await.unwrap();
-    let knew = view["applied_index"].as_u64().unwrap();
+    let knew = lab.rest(AWAY).unwrap().metric("flotilla_raft_applied", "").await.unwrap() as u64;
     let absence = gone.elapsed();
     ways.open.send_replace(true);
     let stored = tokio::time::timeout(SOON, needs_all).await.expect("the upload ends").unwrap();
@@ -152,7 +169,7 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
         eprintln!("round {round}: away for {absence:?}, the lease ran out");
         return false;
     }
-    assert!(knew < index, "it had applied {knew} before it came back, the user was disabled at {index}");
+    assert!((1..index).contains(&knew), "it had applied {knew} before it came back, the user was disabled at {index}");
     let of = |event: &str| -> Vec<serde_json::Value> {
         let lines = log.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
         lines.filter(|line| line["event"] == event).collect()
@@ -174,8 +191,7 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_and_a_recall_that_a_node_with_a_lease_learns_only_by_snapshot_take_effect() {
     let (lab, ways) = Ways::lab().await;
-    // The first users make the state large.
-    large_users(&lab, "first", 200).await;
+    large_users(&lab, 200).await;
     for round in 0..5 {
         if away(&lab, &ways, round).await {
             return;

@@ -102,6 +102,10 @@ const HEADS: [(&str, Kind); 34] = [
 const LEAST_DIGEST: usize = 22;
 /// The least of a hash of a kind that is not known: salt and digest.
 const LEAST_HASH: usize = 28;
+/// The same of a known kind that a short column has cut off.
+const LEAST_STUMP: usize = 16;
+/// What Werkzeug and home-made schemes put before a colon.
+const NAMES: [&str; 9] = ["argon2", "bcrypt", "md5", "pbkdf2", "scrypt", "sha1", "sha256", "sha384", "sha512"];
 
 /// White space and byte-order marks around a text are a file's, not its own: `jq --rawfile` and Terraform's `file()` bring them.
 pub fn trimmed(text: &str) -> &str {
@@ -180,19 +184,30 @@ fn is_hex(text: &str) -> bool {
 fn is_like_a_hash(text: &str) -> bool {
     let is_word =
         |word: &str| !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
-    let between = |open: char, close: char| text.strip_prefix(open)?.split_once(close).map(|(word, _)| word);
+    let between = |open: char, close: &[char]| text.strip_prefix(open)?.split_once(close).map(|(word, _)| word);
     let before = text.split_once('$').filter(|(_, rest)| rest.contains('$')).map(|(word, _)| word);
-    let named = [between('$', '$'), between('{', '}'), before].into_iter().flatten().any(is_word);
+    let named = [between('$', &['$', ',']), between('{', &['}']), before].into_iter().flatten().any(is_word);
     let of_postgres =
         text.starts_with("SCRAM-SHA-") || text.strip_prefix("md5").is_some_and(|rest| rest.len() == 32 && is_hex(rest));
     let only_such = text.bytes().all(|byte| is_digest(byte) || b",$:{}*@".contains(&byte));
-    text.len() >= LEAST_HASH && only_such && (named || of_postgres)
+    let least = if begins_as(text).is_some() { LEAST_STUMP } else { LEAST_HASH };
+    text.len() >= least && only_such && (named || of_postgres || has_fields_of_a_hash(text))
+}
+
+/// `pbkdf2:sha256:1000$SALT$DIGEST`, `DIGEST:SALT` and the like.
+fn has_fields_of_a_hash(text: &str) -> bool {
+    let is_digest = |field: &str| matches!(field.len(), 32 | 40 | 64 | 128) && is_hex(field);
+    let is_named =
+        text.split_once(':').is_some_and(|(head, _)| NAMES.iter().any(|name| head.eq_ignore_ascii_case(name)));
+    is_named || text.contains([':', '$']) && text.split([':', '$']).any(is_digest)
 }
 
 fn is_either(text: &str) -> bool {
     match text.len() {
         16 | 32 | 40 | 56 | 64 | 96 | 128 => is_hex(text),
         13 => text.bytes().all(is_crypt),
+        // BSD's extended DES.
+        20 => text.strip_prefix('_').is_some_and(|rest| rest.bytes().all(is_crypt)),
         // ASP.NET Identity's.
         84 => text.starts_with("AQAAAA") && text.bytes().all(is_digest),
         _ => false,
@@ -205,5 +220,6 @@ fn is_lock(text: &str) -> bool {
         of_django || known(rest).is_some() || is_like_a_hash(rest)
     };
     let rest = text.trim_start_matches('!');
-    matches!(text, "!" | "!!" | "*" | "x" | "*LK*") || (rest.len() < text.len() && before_a_hash(rest))
+    matches!(text, "!" | "!!" | "*" | "x" | "!*" | "*LK*" | "*NP*" | "*LOCKED*")
+        || (rest.len() < text.len() && before_a_hash(rest))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flotilla_model::command::{PasswordOwner, UpgradePassword, is_argon2id};
 use sha2::{Digest, Sha256};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::kind::bcrypt;
@@ -82,10 +82,17 @@ impl Verifier {
     pub async fn verify(&self, user: &str, revision: u64, stored: &str, password: &Secret) -> Verdict {
         let possible = (1..=MAX_PASSWORD_BYTES).contains(&password.expose().len());
         let key = self.cache_key(user, revision, password);
-        if possible && self.is_cached(&key) {
+        let is_known = || possible && self.is_cached(&key);
+        if is_known() {
             return Verdict::Right;
         }
-        match self.opens(stored, password).await {
+        let (hash, is_large) = self.usable(stored);
+        let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
+        // A client that opens many connections at once brings one password: those that waited need no hash of their own.
+        if is_known() {
+            return Verdict::Right;
+        }
+        match turn.run(opens(hash, password)).await {
             None => Verdict::Busy,
             Some(right) if right && possible => {
                 self.remember(key);
@@ -98,7 +105,9 @@ impl Verifier {
     /// For users that do not exist, may not log in or have no password: computes `decoy`, or a hash of nobody's password, and throws the
     /// result away.
     pub async fn refuse(&self, decoy: Option<&str>, password: &Secret) -> Verdict {
-        self.opens(decoy.unwrap_or(&self.dummy), password).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
+        let (hash, is_large) = self.usable(decoy.unwrap_or(&self.dummy));
+        let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
+        turn.run(opens(hash, password)).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
     }
 
     /// The command that puts argon2id in the place of a hash that this password has just opened. `None`: there is no need, or logins are
@@ -110,35 +119,25 @@ impl Verifier {
             return None;
         }
         let password = password.clone();
-        let now = self.work(self.config.queue / 2, false, move || hash_password(password.expose())).await?.ok()?;
+        let turn = self.turn(self.config.queue / 2, false).await?;
+        let now = turn.run(move || hash_password(password.expose())).await?.ok()?;
         Some(UpgradePassword::new(of, stored, now))
     }
 
-    /// `None`: the queue is full.
-    async fn opens(&self, stored: &str, password: &Secret) -> Option<bool> {
-        let cost = check_hash(stored);
-        // A stored hash that cannot be used costs as much as a wrong password.
-        let hash = if cost.is_ok() { stored.into() } else { Arc::clone(&self.dummy) };
-        let presented = Secret::new(&password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)]);
-        let is_large = cost.is_ok_and(|cost| cost.memory_bytes > LARGE_BYTES);
-        self.work(self.config.queue, is_large, move || verify_password(&hash, presented.expose()) == Ok(true)).await
+    /// The hash to compute, and whether it takes much memory. One that cannot be used costs as much as a wrong password.
+    fn usable(&self, stored: &str) -> (Arc<str>, bool) {
+        match check_hash(stored) {
+            Ok(cost) => (stored.into(), cost.memory_bytes > LARGE_BYTES),
+            Err(_) => (Arc::clone(&self.dummy), false),
+        }
     }
 
-    /// Runs on a worker, unless `queue` others are waiting for one.
-    async fn work<T: Send + 'static>(
-        &self,
-        queue: usize,
-        is_large: bool,
-        compute: impl FnOnce() -> T + Send + 'static,
-    ) -> Option<T> {
-        let _place = Place::take(&self.waiting, queue + self.config.workers)?;
+    /// Waits for a worker. `None`: `queue` others are waiting for one.
+    async fn turn(&self, queue: usize, is_large: bool) -> Option<Turn<'_>> {
+        let place = Place::take(&self.waiting, queue + self.config.workers)?;
         let memory = if is_large { Some(Arc::clone(&self.large).acquire_owned().await.ok()?) } else { None };
         let worker = Arc::clone(&self.workers).acquire_owned().await.ok()?;
-        let work = tokio::task::spawn_blocking(move || {
-            let _held = (memory, worker);
-            compute()
-        });
-        work.await.ok()
+        Some(Turn { _place: place, permits: Arc::new((worker, memory)) })
     }
 
     /// HMAC-SHA-256 under a secret of this process (RFC 2104), over the fields with their lengths.
@@ -165,6 +164,31 @@ impl Verifier {
         if cache.len() < self.config.cache_entries {
             cache.insert(key, Instant::now());
         }
+    }
+}
+
+/// The computation of whether a password opens a hash.
+fn opens(hash: Arc<str>, password: &Secret) -> impl FnOnce() -> bool + use<> {
+    let presented = Secret::new(&password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)]);
+    move || verify_password(&hash, presented.expose()) == Ok(true)
+}
+
+/// The right to compute one hash.
+struct Turn<'a> {
+    _place: Place<'a>,
+    /// A worker, and for a large hash its memory.
+    permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
+}
+
+impl Turn<'_> {
+    /// The worker stays taken until the computation is over, also if the login is given up before.
+    async fn run<T: Send + 'static>(&self, compute: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        let permits = Arc::clone(&self.permits);
+        let work = tokio::task::spawn_blocking(move || {
+            let _held = permits;
+            compute()
+        });
+        work.await.ok()
     }
 }
 

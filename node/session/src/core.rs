@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use flotilla_auth::Verifier;
 use flotilla_auth::decoy::Decoys;
 use flotilla_cluster::Cluster;
 use flotilla_vfs::Storage;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use crate::agent::NodeAgent;
 use crate::captures::Captures;
@@ -27,7 +28,7 @@ pub struct Core {
     pub(crate) verifier: Verifier,
     pub(crate) decoys: Decoys,
     pub(crate) registry: Arc<Registry>,
-    draining: AtomicBool,
+    draining: CancellationToken,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
@@ -35,7 +36,7 @@ impl Core {
     /// Becomes the cluster's agent and starts the watchers. Needs a tokio runtime.
     pub fn new(config: CoreConfig, cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
         let registry = Arc::new(Registry::default());
-        let storages = Storages::new(Arc::clone(&cluster), storages);
+        let storages = Storages::new(Arc::clone(&cluster), storages, config.opener.clone());
         let ledger = Ledger::start(Arc::clone(&cluster), Arc::clone(&storages), config.ledger.clone());
         let door = Arc::<Door>::default();
         let agent = NodeAgent {
@@ -45,24 +46,22 @@ impl Core {
             door: Arc::clone(&door),
         };
         cluster.set_agent(Arc::new(agent));
-        let watchers = [
+        let journal = Arc::<crate::journal::Journal>::default();
+        let mut watchers = vec![
+            tokio::spawn(Arc::clone(&journal).run(Arc::clone(&cluster))),
             tokio::spawn(crate::lease_watch::run(Arc::clone(&cluster), Arc::clone(&registry))),
             tokio::spawn(Arc::clone(&storages).watch()),
         ];
+        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_owed(Arc::clone(&cluster)))));
+        let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
+        let services = Arc::new(Services { journal, config, cluster, ledger, storages, open_inodes, captures, door });
+        watchers.push(tokio::spawn(crate::moves::run(Arc::clone(&services), draining.clone())));
         Arc::new(Core {
-            verifier: Verifier::new(config.verifier.clone()),
+            verifier: Verifier::new(services.config.verifier.clone()),
             decoys: Decoys::default(),
-            services: Arc::new(Services {
-                config,
-                cluster,
-                ledger,
-                storages,
-                open_inodes: OpenInodes::default(),
-                captures: Captures::default(),
-                door,
-            }),
+            services,
             registry,
-            draining: AtomicBool::new(false),
+            draining,
             tasks: watchers.iter().map(tokio::task::JoinHandle::abort_handle).collect(),
         })
     }
@@ -89,11 +88,11 @@ impl Core {
 
     /// From here on no new session is admitted here; running ones go on.
     pub fn drain(&self) {
-        self.draining.store(true, Ordering::Release);
+        self.draining.cancel();
     }
 
     pub fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::Acquire)
+        self.draining.is_cancelled()
     }
 
     /// Ends all sessions of this node and returns when they have given back their slots, or the time is over: how many are left.
@@ -109,7 +108,9 @@ impl Core {
                 }
             }
             let left = self.registry.len();
-            if left == 0 || begun.elapsed() >= within {
+            let actions = &self.services.config.actions;
+            let is_quiet = actions.as_ref().is_none_or(|actions| actions.stop()) && self.services.journal.is_empty();
+            if (left == 0 && is_quiet) || begun.elapsed() >= within {
                 return left;
             }
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;

@@ -21,6 +21,8 @@ pub enum Failure {
     NotAllowed(&'static str),
     #[error("permission denied")]
     Denied,
+    #[error("permission denied: the server's hook has refused it")]
+    RefusedByHook,
     /// Over quota: the text has the numbers and whether room is taken, in use, or held by a node out of reach (`docs/protocol.md` 5.4).
     #[error("{0}")]
     QuotaExceeded(String),
@@ -35,6 +37,8 @@ pub enum Failure {
     /// An earlier WRITE of this handle failed: nothing was published.
     #[error("upload failed before and was not stored: {0}")]
     UploadFailed(String),
+    #[error("the interrupted upload was resumed or removed meanwhile: ask for the file's size again")]
+    UploadTaken,
     /// The session is over: close the channel, answer nothing.
     #[error("session ended: {0}")]
     SessionOver(String),
@@ -82,6 +86,17 @@ pub trait Files: Send + Sync + 'static {
     async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, Failure>;
     async fn symlink(&self, target: &[u8], link: &[u8]) -> Result<(), Failure>;
     async fn space(&self, path: &[u8]) -> Result<SpaceLeft, Failure>;
+    async fn hard_link(&self, _from: &[u8], _to: &[u8]) -> Result<(), Failure> {
+        Err(Failure::Unsupported("hard links"))
+    }
+    /// As `set_stat`, but a symlink is changed itself.
+    async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat) -> Result<(), Failure> {
+        Err(Failure::Unsupported("attributes of symlinks"))
+    }
+    /// Whose files these are.
+    fn owner(&self) -> &str {
+        ""
+    }
 }
 
 /// An open file. Reads and writes of one file may run at the same time; the engine keeps the order that the protocol needs.

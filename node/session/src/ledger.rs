@@ -1,5 +1,5 @@
-//! The node's side of the quota escrow (`docs/protocol.md` 4 to 8.5): spends granted room locally, asks ahead of need, waits when room is short,
-//! settles in batches, answers recalls, fences dead epochs, scans marked accounts.
+//! The node's side of the quota escrow (`docs/protocol.md` 4 to 8.5). It drives one `flotilla_book::Book` per account and epoch, which has
+//! the rules. It also fences dead epochs and scans marked accounts.
 //!
 //! How a session uses it, in order:
 //! ```text
@@ -21,21 +21,18 @@
 //! ```
 
 mod account;
-mod ask;
-mod book;
 mod charge;
 mod credit;
-mod dead;
+mod driver;
 mod fence;
 mod first;
 mod inspect;
+mod parts;
 mod progress;
 mod scan;
 mod scan_live;
-mod scan_word;
+mod seat;
 mod settle;
-#[doc(hidden)]
-pub mod steps;
 mod submit;
 mod unseen;
 mod watch;
@@ -45,16 +42,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use flotilla_book::BookKey;
+pub use flotilla_book::QuotaRefused;
 use flotilla_cluster::{Changed, Cluster, Lease};
 use flotilla_model::{AccountId, Amount, Effect, LogIndex, SessionId, State, User, Username};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub use account::{AccountHandle, Room, RoomLeft};
-use book::{Book, BookKey};
 pub use charge::Charge;
 pub use credit::{HeldCredit, Measuring};
+use driver::Driver;
 pub use progress::Progress;
+pub(crate) use scan::LeaseGuard;
+pub(crate) use submit::counted;
 pub use unseen::{Moving, WritingInPlace};
 
 use crate::storages::Storages;
@@ -67,7 +68,7 @@ pub struct LedgerConfig {
     pub settle_bytes: i64,
     /// How long a request for room waits (5.3).
     pub wait_for_room: Duration,
-    /// One attempt at a command; it is repeated until its outcome is known.
+    /// One attempt at a command without a number.
     pub submit_deadline: Duration,
     /// How often accounts that want a scan are looked at.
     pub scan_every: Duration,
@@ -89,20 +90,6 @@ impl Default for LedgerConfig {
             scan_answers: Duration::from_secs(15),
         }
     }
-}
-
-/// Why room was not given. Facts for the front end's table.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QuotaRefused {
-    /// The text says whether room is taken, in use or out of reach, with numbers (5.4).
-    #[error("{0}")]
-    Exceeded(String),
-    /// No quorum in time: nothing can be decided.
-    #[error("quota cannot be asked for: {0}")]
-    Unavailable(String),
-    /// The session was cut or its lease is over.
-    #[error("session ended")]
-    Stopped,
 }
 
 /// Why a session cannot use its account.
@@ -141,7 +128,7 @@ pub(crate) struct Inner {
     storages: Arc<Storages>,
     config: LedgerConfig,
     runtime: tokio::runtime::Handle,
-    books: Mutex<BTreeMap<BookKey, Arc<Book>>>,
+    books: Mutex<BTreeMap<BookKey, Arc<Driver>>>,
     /// Accounts to look at again; the watcher takes them all.
     touched: Mutex<BTreeSet<AccountId>>,
     touch: Notify,
@@ -178,6 +165,7 @@ impl Ledger {
             stop: CancellationToken::new(),
         });
         inner.runtime.spawn(watch::run(Arc::clone(&inner)));
+        inner.runtime.spawn(parts::expire(Arc::clone(&inner)));
         inner.runtime.spawn(settle::run(Arc::clone(&inner)));
         inner.runtime.spawn(scan::run(Arc::clone(&inner)));
         Ledger { inner }
@@ -188,14 +176,14 @@ impl Ledger {
         self.inner.take_first_grants(state, changed);
         match changed {
             Changed::Everything => {
-                self.inner.all_books().iter().for_each(|book| book.take_up_limits());
-                self.inner.everything_changed();
+                self.inner.all_books().iter().for_each(take_up_limits);
+                self.inner.epoch_changed();
             }
             Changed::Rows(effects) => {
                 for effect in effects {
                     match effect {
                         Effect::Account(account) => {
-                            self.inner.books_of(*account).iter().for_each(|book| book.take_up_limits());
+                            self.inner.books_of(*account).iter().for_each(take_up_limits);
                             self.inner.touch(*account);
                         }
                         Effect::Node(_) => self.inner.epoch_changed(),
@@ -221,14 +209,25 @@ impl Ledger {
     /// Ends the ledger's tasks. Sessions have left before; what is unsettled stays charged until a scan.
     pub fn stop(&self) {
         self.inner.stop.cancel();
+        // Each book holds the ledger.
+        self.inner.books.lock().expect("no panic while locked").clear();
     }
+}
+
+/// Returns once nothing is charged by an earlier state than the visible one. A new or lower limit binds from then on (4.4).
+fn take_up_limits(book: &Arc<Driver>) {
+    drop(book.lock());
 }
 
 impl Inner {
     fn touch(&self, account: AccountId) {
+        self.look_again(account);
+        self.scans.note(account);
+    }
+
+    fn look_again(&self, account: AccountId) {
         self.touched.lock().expect("no panic while locked").insert(account);
         self.touch.notify_one();
-        self.scans.note(account);
     }
 
     fn epoch_changed(&self) {
@@ -237,33 +236,29 @@ impl Inner {
         self.scans.note_all();
     }
 
-    fn everything_changed(&self) {
-        self.epoch_changed();
-    }
-
     fn touch_all(&self) {
         let accounts: Vec<AccountId> = self.all_books().iter().map(|book| book.key.account).collect();
         self.touched.lock().expect("no panic while locked").extend(accounts);
         self.touch.notify_one();
     }
 
-    fn all_books(&self) -> Vec<Arc<Book>> {
+    fn all_books(&self) -> Vec<Arc<Driver>> {
         self.books.lock().expect("no panic while locked").values().cloned().collect()
     }
 
-    fn book(&self, key: BookKey) -> Option<Arc<Book>> {
+    fn book(&self, key: BookKey) -> Option<Arc<Driver>> {
         self.books.lock().expect("no panic while locked").get(&key).cloned()
     }
 
-    fn books_of(&self, account: AccountId) -> Vec<Arc<Book>> {
-        let first = BookKey { account, epoch: flotilla_model::Epoch(0), since: 0 };
+    fn books_of(&self, account: AccountId) -> Vec<Arc<Driver>> {
+        let first = BookKey { account, node: self.cluster.node(), epoch: flotilla_model::Epoch(0), since: 0 };
         let books = self.books.lock().expect("no panic while locked");
         books.range(first..).take_while(|(key, _)| key.account == account).map(|(_, book)| Arc::clone(book)).collect()
     }
 
     /// The log has to hear of this book, soon; at once if much waits or somebody waits for it.
-    fn book_is_due(&self, book: &Book, at_once: bool) {
-        self.due.lock().expect("no panic while locked").insert(book.key);
+    fn book_is_due(&self, key: BookKey, at_once: bool) {
+        self.due.lock().expect("no panic while locked").insert(key);
         if at_once {
             self.settle_now.notify_one();
         }

@@ -1,5 +1,6 @@
 //! The one session core under every front end: admission, permission, quota ledger, lease check, throttle, one file per verb.
 
+pub mod actions;
 mod agent;
 mod captures;
 pub mod connection;
@@ -9,11 +10,13 @@ mod file;
 pub mod files;
 mod filters;
 pub mod gate;
+mod journal;
 mod lease_watch;
 pub mod ledger;
 pub mod login;
+mod moves;
 mod open_inodes;
-mod owed;
+mod own_storages;
 pub mod path;
 mod registry;
 pub mod rights;
@@ -30,7 +33,8 @@ pub use door::{Cause, Door, Why};
 pub use files::*;
 pub use gate::{EndReason, Gate};
 pub use login::{Admitted, AuthOutcome, Credential};
+pub use own_storages::{Opener, Vouched};
 pub use path::VPath;
-pub use services::CoreConfig;
-pub use session::{Bandwidth, ChannelRefused, Session};
+pub use services::{CoreConfig, StoragePaths};
+pub use session::{Bandwidth, ChannelRefused, Session, Via};
 pub use storages::{StorageStatus, Storages};

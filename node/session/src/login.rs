@@ -4,6 +4,7 @@ mod admit;
 mod authenticate;
 mod judge;
 mod offers;
+mod outside;
 mod owner;
 mod upgrade;
 
@@ -21,6 +22,8 @@ pub enum Credential {
     PublicKeyOffer(PublicKey),
     /// The front end has verified a signature by this key.
     PublicKey(PublicKey),
+    /// The kernel says that the process at the other end of a local socket runs as this user.
+    System,
 }
 
 impl Credential {
@@ -29,6 +32,7 @@ impl Credential {
         match self {
             Credential::Password(_) => "password",
             Credential::PublicKeyOffer(_) | Credential::PublicKey(_) => "publickey",
+            Credential::System => "system",
         }
     }
 }

@@ -82,7 +82,7 @@ pub(crate) fn demand(user: &Member, folder: &VPath, needed: &[Permission]) -> Re
     }
 }
 
-fn covers(held: Permission, wanted: Permission) -> bool {
+pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
     use Permission::*;
     held == wanted
         || match held {

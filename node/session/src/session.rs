@@ -2,9 +2,13 @@
 
 mod change;
 mod channel;
+mod command_log;
 mod end;
+mod kept;
 mod lifecycle;
+mod log;
 mod room;
+mod tell;
 mod uploads;
 mod work;
 
@@ -20,8 +24,11 @@ use tokio::time::Instant;
 
 pub(crate) use change::{Change, ReadOnly};
 pub use channel::ChannelRefused;
+pub(crate) use kept::target_of;
 pub(crate) use lifecycle::Lifecycle;
+pub(crate) use log::named;
 pub(crate) use room::settle;
+pub use tell::Via;
 pub(crate) use work::Work;
 
 use crate::connection::Connection;
@@ -52,6 +59,7 @@ pub struct Session {
     username: Username,
     incarnation: LogIndex,
     account_id: AccountId,
+    home: flotilla_model::Root,
     /// `None` once the session has left its account.
     account: Mutex<Option<Arc<AccountHandle>>>,
     progress: Arc<Progress>,
@@ -67,6 +75,7 @@ pub struct Session {
     open_files: Mutex<HashMap<u64, Arc<dyn OpenFile>>>,
     /// Its own unpublished uploads: found by (parent inode, name).
     uploads: Mutex<Vec<Arc<Upload>>>,
+    shown: kept::Shown,
     next_handle: AtomicU64,
     bytes_uploaded: AtomicU64,
     bytes_downloaded: AtomicU64,
@@ -86,7 +95,8 @@ impl Session {
         gate.set_lease(Arc::clone(&lease));
         // The account at the open: a home that changed since then cuts the session.
         let account_id = services.cluster.state().session(id).map_or(user.account, |row| row.account);
-        let storage = services.storages.usable(&user.home.storage).await.map_err(|error| error.to_string())?;
+        let storage =
+            services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
         let own = |id: u32| (id != 0).then_some(id);
         let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
         let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
@@ -111,6 +121,7 @@ impl Session {
             username: user.username.clone(),
             incarnation: user.incarnation,
             account_id,
+            home: user.home.clone(),
             account: Mutex::new(Some(Arc::new(account))),
             progress,
             storage,
@@ -123,6 +134,7 @@ impl Session {
             channels: channel::Channels::default(),
             open_files: Mutex::default(),
             uploads: Mutex::default(),
+            shown: kept::Shown::default(),
             next_handle: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),
             bytes_downloaded: AtomicU64::new(0),

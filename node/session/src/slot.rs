@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::Connection;
+pub(crate) use way::ending;
 
 /// The longest wait for sessions in the way that may be over (2.5).
 pub(crate) const GHOST_WAIT: Duration = Duration::from_secs(8);

@@ -8,8 +8,10 @@ use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_model::command::{AdoptStorage, MarkerWritten};
-use flotilla_model::{Command, CommandId, StorageName};
+use flotilla_model::{Command, CommandId, Root, SealedSecret, StorageName, Username};
 use flotilla_vfs::{Marker, Storage, VfsError};
+
+use crate::own_storages::{Opener, OwnStorages};
 
 const LOOK_EVERY: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
@@ -60,14 +62,19 @@ pub struct StorageStatus {
     pub refused: Option<String>,
 }
 
-/// The storages that are configured on this node.
+/// The storages that are configured on this node, and those of users.
 pub struct Storages {
+    pub(crate) own: OwnStorages,
     cluster: Arc<dyn Cluster>,
     by_name: BTreeMap<StorageName, ArcSwap<StorageState>>,
 }
 
 impl Storages {
-    pub fn new(cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
+    pub fn new(
+        cluster: Arc<dyn Cluster>,
+        storages: Vec<Arc<dyn Storage>>,
+        opener: Option<Arc<dyn Opener>>,
+    ) -> Arc<Self> {
         let mut by_name = BTreeMap::new();
         for storage in storages {
             let Ok(name) = StorageName::parse(storage.name()) else {
@@ -77,7 +84,7 @@ impl Storages {
             let state = StorageState::new(storage, name.clone(), Some("it has not been looked at yet".to_owned()));
             by_name.insert(name, ArcSwap::new(state));
         }
-        Arc::new(Storages { cluster, by_name })
+        Arc::new(Storages { own: OwnStorages::new(opener), cluster, by_name })
     }
 
     pub fn status(&self) -> Vec<StorageStatus> {
@@ -90,6 +97,32 @@ impl Storages {
 
     pub(crate) fn names(&self) -> Vec<StorageName> {
         self.by_name.keys().cloned().collect()
+    }
+
+    /// The storage of a root. A user's own has no marker. It is opened with the keys of `by`, or else of a user who may write there.
+    pub(crate) async fn of(&self, root: &Root, by: Option<&Username>) -> Result<Arc<StorageState>, VfsError> {
+        let state = self.cluster.state();
+        if let Some(account) = state.account_by_root(root).filter(|_| !self.by_name.contains_key(&root.storage)) {
+            let (named, all) = (by.and_then(|name| state.user(name)), || state.users_of_account(account.id));
+            let writers = all().filter(|user| flotilla_model::rights::allow_changes(&user.permissions));
+            let users = named.into_iter().chain(writers.chain(all()).take_while(|_| by.is_none()));
+            for user in users.filter(|user| user.home == *root) {
+                if let Some(storage) = self.own.of(&state, user)? {
+                    return Ok(StorageState::new(storage, root.storage.clone(), None));
+                }
+            }
+        }
+        self.usable(&root.storage).await
+    }
+
+    /// The storage that a user's secret names, if there is one.
+    pub(crate) async fn sealed_or_configured(
+        &self,
+        secret: Option<&SealedSecret>,
+        name: &StorageName,
+    ) -> Result<Arc<StorageState>, VfsError> {
+        let Some((opener, secret)) = self.own.opener.as_ref().zip(secret) else { return self.usable(name).await };
+        Ok(StorageState::new(opener.open(secret).map_err(VfsError::StorageRefused)?, name.clone(), None))
     }
 
     /// A storage that has just been found to be this cluster's.
@@ -105,7 +138,7 @@ impl Storages {
     /// Looks at all storages for ever. Each on its own: one that hangs does not keep the others from being looked at.
     pub async fn watch(self: Arc<Self>) {
         let each = self.by_name.values().map(|state| self.watch_one(state));
-        futures::future::join_all(each).await;
+        tokio::join!(futures::future::join_all(each), self.own.forget_unused());
     }
 
     async fn watch_one(&self, place: &ArcSwap<StorageState>) {
@@ -156,6 +189,9 @@ impl Storages {
         match (marker, row) {
             (Some(marker), _) if marker.cluster_id != own_id => {
                 Err(format!("its marker names another cluster, {}", marker.cluster_id))
+            }
+            (Some(marker), _) if marker.storage_id.contains(Marker::ENCRYPTED) => {
+                Err("its files are encrypted: give this node the storage's passphrase_file".into())
             }
             (Some(marker), Some(row)) if marker.storage_id != row.storage_id => Err(format!(
                 "its marker names another storage, {}: are the folders of the nodes shared?",

@@ -1,7 +1,10 @@
 //! The verbs of a session's files, one file each. Front ends reach them through `Files`.
 
 mod attributes;
+mod hard_link;
 mod make_dir;
+mod move_objects;
+mod mover;
 mod open;
 mod open_dir;
 mod open_read;
@@ -13,10 +16,13 @@ mod real_path;
 mod remove;
 mod remove_dir;
 mod rename;
+mod resume;
 mod set_stat;
 mod space;
+mod stage;
 mod stat;
 mod symlink;
+mod version;
 
 use std::sync::Arc;
 
@@ -41,6 +47,15 @@ impl Files for Session {
     }
     async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
         set_stat::run(self, path, wanted).await
+    }
+    async fn set_link_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
+        set_stat::of_link(self, path, wanted).await
+    }
+    async fn hard_link(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+        hard_link::run(self, from, to).await
+    }
+    fn owner(&self) -> &str {
+        self.username().as_str()
     }
     async fn remove(&self, path: &[u8]) -> Result<(), Failure> {
         remove::run(self, path).await

@@ -13,7 +13,7 @@ pub use attributes::read_attributes;
 pub use frame::{Assembler, Frame, FrameTooLong};
 pub use long_name::long_name;
 pub use parse::parse;
-pub use request::{Extended, Malformed, Request};
+pub use request::{Check, Extended, Malformed, Request};
 
 /// What one SFTP packet may hold behind its length field, as OpenSSH has it.
 pub const MAX_PACKET: usize = 256 * 1024;

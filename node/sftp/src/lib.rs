@@ -2,6 +2,7 @@
 //!
 //! The engine sits in the SSH session loop: it never waits for output. Start reading at [`engine`].
 
+pub mod checksum;
 pub mod codec;
 pub mod engine;
 pub mod status;

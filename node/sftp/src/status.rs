@@ -20,7 +20,7 @@ pub fn answer(id: u32, failure: &Failure) -> Result<Bytes, String> {
 fn code_of(failure: &Failure) -> u32 {
     match failure {
         Failure::NotFound => code::NO_SUCH_FILE,
-        Failure::NotAllowed(_) | Failure::Denied => code::PERMISSION_DENIED,
+        Failure::NotAllowed(_) | Failure::RefusedByHook | Failure::Denied => code::PERMISSION_DENIED,
         Failure::Unsupported(_) => code::OP_UNSUPPORTED,
         Failure::Storage(error) => code_of_storage(error),
         // Version 3 has no codes for these; CONNECTION_LOST and NO_CONNECTION must not be sent by a server.
@@ -29,6 +29,7 @@ fn code_of(failure: &Failure) -> u32 {
         | Failure::FileTooLarge { .. }
         | Failure::Invalid(_)
         | Failure::TooManyHandles
+        | Failure::UploadTaken
         | Failure::UploadFailed(_)
         | Failure::SessionOver(_)
         | Failure::Unavailable(_) => code::FAILURE,

@@ -106,18 +106,22 @@ fn reseal(
     match &arguments.old_cluster_key_file {
         Some(file) => {
             let old_key = Keyring::load(file)?;
-            for secret in state.secrets() {
-                let plain = old_key.open(old_cluster, &secret.name, &secret.sealed).with_context(|| {
+            for secret in state.secrets().chain(state.filesystems()) {
+                let plain = old_key.open(old_cluster, secret.sealed_as(), &secret.sealed).with_context(|| {
                     format!(
                         "{} does not open this backup: each `cluster remove` makes a new cluster key, so a copy from after the last one \
                          is needed. Without --old-cluster-key-file new SSH host keys are made",
                         file.display()
                     )
                 })?;
-                secrets.insert(secret.name.clone(), new_key.seal(new_cluster, &secret.name, &plain)?);
+                secrets.insert(secret.name.clone(), new_key.seal(new_cluster, secret.sealed_as(), &plain)?);
             }
         }
         None => {
+            if let lost @ 1.. = state.filesystems().count() {
+                notes
+                    .push(format!("{lost} users need their `filesystem` again: it is sealed with the old cluster key"));
+            }
             let pems = crate::bootstrap::new_host_keys()?;
             secrets.insert(HOST_KEYS.to_owned(), new_key.seal(new_cluster, HOST_KEYS, &pems)?);
             notes.push(

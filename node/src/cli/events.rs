@@ -24,6 +24,26 @@ pub struct EventsArgs {
     /// Goes on with those that come, one line each (JSON with -o json), until it is interrupted.
     #[arg(long, short)]
     follow: bool,
+    /// Only events of this user.
+    #[arg(long)]
+    user: Option<String>,
+    /// Only events of this file, or of files below this folder, as its user sees it.
+    #[arg(long)]
+    path: Option<String>,
+    /// Only events from this time on: 2027-01-31, or "2027-01-31 14:00" (UTC).
+    #[arg(long, value_parser = super::when::parse_beginning)]
+    from: Option<u64>,
+    /// Only events up to this time, or to the end of this day.
+    #[arg(long, value_parser = super::when::parse)]
+    until: Option<u64>,
+}
+
+impl EventsArgs {
+    fn search(&self) -> Option<v1::EventSearch> {
+        let (username, path) = (self.user.clone().unwrap_or_default(), self.path.clone().unwrap_or_default());
+        let (from_time, until_time) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
+        Some(v1::EventSearch { username, path, from_time, until_time }).filter(|search| *search != Default::default())
+    }
 }
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "changes"];
@@ -40,7 +60,7 @@ pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) 
     let mut token = resume_token(&arguments);
     let mut since = match arguments.since {
         Some(since) => since,
-        None if token.is_empty() => {
+        None if token.is_empty() && arguments.search().is_none() => {
             let asked = v1::ListEventsRequest { page_size: 1, ..Default::default() };
             let page = client.events().list_events(asked).await?.into_inner();
             page.compacted_through.max(page.last.saturating_sub(LAST))
@@ -48,7 +68,7 @@ pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) 
         None => 0,
     };
     loop {
-        let asked = v1::ListEventsRequest { since, resume_token: token, page_size: 1000 };
+        let asked = v1::ListEventsRequest { since, resume_token: token, page_size: 1000, search: arguments.search() };
         let page = client.events().list_events(asked).await?.into_inner();
         let done = page.events.len() < 1000;
         rows.extend(page.events.iter().map(shown));
@@ -69,7 +89,7 @@ async fn follow(client: &Client, arguments: EventsArgs, format: Format) -> Resul
         let asked = v1::ListEventsRequest { page_size: 1, ..Default::default() };
         since = Some(client.events().list_events(asked).await?.into_inner().last);
     }
-    let request = v1::WatchEventsRequest { since, resume_token };
+    let request = v1::WatchEventsRequest { since, resume_token, search: arguments.search() };
     let mut events = client.events().watch_events(request).await?.into_inner();
     while let Some(event) = events.message().await? {
         let line = match format {

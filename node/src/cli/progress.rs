@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use flotilla_proto::admin::v1;
 
 use super::failure::Failure;
+use super::told::seen;
 
 /// What is over sooner needs no bar.
 const QUIET: Duration = Duration::from_secs(1);
@@ -56,7 +57,7 @@ impl Bar {
 
     fn say(&mut self, progress: &v1::Progress) {
         if !progress.waits_for.is_empty() && progress.waits_for != self.said {
-            eprintln!("waiting: {}", progress.waits_for);
+            eprintln!("waiting: {}", seen(&progress.waits_for));
             self.said.clone_from(&progress.waits_for);
         }
     }
@@ -84,7 +85,7 @@ fn line(what: &str, progress: &v1::Progress) -> String {
             format!("[{}{}] {percent:3} % {done}/{all}{words}", "#".repeat(full), "-".repeat(WIDTH - full))
         }
     };
-    let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {waits_for})") };
+    let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {})", seen(waits_for)) };
     format!("{what}: {stage}{waits} {bar}")
 }
 

@@ -6,8 +6,15 @@ use serde_json::Value;
 use super::{size, when};
 
 /// Where 0 sets no limit.
-const LIMITS: [&str; 6] =
-    ["max_sessions", "quota_size", "quota_files", "max_upload_file_size", "upload_bandwidth", "download_bandwidth"];
+const LIMITS: [&str; 7] = [
+    "max_sessions",
+    "quota_size",
+    "quota_files",
+    "max_upload_file_size",
+    "upload_bandwidth",
+    "download_bandwidth",
+    "bandwidth",
+];
 
 /// By the last part of its name.
 pub(super) fn cell(name: &str, value: &Value) -> String {
@@ -28,7 +35,7 @@ fn of_number(name: &str, number: u64) -> String {
         "status" => if number == 1 { "enabled" } else { "disabled" }.to_owned(),
         "expiration_date" | "expires_at" if number == 0 => "never".to_owned(),
         _ if LIMITS.contains(&name) && number == 0 => "unlimited".to_owned(),
-        _ if name.ends_with("_bandwidth") => format!("{number} KB/s"),
+        _ if name.ends_with("bandwidth") => format!("{number} KB/s"),
         _ if name.ends_with("_size") => size::shown(number),
         _ if name.ends_with("_at") || name.ends_with("_date") => match number {
             0 => "-".to_owned(),
@@ -39,7 +46,7 @@ fn of_number(name: &str, number: u64) -> String {
 }
 
 /// Text as it is, but for what would move a terminal's cursor, turn the line round or hide in it.
-fn seen(text: &str) -> String {
+pub(super) fn seen(text: &str) -> String {
     text.chars().map(|c| if is_hidden(c) { '\u{fffd}' } else { c }).collect()
 }
 

@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
 
 use self::key::KeyCommand;
 use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
 use super::secret;
-use super::user_fields::UserFields;
+use super::user_fields::{UserFields, shown};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum UserCommand {
@@ -261,42 +260,4 @@ fn with_user(output: Output, user: Option<v1::User>) -> Output {
         Some(user) => output.with(Data::Drawn(shown(&user), String::new())),
         None => output,
     }
-}
-
-/// With the names and units of REST.
-fn shown(user: &v1::User) -> Value {
-    let permissions: serde_json::Map<String, Value> =
-        user.permissions.iter().map(|(path, held)| (path.clone(), json!(held.names))).collect();
-    let filters = user.filters.clone().unwrap_or_default();
-    json!({
-        "username": user.username,
-        "status": i32::from(user.status == i32::from(v1::UserStatus::Enabled)),
-        "expiration_date": user.expiration_date,
-        "has_password": user.has_password,
-        "public_keys": user.public_keys,
-        "home_dir": user.home_dir,
-        "uid": user.uid,
-        "gid": user.gid,
-        "max_sessions": user.max_sessions,
-        "quota_size": user.quota_size,
-        "quota_files": user.quota_files,
-        "permissions": permissions,
-        "used_quota_size": user.used_quota_size,
-        "used_quota_files": user.used_quota_files,
-        "upload_bandwidth": user.upload_bandwidth,
-        "download_bandwidth": user.download_bandwidth,
-        "filters": {
-            "allowed_ip": filters.allowed_ip,
-            "denied_ip": filters.denied_ip,
-            "denied_login_methods": filters.denied_login_methods,
-            "denied_protocols": filters.denied_protocols,
-            "max_upload_file_size": filters.max_upload_file_size,
-        },
-        "email": user.email,
-        "description": user.description,
-        "additional_info": user.additional_info,
-        "created_at": user.created_at,
-        "updated_at": user.updated_at,
-        "revision": user.revision,
-    })
 }

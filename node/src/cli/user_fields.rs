@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flotilla_auth::{key, text};
 use flotilla_proto::admin::v1;
+use serde_json::{Value, json};
 
 use super::failure::Failure;
 use super::{size, when};
@@ -16,6 +17,9 @@ pub struct UserFields {
     /// Absolute, under one of the storages. Default: below the first storage, named like the user.
     #[arg(long)]
     home_dir: Option<String>,
+    /// JSON file that gives the user an own storage on S3, Swift or Tahoe-LAFS.
+    #[arg(long, value_name = "FILE", conflicts_with = "home_dir")]
+    filesystem_file: Option<PathBuf>,
     /// Sessions at one time in the whole cluster; 0 = unlimited.
     #[arg(long)]
     max_sessions: Option<u32>,
@@ -83,6 +87,7 @@ impl UserFields {
     pub(super) fn apply(self, user: &mut v1::User, mask: &mut Vec<String>) -> Result<(), Failure> {
         let mut set = Set { mask };
         set.field("home_dir", self.home_dir, &mut user.home_dir);
+        set.field("filesystem", self.filesystem_file.as_deref().map(text_of).transpose()?, &mut user.filesystem);
         set.field("max_sessions", self.max_sessions, &mut user.max_sessions);
         set.field("quota_size", self.quota_size, &mut user.quota_size);
         set.field("quota_files", self.quota_files, &mut user.quota_files);
@@ -172,17 +177,59 @@ fn keys(files: &[PathBuf]) -> Result<Option<Vec<String>>, Failure> {
     Ok(Some(keys))
 }
 
-/// A file of keys has some kilobytes.
+/// A file of keys or settings has some kilobytes.
 const MOST_KEYS_BYTES: u64 = 1 << 20;
 
 /// The keys of a file as lines of `authorized_keys`.
 pub(super) fn key_lines(file: &Path) -> Result<Vec<String>, Failure> {
+    key::file::read(&text_of(file)?).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
+}
+
+pub(super) fn text_of(file: &Path) -> Result<String, Failure> {
     let bad = |why: String| Failure::usage(format!("{}: {why}", file.display()));
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file).and_then(|file| file.take(MOST_KEYS_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|error| bad(error.to_string()))? as u64 > MOST_KEYS_BYTES {
-        return Err(bad("longer than 1 MiB: this is no file of keys".to_owned()));
+        return Err(bad("longer than 1 MiB: this is no file of keys or settings".to_owned()));
     }
-    let text = text::decode_commented(&bytes).map_err(|error| bad(error.to_string()))?;
-    key::file::read(&text).map_err(|error| bad(error.to_string()))
+    Ok(text::decode_commented(&bytes).map_err(|error| bad(error.to_string()))?.to_string())
+}
+
+/// With the names and units of REST.
+pub(super) fn shown(user: &v1::User) -> Value {
+    let permissions: serde_json::Map<String, Value> =
+        user.permissions.iter().map(|(path, held)| (path.clone(), json!(held.names))).collect();
+    let filters = user.filters.clone().unwrap_or_default();
+    json!({
+        "username": user.username,
+        "status": i32::from(user.status == i32::from(v1::UserStatus::Enabled)),
+        "expiration_date": user.expiration_date,
+        "has_password": user.has_password,
+        "public_keys": user.public_keys,
+        "home_dir": user.home_dir,
+        "filesystem": serde_json::from_str(&user.filesystem).unwrap_or(json!({"provider": 0})),
+        "uid": user.uid,
+        "gid": user.gid,
+        "max_sessions": user.max_sessions,
+        "quota_size": user.quota_size,
+        "quota_files": user.quota_files,
+        "permissions": permissions,
+        "used_quota_size": user.used_quota_size,
+        "used_quota_files": user.used_quota_files,
+        "upload_bandwidth": user.upload_bandwidth,
+        "download_bandwidth": user.download_bandwidth,
+        "filters": {
+            "allowed_ip": filters.allowed_ip,
+            "denied_ip": filters.denied_ip,
+            "denied_login_methods": filters.denied_login_methods,
+            "denied_protocols": filters.denied_protocols,
+            "max_upload_file_size": filters.max_upload_file_size,
+        },
+        "email": user.email,
+        "description": user.description,
+        "additional_info": user.additional_info,
+        "created_at": user.created_at,
+        "updated_at": user.updated_at,
+        "revision": user.revision,
+    })
 }

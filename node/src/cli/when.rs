@@ -29,6 +29,12 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
     Ok(if time.is_empty() { ms + DAY_MS - 1 } else { ms })
 }
 
+/// As `parse`, but a bare date is the beginning of its day.
+pub(super) fn parse_beginning(text: &str) -> Result<u64, String> {
+    let is_date = text.trim().len() == "2027-01-31".len();
+    parse(text).map(|ms| if is_date { ms - ms % DAY_MS } else { ms })
+}
+
 /// Of ` 18:00+01:00`: ` 18:00:00+01:00`.
 fn with_seconds(time: &str) -> String {
     match (time.get(..6), time.get(6..)) {

@@ -72,6 +72,9 @@ fn storages(config: &Config, found: &mut Found<'_>) {
     if config.storage.is_empty() {
         found.note("storage", "no [[storage]]", "name at least one folder for files");
     }
+    for error in config.stores.allowed_addresses.iter().filter_map(|text| text.parse::<flotilla_auth::Cidr>().err()) {
+        found.note("stores.allowed_addresses", error.to_string(), "give networks like 10.0.0.0/8");
+    }
     let mut names = BTreeSet::new();
     for (number, storage) in config.storage.iter().enumerate() {
         let key = |name: &str| format!("storage[{number}].{name}");
@@ -84,6 +87,9 @@ fn storages(config: &Config, found: &mut Found<'_>) {
                 format!("{:?} is configured twice", storage.name),
                 "give each storage its own name",
             );
+        }
+        if storage.is_folder() && (storage.key_prefix.is_some() || storage.secret_file.is_some()) {
+            found.note(&key("name"), "a folder has no key_prefix or secret_file", "add a table s3, swift or tahoe");
         }
         if !storage.path.is_absolute() {
             let path = storage.path.display();
@@ -105,7 +111,7 @@ fn sftp(config: &Config, found: &mut Found<'_>) {
             }
         }
     }
-    let required = |listen: &super::SftpListen| listen.proxy_protocol == ProxyProtocol::Required;
+    let required = |listen: &super::Listen| listen.proxy_protocol == ProxyProtocol::Required;
     if config.sftp.trusted_proxies.is_empty()
         && let Some(number) = config.sftp.listen.iter().position(required)
     {
@@ -122,6 +128,16 @@ fn sftp(config: &Config, found: &mut Found<'_>) {
         let what = format!("{} is over an hour: a stop would seem to hang", config.sftp.drain_seconds);
         found.note("sftp.drain_seconds", what, "give at most 3600; 30 is usual");
     }
+    for (key, mode) in [("sftp.upload_mode", config.sftp.upload_mode), ("sftp.setstat_mode", config.sftp.setstat_mode)]
+    {
+        if mode > 2 {
+            found.note(key, format!("{mode} is no mode"), "give 0, 1 or 2");
+        }
+    }
+    if config.sftp.umask.is_some() && config.sftp.umask().is_none() {
+        found.note("sftp.umask", "is not octal, or takes rights from the owner", "give a text from \"000\" to \"077\"");
+    }
+    config.actions.check(found);
     if config.sftp.max_connections == 0 {
         found.note("sftp.max_connections", "0 admits nobody", "give a number; 10000 is usual");
     }

@@ -40,7 +40,12 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
             found.note(&key, what, "give an address of this machine, or 0.0.0.0 for all of them");
         }
     }
-    for (number, storage) in config.storage.iter().enumerate() {
+    if let Err(why) = crate::stores::Stores::new(&config.stores).configured(&config.storage) {
+        let (key, why) = why.split_once(": ").unwrap_or(("storage", &why));
+        let page = if key.ends_with("passphrase_file") { "encryption" } else { "object-storage" };
+        found.note(key, why, format!("see docs/{page}.md"));
+    }
+    for (number, storage) in config.storage.iter().enumerate().filter(|(_, storage)| storage.is_folder()) {
         if let Some(why) = storage_is_closed(&storage.path) {
             let remedy = "make or mount it; its owner is the service's user, who needs the same uid on all machines";
             found.note(&format!("storage[{number}].path"), why, remedy);
@@ -52,6 +57,7 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
         certificates(config, &mut found);
     }
     log_file(config, &mut found);
+    hook(config, &mut found);
     found.problems
 }
 
@@ -112,6 +118,15 @@ fn log_file(config: &Config, found: &mut Found<'_>) {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if let Some(why) = closed(if file.exists() { file } else { folder }) {
         found.note("log.file", why, "give the service's user access, or name another file");
+    }
+}
+
+fn hook(Config { actions, .. }: &Config, found: &mut Found<'_>) {
+    let program = Path::new(&actions.hook);
+    let can_run = program.is_file() && access(program, Access::EXEC_OK).is_ok();
+    if !actions.execute_on.is_empty() && program.is_absolute() && !can_run {
+        let what = format!("{} is not a program that can be run", program.display());
+        found.note("actions.hook", what, "put it there, and let the service's user execute it");
     }
 }
 

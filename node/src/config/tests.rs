@@ -1,5 +1,7 @@
 //! Layers, their origins, and what is said of mistakes.
 
+use std::time::Duration;
+
 use super::*;
 
 const MINIMAL: &str = r#"[node]
@@ -63,7 +65,10 @@ fn unknown_key_is_named_with_its_line_and_the_nearest_known_one() {
     let text = MINIMAL.replace("id = 1\n", "id = 1\nidd = 2\n");
     assert_eq!(said(&text), "flotilla.toml:3: node.idd: unknown key: did you mean `id`?");
     let text = format!("{MINIMAL}[log]\ncolour = true\n");
-    assert_eq!(said(&text), "flotilla.toml:20: log.colour: unknown key: remove it; known here: level, file, requests");
+    assert_eq!(
+        said(&text),
+        "flotilla.toml:20: log.colour: unknown key: remove it; known here: level, file, requests, compat"
+    );
 }
 
 #[test]
@@ -81,7 +86,10 @@ fn missing_key_is_named_with_its_section() {
 #[test]
 fn algorithms_are_one_of_two_lists_and_sessions_at_rest_have_a_quarter_of_an_hour() {
     let sftp = Folder::with(MINIMAL).load(&[], &["sftp.algorithms=strict"]).unwrap().config.sftp;
-    assert_eq!((sftp.algorithms, sftp.longest_rest()), (Algorithms::Strict, Duration::from_secs(900)));
+    assert_eq!(
+        (sftp.algorithms, sftp.limits().unwrap().idle),
+        (flotilla_ssh::Algorithms::Strict, Duration::from_secs(900))
+    );
     let said = said(&format!("{MINIMAL}[sftp]\nalgorithms = \"old\"\n"));
     assert!(said.starts_with("flotilla.toml:20: sftp.algorithms:") && said.contains("`strict`"), "{said}");
 }
@@ -248,6 +256,8 @@ fn schema_knows_every_key_and_secrets_are_only_named_by_files() {
     for key in ["certificate_hours", "trusted_proxies", "proxy_protocol", "client_ca_file", "durability"] {
         assert!(keys.iter().any(|known| known == key), "{key} is missing: {keys:?}");
     }
+    // Names of objects and of keys, which every request shows.
+    keys.retain(|key| !["key_prefix", "access_key", "kms_key_id"].contains(&key.as_str()));
     for key in &keys {
         let secret = ["key", "secret", "password", "token"].iter().any(|word| key.contains(word));
         assert!(!secret || key.ends_with("_file"), "{key} would put a secret into the configuration");

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flotilla_auth::Cidr;
 
+use crate::command::Program;
 use crate::host_keys::HostKeys;
 use crate::penalties::PenaltyRules;
 
@@ -31,36 +32,40 @@ pub struct Reloadable {
     pub idle: Duration,
 }
 
-/// Which key exchanges and MACs are offered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Which key exchanges and MACs are offered. `default` adds those that only older clients need, last in order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum Algorithms {
-    /// With those that only older clients need, last in order.
     #[default]
     Default,
     Strict,
 }
 
-impl Config {
-    pub(crate) fn reloadable(&self) -> Reloadable {
+impl Reloadable {
+    pub fn of(trusted_proxies: Vec<Cidr>, limits: &Limits) -> Self {
         Reloadable {
-            trusted_proxies: self.trusted_proxies.clone(),
-            login_grace: self.limits.login_grace,
-            connections: self.limits.connections,
-            idle: self.limits.idle,
+            trusted_proxies,
+            login_grace: limits.login_grace,
+            connections: limits.connections,
+            idle: limits.idle,
         }
     }
 }
 
 /// One address to listen on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2022\" }")]
 pub struct Listen {
     pub address: SocketAddr,
+    #[serde(default)]
     pub proxy_protocol: ProxyProtocol,
 }
 
 /// Whether connections begin with a PROXY header. Waiting for an optional one would delay our identification string.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum ProxyProtocol {
+    #[default]
     Off,
     Required,
 }
@@ -90,6 +95,8 @@ pub struct Limits {
     pub password_attempts: usize,
     pub key_offers: usize,
     pub channels_per_connection: usize,
+    /// What clients may run.
+    pub commands: Vec<Program>,
     /// Renew keys after so many bytes in either direction; at most 1 GiB.
     pub rekey_bytes: usize,
     /// A session ends that has asked for nothing and moved nothing for so long; zero: never.
@@ -110,7 +117,7 @@ impl Default for Limits {
             startups_full: 512,
             startups_per_source: 256,
             penalties: PenaltyRules::default(),
-            connections: 8192,
+            connections: 10_000,
             login_grace: Duration::from_secs(30),
             first_bytes: Duration::from_secs(10),
             authentication: Duration::from_secs(8),
@@ -118,6 +125,7 @@ impl Default for Limits {
             password_attempts: 6,
             key_offers: 20,
             channels_per_connection: 10,
+            commands: Program::ALL.into(),
             rekey_bytes: 1 << 30,
             idle: Duration::from_secs(15 * 60),
             keepalive: Duration::from_secs(15),

@@ -4,11 +4,13 @@
 
 mod channels;
 mod data;
+mod exec;
 mod links;
 mod login;
 mod outlet;
 mod peer;
 mod refuse;
+mod running;
 mod subsystem;
 
 use flotilla_auth::Secret;
@@ -197,9 +199,9 @@ impl russh::server::Handler for Handler {
         span.in_scope(|| self.refuse_command(channel, session))
     }
 
-    async fn exec_request(&mut self, channel: ChannelId, _: &[u8], session: &mut Session) -> Result<(), Ended> {
+    async fn exec_request(&mut self, channel: ChannelId, line: &[u8], session: &mut Session) -> Result<(), Ended> {
         let span = self.span();
-        span.in_scope(|| self.refuse_command(channel, session))
+        span.in_scope(|| self.start_command(channel, line, session))
     }
 
     async fn pty_request(

@@ -4,12 +4,14 @@
 //! in `connection`, what a client may ask for in `handler`.
 
 mod accept;
+mod command;
 mod config;
 mod connection;
 mod error;
 mod handler;
 mod host_keys;
 mod listener;
+pub mod local;
 mod penalties;
 mod policy;
 mod proxy;
@@ -24,6 +26,7 @@ mod turned_away;
 #[cfg(test)]
 mod plain_tests;
 
+pub use command::Program;
 pub use config::{Algorithms, Config, Limits, Listen, ProxyProtocol, Reloadable};
 pub use error::Error;
 pub use host_keys::{ExportedKey, HostKeyError, HostKeys, RSA_RISK, generate_host_keys};

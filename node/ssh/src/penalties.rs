@@ -33,9 +33,12 @@ pub struct PenaltyRules {
     pub exempt: Vec<Cidr>,
 }
 
+impl PenaltyRules {
+    pub const LOOPBACK: [&str; 2] = ["127.0.0.0/8", "::1"];
+}
+
 impl Default for PenaltyRules {
     fn default() -> Self {
-        let loopback = ["127.0.0.0/8", "::1/128"];
         PenaltyRules {
             auth_failed: Duration::from_secs(5),
             no_auth: Duration::from_secs(1),
@@ -44,7 +47,7 @@ impl Default for PenaltyRules {
             least: Duration::from_secs(15),
             most: Duration::from_secs(600),
             sources: 65_536,
-            exempt: loopback.iter().filter_map(|text| text.parse().ok()).collect(),
+            exempt: Self::LOOPBACK.iter().filter_map(|text| text.parse().ok()).collect(),
         }
     }
 }

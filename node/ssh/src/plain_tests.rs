@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::{Command, CreateUser, UpdateUser};
-use flotilla_model::{Filters, Permission, Root, Status, StorageName, UserPatch, UserSpec, Username};
+use flotilla_model::{Root, StorageName, UserPatch, UserSpec, Username};
 use flotilla_session::{Core, CoreConfig};
 use flotilla_vfs::{LocalOptions, LocalStorage};
 use russh::{Preferred, cipher, kex, mac};
@@ -28,25 +28,8 @@ struct Plain {
 
 fn user() -> UserSpec {
     UserSpec {
-        status: Status::Enabled,
-        expiration_date: 0,
         password_hash: Some(flotilla_auth::hash_password(b"secret").expect("it can be hashed")),
-        public_keys: Vec::new(),
-        home: Root::new(StorageName::parse("files").expect("a name"), "demo").expect("a root"),
-        uid: 0,
-        gid: 0,
-        max_sessions: 0,
-        quota_size: 0,
-        quota_files: 0,
-        permissions: [("/".to_owned(), vec![Permission::Any])].into(),
-        upload_bandwidth: 0,
-        download_bandwidth: 0,
-        filters: Filters::default(),
-        email: String::new(),
-        description: String::new(),
-        additional_info: String::new(),
-        groups: Vec::new(),
-        role: None,
+        ..UserSpec::new(Root::new(StorageName::parse("files").expect("a name"), "demo").expect("a root"))
     }
 }
 

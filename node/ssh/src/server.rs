@@ -78,7 +78,7 @@ impl SshServer {
         let shared = Arc::new(Shared {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
             startups: Startups::new(&config.limits),
-            now: ArcSwap::from_pointee(config.reloadable()),
+            now: ArcSwap::from_pointee(Reloadable::of(config.trusted_proxies.clone(), &config.limits)),
             penalties,
             config,
             core,

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Crates from low to high; a crate uses only what stands before it. The test crate may use anything and is used by nothing.
-const ORDER: [&str; 14] = [
+const ORDER: [&str; 16] = [
     "flotilla-model",
+    "flotilla-book",
     "flotilla-proto",
     "flotilla-cluster",
     "flotilla-raft",
@@ -16,13 +17,16 @@ const ORDER: [&str; 14] = [
     "flotilla-ssh",
     "flotilla-api",
     "flotilla-sql-import",
+    "flotilla-stores",
     "flotilla",
     "flotilla-check",
     "flotilla-jepsen",
 ];
 
 /// What a crate must not use: the invariants of absence.
-const ABSENT: [(&str, &[&str]); 11] = [
+const ABSENT: [(&str, &[&str]); 13] = [
+    ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
+    ("flotilla-book", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
     ("flotilla-cluster", &["openraft", "sled", "tonic"]),
     ("flotilla-raft", &["russh", "axum", "flotilla-vfs"]),

@@ -17,6 +17,11 @@ pub trait Guard: Send + Sync + 'static {
         self.check()
     }
 
+    /// Asked before this file gets another name, or a further one.
+    fn may_move(&self, _file: InodeName) -> VfsResult<()> {
+        Ok(())
+    }
+
     /// Asked of each folder that a path led to, open already, before a name in it is used: no link that is changed meanwhile steps
     /// around the answer. `real` gives the folder's path below the root, symlinks resolved.
     fn may_use(&self, _name: &[u8], _how: Use, _real: RealPath<'_>) -> VfsResult<()> {
@@ -128,11 +133,10 @@ pub struct Capability {
     pub birth_time: bool,
     pub case_folding: bool,
     pub symlinks: bool,
-    pub random_writes: bool,
 }
 
 impl Capability {
-    /// Of a storage of which nothing is known yet.
+    /// Of an object store, and of a storage of which nothing is known yet.
     pub const NONE: Capability = Capability {
         exchange: false,
         no_replace: false,
@@ -140,12 +144,12 @@ impl Capability {
         birth_time: false,
         case_folding: false,
         symlinks: false,
-        random_writes: false,
     };
 }
 
 /// `close`: synced before CLOSE is answered. `none`: as OpenSSH, except that an upload which replaces a file is synced first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum Durability {
     Close,
     None,
@@ -170,6 +174,8 @@ pub struct FileStat {
     pub gid: u32,
     pub atime: (i64, u32),
     pub mtime: (i64, u32),
+    /// Of the last change of any kind. No client can set it.
+    pub ctime: (i64, u32),
     pub links: u64,
     pub inode: InodeName,
 }
@@ -222,11 +228,37 @@ pub struct OpenHow {
     pub mode: u32,
 }
 
+/// How an upload begins, other than anew. It fails if the file that it names has changed.
+#[derive(Clone, Copy)]
+pub enum Begin<'a> {
+    /// Empty. It replaces nothing.
+    Exclusive,
+    /// With the content of the file at its name. It replaces only that.
+    Version(&'a FileStat),
+    /// With the content of another file, which `Staged::remove_source` removes.
+    Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
+}
+
 /// The marker that tells whose storage it is.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Marker {
     pub storage_id: String,
     pub cluster_id: String,
+}
+
+impl Marker {
+    /// Stands behind the `storage_id` of an encrypted storage, before a proof of its passphrase. So no version takes it for a plain one.
+    pub const ENCRYPTED: &str = "+encrypted:";
+}
+
+/// What a scan counts for a file of a stored size. Under a layer that encrypts, it is the size of the content.
+#[derive(Clone, Copy, Debug)]
+pub struct Counted(pub fn(u64) -> u64);
+
+impl Default for Counted {
+    fn default() -> Self {
+        Counted(|stored| stored)
+    }
 }
 
 /// Who owns what is made under a root. What is absent stays the process's own.
@@ -262,6 +294,14 @@ pub trait Storage: Send + Sync + 'static {
     fn anew(&self) -> Option<Arc<dyn Storage>> {
         None
     }
+    /// How long a request that got no answer may still arrive, or a listing lag. A scan waits so long before its walk.
+    fn late(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+    /// An account's interrupted uploads. `None`: this storage keeps none.
+    fn parts(&self, _account: u64) -> Option<Box<dyn Parts>> {
+        None
+    }
     /// Reads the marker; `Ok(None)` when there is none (a new folder, or an unmounted share: the caller knows which).
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
     /// Makes the marker, once and durably; fails with `Exists`.
@@ -276,11 +316,11 @@ pub trait Storage: Send + Sync + 'static {
     async fn is_root_used(&self, path: &str) -> VfsResult<bool>;
     /// Ends an epoch's staging folder for good (8.5): unlink files, remove the folder, sync the parent, repeat until done.
     /// What is no file of ours there is kept aside under `.flotilla/kept/` and logged as an error. Idempotent.
-    async fn fence(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
+    async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Removes the account's empty staging folders of epochs that are over. Not synced: what comes back is swept again.
     /// Returns the epochs in whose folders something lies: a power cut may have brought back what was unlinked there.
     /// The caller fences them.
-    async fn sweep(&self, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>>;
+    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>>;
     /// Removes all staging folders of an account that is gone for good.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Counts what a root stores, staging folders of the account included: `syncfs`, then a walk. Bounded memory.
@@ -290,21 +330,50 @@ pub trait Storage: Send + Sync + 'static {
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse>;
 }
 
+/// Interrupted uploads of one account, by the names that they had in staging (11). No client's path leads to them.
+#[async_trait]
+pub trait Parts: Send + Sync {
+    /// Moves a file out of an epoch's staging folder, durably.
+    async fn set_aside(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
+    /// Opens one for reading.
+    async fn open(&self, file: &str, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
+    /// As `Root::remove`.
+    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn Caught>>;
+    async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>>;
+    /// Removes one without a credit. `NotFound` is success.
+    async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()>;
+}
+
 /// Whether an epoch is over: nobody stages anything in it any more.
 pub type IsOver = Box<dyn Fn(u64) -> bool + Send>;
 
 /// One root, opened once per session or shared by sessions; every resolution stays under its descriptor.
 #[async_trait]
 pub trait Root: Send + Sync + 'static {
-    fn capability(&self) -> &Capability;
+    /// `None`: files are renamed in one step.
+    fn objects(&self) -> Option<&dyn crate::Objects> {
+        None
+    }
+    /// A stored file is changed by a `Begin::Version` of it, never in place (13.6).
+    fn has_versions(&self) -> bool {
+        self.objects().is_some()
+    }
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
+    /// As `set_stat`, but a symlink is changed itself. A size is refused.
+    async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("attributes of symlinks"))
+    }
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>>;
     async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()>;
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()>;
     /// An error after the link was made is [`VfsError::Made`].
-    async fn symlink(&self, path: &[u8], target: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()>;
-    async fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>>;
+    async fn symlink(&self, _path: &[u8], _target: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("symlinks"))
+    }
+    async fn read_link(&self, _path: &[u8], _guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        Err(VfsError::Unsupported("symlinks"))
+    }
     /// Follows symlinks as far as the path exists; the result is canonical and relative to the root.
     async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>>;
     /// Opens a regular file in place. An error after one was made (EXCL) is [`VfsError::Made`].
@@ -312,6 +381,14 @@ pub trait Root: Send + Sync + 'static {
     /// Begins an upload (8.2): a file in `.flotilla/<account>/<epoch>/`, to be published at `path`. Follows a symlink at `path`
     /// (at most 8 hops). Fails early if a directory is there or the parent is missing. Copies mode, owner and ACL of what it will replace at publish.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>>;
+    /// As `stage`, on a root that has versions. The other beginnings need `objects`.
+    async fn stage_as(&self, _path: &[u8], _: Begin<'_>, _epoch: u64, _: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+        Err(VfsError::Unsupported("versions of a file"))
+    }
+    /// As `stage`, with one of the account's `Parts` as the file.
+    async fn resume(&self, _path: &[u8], _file: &str, _epoch: u64, _guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+        Err(VfsError::Unsupported("resuming an upload"))
+    }
     /// Moves a file or symlink out of its name into the epoch's staging folder. With `Close` the folder is synced
     /// before this returns, with `None` by the caught file before it measures (credits always sync). An error after the
     /// move is [`VfsError::Taken`].
@@ -323,18 +400,24 @@ pub trait Root: Send + Sync + 'static {
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn Caught>>;
     /// Fails with `Exists` if the target exists. The guard is asked with [`Use::Move`].
-    async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()>;
+    async fn rename(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("renaming in one step"))
+    }
     /// posix-rename (8.3): replaces a file at the target; what it replaced is caught. An error after that is
     /// [`VfsError::Taken`].
     async fn rename_over(
         &self,
-        from: &[u8],
-        to: &[u8],
-        epoch: u64,
-        durability: Durability,
-        guard: &GuardRef,
-    ) -> VfsResult<Option<Box<dyn Caught>>>;
-    async fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()>;
+        _from: &[u8],
+        _to: &[u8],
+        _epoch: u64,
+        _durability: Durability,
+        _guard: &GuardRef,
+    ) -> VfsResult<Option<Box<dyn Caught>>> {
+        Err(VfsError::Unsupported("renaming in one step"))
+    }
+    async fn hard_link(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("hard links"))
+    }
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space>;
 }
 
@@ -375,6 +458,10 @@ pub trait File: Send + Sync + 'static {
 pub trait Staged: File {
     /// The final path (after symlinks), relative to the root: what a session finds its own uploads by, with the parent's inode.
     fn target(&self) -> (InodeName, Vec<u8>);
+    /// Its name in staging, which it keeps as one of the `Parts`.
+    fn name(&self) -> &str;
+    /// What is at its target now.
+    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
     /// Changes the target of an unpublished upload (rename of it by its own session).
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
     /// Publishes (8.3, 8.6). Returns what it replaced, caught in staging. Afterwards the same handle goes on in place.
@@ -382,6 +469,14 @@ pub trait Staged: File {
     /// Whether the file stands (or stood) at its name. After a failed `publish` this tells whether its charge stays: it does when
     /// `true` (for example the folder could not be synced: CLOSE fails, but the file is there or another session caught and credited it).
     fn is_published(&self) -> bool;
+    /// Ends a `Begin::Move` that is published.
+    async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+        Ok(None)
+    }
+    /// Attributes that were set too late to be published with it.
+    async fn unstored(&self) -> Option<SetStat> {
+        None
+    }
     /// Unlinks the staged file. Idempotent, no guard: cleaning up is always right. `NotFound` is success.
     async fn discard(&self) -> VfsResult<()>;
 }
@@ -389,6 +484,10 @@ pub trait Staged: File {
 /// A file that a remove or replace took from its name, lying in staging.
 #[async_trait]
 pub trait Caught: Send + Sync {
+    /// Whether a scan can still find it. An object is gone at once.
+    fn is_stored(&self) -> bool {
+        true
+    }
     /// Measures after the folder is synced, then unlinks (6.1, 6.2). `None`: no credit, because another link of it is left or it could not
     /// be captured on this storage (the account is then over-counted).
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>>;

@@ -2,8 +2,10 @@
 
 pub mod backend;
 pub mod local;
+mod objects;
 
 pub use backend::*;
 #[cfg(feature = "planted-bugs")]
 pub use local::CREDITS_BEFORE_SYNC;
 pub use local::{LocalOptions, LocalStorage};
+pub use objects::Objects;

@@ -11,7 +11,8 @@ use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
 use crate::backend::{
-    Capability, GuardRef, IsOver, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse, VfsError, VfsResult,
+    Capability, Counted, GuardRef, IsOver, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse, VfsError,
+    VfsResult,
 };
 
 mod append;
@@ -36,6 +37,7 @@ mod open_root;
 mod opening;
 mod ours;
 mod owner;
+mod parts;
 mod place;
 mod probe;
 mod prompt;
@@ -65,6 +67,9 @@ use system::{Identity, blocking, fact, identity, stat_of};
 pub struct LocalOptions {
     /// Capabilities to do without although the file system has them; tests of the fall-backs use it.
     pub without: Without,
+    /// Taken from the modes of new files and folders. `None`: 022, and from folders the process's own too.
+    pub umask: Option<u32>,
+    pub counted: Counted,
 }
 
 /// Capabilities that are treated as missing.
@@ -101,6 +106,8 @@ struct Shared {
     capability: Capability,
     /// A file can be moved by a second link and the end of its first one.
     moves_by_link: bool,
+    umask: Option<u32>,
+    counted: Counted,
     /// `.flotilla`, once a marker was seen in it.
     ours: Mutex<Option<Arc<OwnedFd>>>,
     staging: staging::Registry,
@@ -142,6 +149,11 @@ impl LocalStorage {
 }
 
 impl Shared {
+    /// The mode of what is made with the `wanted` one.
+    fn new_mode(&self, wanted: u32) -> u32 {
+        wanted & system::MODE_BITS & !self.umask.unwrap_or(system::UMASK)
+    }
+
     fn open(name: String, path: PathBuf, options: LocalOptions) -> VfsResult<Self> {
         let folder = open_storage_folder(&path)?;
         probe::require_openat2(&folder)?;
@@ -170,6 +182,8 @@ impl Shared {
             folder_identity: identity(&stat),
             mount: stat.stx_mnt_id,
             capability,
+            umask: options.umask,
+            counted: options.counted,
             moves_by_link: can_link && !options.without.hard_links,
             ours: Mutex::new(None),
             staging: staging::Registry::default(),
@@ -240,7 +254,7 @@ impl Storage for LocalStorage {
     }
 
     fn anew(&self) -> Option<Arc<dyn Storage>> {
-        let is_elsewhere = |shared: &Shared| shared.lost_its_place.load(Ordering::Acquire);
+        let is_elsewhere = |shared: &Arc<Shared>| shared.lost_its_place.load(Ordering::Acquire);
         let is_over = self.opening.has_failed() || self.opening.opened().is_some_and(is_elsewhere);
         is_over.then(|| LocalStorage::begin(&self.name, &self.path, self.options) as Arc<dyn Storage>)
     }
@@ -271,12 +285,16 @@ impl Storage for LocalStorage {
         self.run(move |shared| open_root::is_root_used(shared, &path)).await
     }
 
-    async fn fence(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+    fn parts(&self, account: u64) -> Option<Box<dyn crate::Parts>> {
+        Some(Box::new(parts::LocalParts { shared: self.opening.opened()?.clone(), account }))
+    }
+
+    async fn fence(&self, _path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
         let guard = guard.clone();
         self.run(move |shared| fence::fence(shared, account, epoch, &guard)).await
     }
 
-    async fn sweep(&self, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(&self, _path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         let guard = guard.clone();
         self.run(move |shared| fence::sweep(shared, account, &is_over, &guard)).await
     }

@@ -13,6 +13,7 @@ pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: Stri
         expiration_date: user.expiration_date,
         public_keys: user.public_keys.clone(),
         home_dir,
+        filesystem: String::new(),
         uid: user.uid,
         gid: user.gid,
         max_sessions: user.max_sessions,

@@ -140,6 +140,9 @@ pub struct User {
     /// What the password of the request is. Never answered.
     #[prost(enumeration = "PasswordKind", tag = "20")]
     pub password_kind: i32,
+    /// The user's own storage, as REST's `filesystem` in JSON. It takes the place of home_dir. Answers hide its secrets.
+    #[prost(string, tag = "21")]
+    pub filesystem: ::prost::alloc::string::String,
     /// What follows is made by the cluster and ignored in requests.
     #[prost(bool, tag = "32")]
     pub has_password: bool,
@@ -2782,6 +2785,20 @@ pub struct FieldChange {
     #[prost(string, tag = "3")]
     pub after: ::prost::alloc::string::String,
 }
+/// Which events are wanted. An empty field asks for nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventSearch {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// A file, or a folder with all below it, as its user sees it.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// Milliseconds since 1970. The second is not included.
+    #[prost(uint64, tag = "3")]
+    pub from_time: u64,
+    #[prost(uint64, tag = "4")]
+    pub until_time: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEventsRequest {
     /// Events with a greater number. 0 = from the first that is kept.
@@ -2793,6 +2810,8 @@ pub struct ListEventsRequest {
     /// At most 1000; 0 = 100.
     #[prost(uint32, tag = "3")]
     pub page_size: u32,
+    #[prost(message, optional, tag = "4")]
+    pub search: ::core::option::Option<EventSearch>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventsResponse {
@@ -2816,6 +2835,8 @@ pub struct WatchEventsRequest {
     pub since: ::core::option::Option<u64>,
     #[prost(string, tag = "2")]
     pub resume_token: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub search: ::core::option::Option<EventSearch>,
 }
 /// Generated client implementations.
 pub mod events_client {
@@ -5006,6 +5027,9 @@ pub struct RunResponse {
     /// Nodes that have not confirmed the cut of their sessions.
     #[prost(uint64, repeated, tag = "3")]
     pub unconfirmed_nodes: ::prost::alloc::vec::Vec<u64>,
+    /// A read at this index sees the step.
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
 }
 /// Generated client implementations.
 pub mod imports_client {
@@ -7201,6 +7225,856 @@ pub mod membership_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "flotilla.admin.v1.Membership";
     impl<T> tonic::server::NamedService for MembershipServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Move {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The two homes, as `home_dir` shows them.
+    #[prost(string, tag = "2")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub to: ::prost::alloc::string::String,
+    /// checking, copying, switching, removing, undoing, done or cancelled.
+    #[prost(string, tag = "4")]
+    pub stage: ::prost::alloc::string::String,
+    /// By an administrator, or by itself after `error`.
+    #[prost(bool, tag = "5")]
+    pub paused: bool,
+    /// Why the last attempt failed; empty: it did not.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+    /// What has to happen before it goes on; empty: nothing.
+    #[prost(string, tag = "7")]
+    pub waits_for: ::prost::alloc::string::String,
+    /// The node that works on it; 0 = none.
+    #[prost(uint64, tag = "8")]
+    pub node: u64,
+    #[prost(uint64, tag = "9")]
+    pub copied_size: u64,
+    #[prost(uint64, tag = "10")]
+    pub copied_files: u64,
+    #[prost(uint64, tag = "11")]
+    pub total_size: u64,
+    #[prost(uint64, tag = "12")]
+    pub total_files: u64,
+    /// KB/s; 0 = unlimited.
+    #[prost(uint64, tag = "13")]
+    pub bandwidth: u64,
+    #[prost(uint32, tag = "14")]
+    pub grace_seconds: u32,
+    /// The files stay in the home that is given up.
+    #[prost(bool, tag = "15")]
+    pub keep_files: bool,
+    /// Milliseconds since the epoch.
+    #[prost(uint64, tag = "16")]
+    pub started_at: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartMoveRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The new home is one of these two, which are those of a user. It must be empty.
+    #[prost(string, tag = "2")]
+    pub home_dir: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub filesystem: ::prost::alloc::string::String,
+    /// KB/s; 0 = unlimited.
+    #[prost(uint64, tag = "4")]
+    pub bandwidth: u64,
+    /// How long the switch waits for a moment without sessions, before it cuts them. Left out: 600.
+    #[prost(uint32, optional, tag = "5")]
+    pub grace_seconds: ::core::option::Option<u32>,
+    /// The old files stay.
+    #[prost(bool, tag = "6")]
+    pub keep_files: bool,
+    #[prost(string, tag = "7")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MoveChange {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMoveRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMoveResponse {
+    #[prost(message, optional, tag = "1")]
+    pub r#move: ::core::option::Option<Move>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListMovesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListMovesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub moves: ::prost::alloc::vec::Vec<Move>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseMoveRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeMoveRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// KB/s; 0 = unlimited. Left out: as before.
+    #[prost(uint64, optional, tag = "2")]
+    pub bandwidth: ::core::option::Option<u64>,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelMoveRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// Nothing more is removed. After the switch this is the only way to cancel.
+    #[prost(bool, tag = "2")]
+    pub keep_files: bool,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod moves_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Changes need the permission edit_users, the others view_users. None is for an admin with a role.
+    #[derive(Debug, Clone)]
+    pub struct MovesClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MovesClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MovesClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MovesClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MovesClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn start_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/StartMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "StartMove"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The user's last move.
+        pub async fn get_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetMoveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetMoveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/GetMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "GetMove"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// How far it is: at once and at each change, until it has ended or is paused.
+        pub async fn watch_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetMoveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::Progress>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/WatchMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "WatchMove"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// All that are open, and the last ones that have ended: 200 at most.
+        pub async fn list_moves(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMovesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/ListMoves",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "ListMoves"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn pause_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/PauseMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "PauseMove"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Also changes the bandwidth of one that runs.
+        pub async fn resume_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/ResumeMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "ResumeMove"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The user keeps the old home, and the copies are removed.
+        pub async fn cancel_move(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Moves/CancelMove",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Moves", "CancelMove"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod moves_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MovesServer.
+    #[async_trait]
+    pub trait Moves: std::marker::Send + std::marker::Sync + 'static {
+        async fn start_move(
+            &self,
+            request: tonic::Request<super::StartMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status>;
+        /// The user's last move.
+        async fn get_move(
+            &self,
+            request: tonic::Request<super::GetMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetMoveResponse>, tonic::Status>;
+        /// Server streaming response type for the WatchMove method.
+        type WatchMoveStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::Progress, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// How far it is: at once and at each change, until it has ended or is paused.
+        async fn watch_move(
+            &self,
+            request: tonic::Request<super::GetMoveRequest>,
+        ) -> std::result::Result<tonic::Response<Self::WatchMoveStream>, tonic::Status>;
+        /// All that are open, and the last ones that have ended: 200 at most.
+        async fn list_moves(
+            &self,
+            request: tonic::Request<super::ListMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMovesResponse>,
+            tonic::Status,
+        >;
+        async fn pause_move(
+            &self,
+            request: tonic::Request<super::PauseMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status>;
+        /// Also changes the bandwidth of one that runs.
+        async fn resume_move(
+            &self,
+            request: tonic::Request<super::ResumeMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status>;
+        /// The user keeps the old home, and the copies are removed.
+        async fn cancel_move(
+            &self,
+            request: tonic::Request<super::CancelMoveRequest>,
+        ) -> std::result::Result<tonic::Response<super::MoveChange>, tonic::Status>;
+    }
+    /// Changes need the permission edit_users, the others view_users. None is for an admin with a role.
+    #[derive(Debug)]
+    pub struct MovesServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MovesServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MovesServer<T>
+    where
+        T: Moves,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Moves/StartMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::StartMoveRequest>
+                    for StartMoveSvc<T> {
+                        type Response = super::MoveChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::start_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/GetMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::GetMoveRequest>
+                    for GetMoveSvc<T> {
+                        type Response = super::GetMoveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::get_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/WatchMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<
+                        T: Moves,
+                    > tonic::server::ServerStreamingService<super::GetMoveRequest>
+                    for WatchMoveSvc<T> {
+                        type Response = super::Progress;
+                        type ResponseStream = T::WatchMoveStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::watch_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/ListMoves" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListMovesSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::ListMovesRequest>
+                    for ListMovesSvc<T> {
+                        type Response = super::ListMovesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListMovesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::list_moves(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListMovesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/PauseMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::PauseMoveRequest>
+                    for PauseMoveSvc<T> {
+                        type Response = super::MoveChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::pause_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/ResumeMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::ResumeMoveRequest>
+                    for ResumeMoveSvc<T> {
+                        type Response = super::MoveChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::resume_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Moves/CancelMove" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelMoveSvc<T: Moves>(pub Arc<T>);
+                    impl<T: Moves> tonic::server::UnaryService<super::CancelMoveRequest>
+                    for CancelMoveSvc<T> {
+                        type Response = super::MoveChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelMoveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Moves>::cancel_move(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelMoveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MovesServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Moves";
+    impl<T> tonic::server::NamedService for MovesServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

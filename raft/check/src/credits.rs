@@ -168,7 +168,7 @@ impl Credits {
         if self.storage == Storage::LinksSeenLate {
             return true;
         }
-        let unspent: i64 = s.processes.iter().map(|process| process.book.unspent().bytes).sum();
+        let unspent: i64 = s.processes.iter().map(|process| process.unspent().bytes).sum();
         s.disk.stored() <= row(&self.logs.at(&s.log).state).taken().bytes - unspent
     }
 

@@ -1,8 +1,8 @@
 //! The quota escrow (`docs/protocol.md` 4, 5): uploads on several nodes that do not fit together.
 //!
 //! Looked at: what is stored is never more than the limit, nor than what is counted; when all is quiet just what is stored is used;
-//! as many uploads succeed as the rules of shortage promise; nobody waits for ever. Called: `State::apply`, and the node's book
-//! (`ledger::steps`) for every charge, ask, answer, settlement and give-back.
+//! as many uploads succeed as the rules of shortage promise; nobody waits for ever. Called: `State::apply`, and `Book::on`
+//! for all that a node decides.
 //!
 //! Bound: the uploads of the model, each written in up to three pipelined writes in any order; repeats, ends of waits and dead nodes as
 //! `Budget` says. Loss, delay and reordering of what a node sends are unbounded, and so is how far a node lags.
@@ -71,9 +71,8 @@ pub struct Budget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Running,
-    /// Its ask is on the way.
+    /// Its ask is not decided.
     Asking,
-    Waits(flotilla_session::ledger::steps::Ask),
     /// Refused: its staged file is there still.
     Refused,
     Published,
@@ -113,7 +112,7 @@ pub enum Step {
     Discard(usize),
     EndWait(usize),
     Settle(usize),
-    Answer(usize),
+    Look(usize),
     CatchUp(usize),
     Arrive {
         process: usize,
@@ -166,9 +165,7 @@ impl Escrow {
         let over = |upload: &Upload| {
             matches!(upload.phase, Phase::Published | Phase::Discarded) || s.processes[upload.process].lease_dead
         };
-        let quiet = |process: &Process| {
-            process.lease_dead || (process.flights.is_empty() && !process.book.is_dirty() && !process.owes_answer)
-        };
+        let quiet = |process: &Process| process.lease_dead || (process.flights.is_empty() && !process.book.is_dirty());
         s.uploads.iter().all(over) && s.processes.iter().all(quiet)
     }
 
@@ -178,7 +175,7 @@ impl Escrow {
         }
         let succeeded = s.uploads.iter().filter(|upload| upload.phase == Phase::Published).count();
         let state = &self.logs.at(&s.log).state;
-        let unspent: i64 = s.processes.iter().map(|process| process.book.unspent().bytes).sum();
+        let unspent: i64 = s.processes.iter().map(|process| process.unspent().bytes).sum();
         let none_lost = row(state).outstanding().bytes == unspent;
         row(state).used.bytes == s.published
             && none_lost

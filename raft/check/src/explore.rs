@@ -46,7 +46,7 @@ pub struct Bound {
 
 impl Default for Bound {
     fn default() -> Self {
-        Bound { depth: None, states: None, time: Duration::from_secs(300) }
+        Bound { depth: None, states: None, time: Duration::from_secs(1_800) }
     }
 }
 
@@ -54,7 +54,7 @@ impl Bound {
     /// So many states in the gate; to the model's own end with `FLOTILLA_CHECK=deep`.
     pub fn of_the_gate(states: usize) -> Self {
         let deep = std::env::var("FLOTILLA_CHECK").is_ok_and(|how| how == "deep");
-        let time = Duration::from_secs(if deep { 3_600 } else { 300 });
+        let time = Duration::from_secs(if deep { 3_600 } else { 1_800 });
         Bound { states: (!deep).then_some(states), time, ..Bound::default() }
     }
 }

@@ -4,6 +4,7 @@
 //! A model plays the world (who sends what, what is lost, repeated, late, who stands still, how time passes) and calls the product
 //! for every decision: `State::apply` for the log, `LeaseBook` and `Lease` for leases, the ledger's own books for quota. Each has its
 //! bound, states what it looks at, and has variants that break a rule on purpose: a search that misses one of those shows nothing.
+//! `objects` alone states its rules itself.
 
 pub mod credits;
 pub mod escrow;
@@ -11,6 +12,7 @@ pub mod explore;
 pub mod lease;
 pub mod live;
 pub mod logs;
+pub mod objects;
 pub mod quota;
 pub mod scan;
 pub mod slots;

@@ -128,8 +128,6 @@ pub struct S {
     pub log: Vec<E>,
     /// Of the second node only if it takes part.
     pub processes: Vec<Process>,
-    /// Words about a scan that are due: of which, and whether it is the report.
-    pub words: [Option<(u64, bool)>; 2],
     pub fate: Fate,
     pub operations: Vec<Operation>,
     /// The one that lies there, and the one that is uploaded.
@@ -149,12 +147,24 @@ pub enum Step {
     Go(usize),
     Settle(usize),
     CatchUp(usize),
-    Say(usize),
-    Arrive { process: usize, flight: usize, again: bool },
-    Hear { process: usize, flight: usize },
-    Begin { again: bool },
+    /// A confirmation waits no longer for earlier writes.
+    StopAwaitingWrites(usize),
+    Arrive {
+        process: usize,
+        flight: usize,
+        again: bool,
+    },
+    Hear {
+        process: usize,
+        flight: usize,
+    },
+    Begin {
+        again: bool,
+    },
     Walk,
-    Walked { again: bool },
+    Walked {
+        again: bool,
+    },
     Plain(usize),
     LeaseDies,
     Expire,
@@ -201,7 +211,7 @@ impl Live {
     fn is_counted(&self, s: &S) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
-        let unspent: i64 = s.processes.iter().filter(|one| is_held(row, one)).map(|one| one.book.unspent().bytes).sum();
+        let unspent: i64 = s.processes.iter().filter(|one| is_held(row, one)).map(|one| one.unspent().bytes).sum();
         state.account_is_uncertain(row) || Live::stored(s) <= row.taken().bytes - unspent
     }
 

@@ -1,12 +1,11 @@
 //! What the models of escrow, credits and scans share: the log's entries, a node's process with its book and its commands on the way.
 
-use flotilla_model::command::{AccountCommand, CloseSession, Expire, OpenSession, WaitOver};
-use flotilla_model::reply::AccountDone;
+use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
+use flotilla_model::command::{AccountCommand, CloseSession, CreditItem, Expire, OpenSession, Settle, SettleDead};
 use flotilla_model::{
-    Account, AccountId, Amount, Command, CommandId, Done, Envelope, Epoch, Limits, LogIndex, NodeId, Reply, SessionId,
-    State, Username,
+    Account, AccountId, Amount, Command, CommandId, Envelope, Epoch, Limits, LogIndex, NodeId, SessionId, State,
+    Username,
 };
-use flotilla_session::ledger::steps::{Ask, Packed, Steps};
 
 use crate::logs::{Logs, Symbol, register, unnumbered};
 use crate::world::{USER, USER_AT};
@@ -97,39 +96,22 @@ pub fn bytes(bytes: i64) -> Amount {
     Amount::new(bytes, i64::from(bytes > 0))
 }
 
-/// What a command on its way carries.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Carried {
-    Grant {
-        upload: usize,
-        ask: Ask,
-    },
-    Settlement(Packed),
-    Answer {
-        packed: Packed,
-        begun: LogIndex,
-    },
-    /// About a scan: of which, whether it is the report, and what was packed for it.
-    Scan {
-        word: (LogIndex, bool),
-        packed: Option<Packed>,
-    },
-    /// Nothing comes of its answer.
-    Word,
-    Close,
-}
-
 /// A numbered command, from its first send until its answer is heard. It may arrive any number of times.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Flight {
-    pub number: u64,
     pub entry: E,
-    pub carried: Carried,
+    pub errand: Errand,
     /// Entries of the log up to its first arrival, that one included.
     pub arrived: Option<usize>,
 }
 
-/// One process of a node under one epoch, with one session.
+impl Flight {
+    pub fn command(&mut self) -> Option<&mut AccountCommand> {
+        if let E::Numbered { command, .. } = &mut self.entry { Some(command) } else { None }
+    }
+}
+
+/// One process of a node under one epoch, with one session. It drives its book as the product's ledger does.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     pub node: u64,
@@ -137,121 +119,152 @@ pub struct Process {
     pub lease_dead: bool,
     /// Entries of the log that it has applied.
     pub applied: usize,
-    pub book: Steps,
+    pub book: Book,
     pub flights: Vec<Flight>,
-    pub next_number: u64,
-    pub owes_answer: bool,
+    /// Asks that the book has decided and the model has not taken up: the upload, and whether it got its room.
+    pub decided: Vec<(u64, bool)>,
+    /// The scan whose confirmation waits for writes.
+    pub awaits_writes: Option<LogIndex>,
+    commands: u64,
+    begun: u64,
 }
 
 impl Process {
     /// Its session is open in this state.
     pub fn begin(state: &State, node: u64) -> Self {
         let epoch = state.node(NodeId(node)).expect("a node").last_epoch;
-        let mut book = Steps::enter(state, ACCOUNT, NodeId(node), epoch).expect("a session");
+        let mut book = Book::open(row(state), NodeId(node), epoch).expect("a session");
+        book.on(Event::Enter);
         let session = state.session(SessionId { node: NodeId(node), epoch, number: 1 }).expect("its session");
         if let Some(first) = session.first_grant {
-            book.take_first(first.limits, first.amount, session.opened_index);
+            book.on(Event::FirstGrant(first, session.opened_index));
         }
+        let (lease_dead, applied, flights, decided, awaits_writes) = Default::default();
         Process {
             node,
             epoch: epoch.0,
-            lease_dead: false,
-            applied: 0,
+            lease_dead,
+            applied,
             book,
-            flights: Vec::new(),
-            next_number: 2,
-            owes_answer: false,
+            flights,
+            decided,
+            awaits_writes,
+            commands: 1,
+            begun: 0,
         }
     }
 
-    pub fn number(&mut self) -> u64 {
-        self.next_number += 1;
-        self.next_number - 1
+    /// Looks and settlements are steps of the model, which may come at any time.
+    pub fn on(&mut self, event: Event<'_>) {
+        for action in self.book.on(event) {
+            match action {
+                Action::Send(errand, command) => self.send(errand, command),
+                Action::Settle(one) => {
+                    self.send(Errand::Parcel, AccountCommand::Settle(Settle { accounts: vec![one] }))
+                }
+                Action::Decided { upload, outcome } => self.decided.push((upload, outcome.is_ok())),
+                Action::AwaitWrites(scan) => self.awaits_writes = Some(scan),
+                Action::Charged | Action::RunsLow(_) | Action::Due { .. } | Action::Look => {}
+            }
+        }
     }
 
-    pub fn send(&mut self, number: u64, command: AccountCommand, carried: Carried) {
-        let entry = E::Numbered { node: self.node, epoch: self.epoch, number, command };
-        self.flights.push(Flight { number, entry, carried, arrived: None });
+    pub fn is_changed_by(&self, event: Event<'_>) -> bool {
+        let mut book = self.book.clone();
+        book.on(event);
+        book != self.book
+    }
+
+    pub fn send(&mut self, errand: Errand, command: AccountCommand) {
+        self.commands += 1;
+        if errand == Errand::Grant {
+            self.book.on(Event::Numbered(self.commands));
+        }
+        let entry = E::Numbered { node: self.node, epoch: self.epoch, number: self.commands, command };
+        self.flights.push(Flight { entry, errand, arrived: None });
     }
 
     pub fn send_close(&mut self) {
-        let number = self.number();
-        let entry = E::Close { node: self.node, epoch: self.epoch, number };
-        self.flights.push(Flight { number, entry, carried: Carried::Close, arrived: None });
+        self.commands += 1;
+        let entry = E::Close { node: self.node, epoch: self.epoch, number: self.commands };
+        self.flights.push(Flight { entry, errand: Errand::Word, arrived: None });
     }
 
-    /// Asks for the room that an upload lacks up to a total.
-    pub fn ask(&mut self, state: &State, upload: usize, number: u64, total: Amount) -> Ask {
-        let ask = self.number();
-        let (asked, grant) = self.book.ask(number, ask, limits(state), total, (user(), USER_AT));
-        self.send(ask, AccountCommand::Grant(grant), Carried::Grant { upload, ask: asked });
-        asked
+    pub fn has(&self, errand: Errand) -> bool {
+        self.flights.iter().any(|flight| flight.errand == errand)
     }
 
-    /// Settles what is due, if nothing is on its way.
+    pub fn unspent(&self) -> Amount {
+        self.book.spendable(Limits::NONE)
+    }
+
+    pub fn begin_upload(&mut self) -> u64 {
+        self.begun += 1;
+        self.on(Event::Begin(self.begun));
+        self.begun
+    }
+
+    /// Charges an upload up to a total, if the room is here.
+    pub fn raise_to(&mut self, upload: u64, limits: Limits, total: Amount) -> bool {
+        self.book.on(Event::Raise { upload, want: Want::Total(total), limits: Some(limits) }).contains(&Action::Charged)
+    }
+
+    pub fn ask(&mut self, state: &State, upload: u64, total: Amount) {
+        let spender = &Spender { username: user(), incarnation: USER_AT };
+        self.on(Event::Ask { upload, want: Want::Total(total), spender, state });
+    }
+
+    pub fn store(&mut self, upload: u64) {
+        self.on(Event::Publish(upload));
+        self.on(Event::End(upload));
+    }
+
+    pub fn measuring(&mut self, applied: LogIndex) -> u64 {
+        self.begun += 1;
+        self.on(Event::Capture { token: self.begun, applied });
+        self.begun
+    }
+
+    /// `None`: another link was left, or the file was gone.
+    pub fn measured(&mut self, token: u64, item: Option<CreditItem>) {
+        item.into_iter().for_each(|item| self.on(Event::Credit(item)));
+        self.on(Event::EndCapture(token));
+    }
+
     pub fn may_settle(&self) -> bool {
-        self.book.is_dirty() && !self.book.is_carrying()
+        self.book.is_dirty() && self.is_changed_by(Event::Settle(0))
     }
 
     pub fn settle(&mut self, state: &State) {
-        let packed = self.book.settle(state.applied_index());
-        let number = self.number();
-        self.send(number, AccountCommand::Settle(packed.settle()), Carried::Settlement(packed));
-    }
-
-    /// An answer holds both locks: no parcel and no grant is on its way.
-    pub fn may_answer(&self) -> bool {
-        self.owes_answer && !self.book.is_carrying() && !self.book.is_asking()
-    }
-
-    pub fn answer(&mut self, state: &State) {
-        let (packed, answer) = self.book.answer(state);
-        let (number, begun) = (self.number(), answer.begun);
-        self.owes_answer = false;
-        self.send(number, AccountCommand::Answer(answer), Carried::Answer { packed, begun });
+        self.on(Event::Settle(state.applied_index()));
     }
 
     /// Applies all of the log and looks at the account's row.
     pub fn catch_up(&mut self, logs: &Logs<E>, log: &[E]) {
         self.applied = log.len();
-        let state = &logs.at(log).state;
-        self.owes_answer = self.book.look_at(state);
-        if let Some(ask) = self.book.nudge(state) {
-            let number = self.number();
-            let (time_over, buffer_full, gone) = (false, false, false);
-            let word = WaitOver { account: ACCOUNT, number: ask, time_over, buffer_full, gone };
-            self.send(number, AccountCommand::WaitOver(word), Carried::Word);
+        self.on(Event::Look(&logs.at(log).state));
+    }
+
+    /// A flight's answer is here, and so is the log up to it.
+    pub fn hear(&mut self, logs: &Logs<E>, log: &[E], flight: usize) {
+        let Flight { errand, arrived, .. } = self.flights.remove(flight);
+        let arrived = arrived.expect("only what has arrived is answered");
+        self.on(Event::Heard(errand, Some(logs.at(&log[..arrived]).reply())));
+        self.catch_up(logs, &log[..self.applied.max(arrived)]);
+    }
+
+    /// It finds its epoch over, and its uploads and its session end. Returns what may still arrive, and its last settlement.
+    pub fn thaw(&mut self, state: &State) -> (Vec<E>, Option<SettleDead>) {
+        let flights = std::mem::take(&mut self.flights);
+        let unheard = flights.iter().map(|flight| Event::Heard(flight.errand, None));
+        for event in unheard.chain((1..=self.begun).map(Event::End)).chain([Event::Leave]) {
+            self.book.on(event);
         }
+        let last = self.book.on(Event::Look(state)).into_iter().find_map(|action| match action {
+            Action::Send(_, AccountCommand::SettleDead(last)) => Some(last),
+            _ => None,
+        });
+        assert!(last.is_some() || self.book.is_over(state), "something of the dead epoch still runs");
+        (flights.into_iter().filter(|flight| flight.arrived.is_none()).map(|flight| flight.entry).collect(), last)
     }
-
-    /// Takes a flight whose answer is here: what it carried, and the reply with its index.
-    pub fn hear(&mut self, logs: &Logs<E>, log: &[E], flight: usize) -> Option<(Carried, Reply, LogIndex)> {
-        let arrived = self.flights[flight].arrived?;
-        let flight = self.flights.remove(flight);
-        self.applied = self.applied.max(arrived);
-        let point = logs.at(&log[..arrived]);
-        Some((flight.carried, point.reply().clone(), point.index))
-    }
-
-    /// A settlement or an answer was heard of.
-    pub fn parcel_heard(&mut self, carried: Carried, taken: bool) {
-        match carried {
-            Carried::Settlement(packed) => self.book.settled(packed, taken),
-            Carried::Answer { packed, begun } => self.book.answered(packed, begun, taken),
-            Carried::Scan { word, packed } => self.book.word_heard(packed, word, taken),
-            Carried::Grant { .. } | Carried::Word | Carried::Close => {}
-        }
-    }
-}
-
-/// The room that a reply gives.
-pub fn given(reply: &Reply) -> Option<(LogIndex, Limits, Amount)> {
-    match reply {
-        Ok(Done::Account(AccountDone::Granted { index, limits, amount })) => Some((*index, *limits, *amount)),
-        _ => None,
-    }
-}
-
-pub fn waits(reply: &Reply) -> bool {
-    matches!(reply, Ok(Done::Account(AccountDone::Waiting)))
 }

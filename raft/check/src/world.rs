@@ -1,11 +1,7 @@
 //! The cluster that models of sessions and quota begin with: registered nodes and one user.
 
-use std::collections::BTreeMap;
-
 use flotilla_model::command::{AccountCommand, CreateUser, Inspected};
-use flotilla_model::{
-    AccountId, Amount, Command, Envelope, Filters, Permission, Root, Status, StorageName, UserSpec, Username,
-};
+use flotilla_model::{AccountId, Amount, Command, Envelope, Root, StorageName, UserSpec, Username};
 
 use crate::logs::{Symbol, cluster, register, unnumbered};
 use crate::quota::E;
@@ -19,27 +15,7 @@ pub const FIRST_EPOCH: u64 = USER_AT + 2;
 /// `nodes` nodes of which the first two are registered, and a user with limits (0: none) in whose home so much was found.
 pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) -> Vec<Envelope> {
     let home = Root::new(StorageName::parse("files").expect("a name"), "home").expect("a root");
-    let spec = UserSpec {
-        status: Status::Enabled,
-        expiration_date: 0,
-        password_hash: Some("$argon2id$1".into()),
-        public_keys: Vec::new(),
-        home,
-        uid: 0,
-        gid: 0,
-        max_sessions,
-        quota_size,
-        quota_files: 0,
-        permissions: BTreeMap::from([("/".into(), vec![Permission::Any])]),
-        upload_bandwidth: 0,
-        download_bandwidth: 0,
-        filters: Filters::default(),
-        email: String::new(),
-        description: String::new(),
-        additional_info: String::new(),
-        groups: Vec::new(),
-        role: None,
-    };
+    let spec = UserSpec { password_hash: Some("$argon2id$1".into()), max_sessions, quota_size, ..UserSpec::new(home) };
     assert_eq!(nodes, 2, "the user's entry stands behind those of two nodes");
     let username = Username::parse(USER).expect("a name");
     let account = AccountId(USER_AT);

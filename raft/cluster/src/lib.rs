@@ -6,6 +6,7 @@ pub mod clock;
 pub mod door;
 pub mod lease;
 pub mod local;
+mod owed;
 pub mod voters;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use door::{DoorAnswer, DoorQuestion};
 use flotilla_model::{Command, CommandId, Effect, LogIndex, NodeId, Reply, RequestId, SessionId, State};
 pub use lease::{Lease, LeaseLost};
 pub use local::LocalCluster;
+pub use owed::{Owed, Patience, Unanswered};
 use tokio::sync::watch;
 pub use voters::{promotion, voter_notes};
 
@@ -171,7 +173,7 @@ pub trait Cluster: Send + Sync + 'static {
     fn lease_changes(&self) -> watch::Receiver<Option<Arc<Lease>>>;
 
     /// Proposes a command and waits until it is applied **here**. Retries under the same id within `deadline`.
-    /// Administration passes `CommandId::Request`; node commands take their id from `Lease::number`.
+    /// Administration passes `CommandId::Request`; a node's own commands go through `submit_owed`.
     async fn submit(
         &self,
         id: CommandId,

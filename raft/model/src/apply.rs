@@ -13,6 +13,8 @@ mod cut;
 mod delete_token;
 mod delete_user;
 mod expire;
+mod files;
+mod filesystem;
 mod import;
 mod init_cluster;
 mod issue_token;
@@ -20,6 +22,7 @@ mod kept;
 mod kill_session;
 mod make_join_token;
 mod marker_written;
+mod moves;
 mod narrowing;
 mod note;
 mod once;
@@ -131,5 +134,8 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::UpgradePassword(command) => upgrade_password::apply(scope, command),
         Command::BeginRun(command) => import::begin(scope, command),
         Command::AdvanceRun(command) => import::advance(scope, command),
+        Command::WithFilesystem(command) => filesystem::apply(scope, command),
+        Command::Move(command) => moves::apply(scope, id, command),
+        Command::Files(command) => files::apply(scope, command),
     }
 }

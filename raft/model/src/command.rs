@@ -2,26 +2,32 @@
 
 mod account;
 mod cost;
+mod files;
 mod import;
 mod kept;
 mod level;
 mod membership;
+mod moves;
 mod node;
 mod password;
 mod session;
 mod settings;
+mod upload;
 mod user;
 
 pub use account::*;
 pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
+pub use files::*;
 pub use import::*;
 pub use kept::*;
 pub use membership::*;
+pub use moves::*;
 pub use node::*;
 pub use password::*;
 use serde::{Deserialize, Serialize};
 pub use session::*;
 pub use settings::*;
+pub use upload::*;
 pub use user::*;
 
 use crate::{AdminSpec, Epoch, FolderSpec, GroupSpec, LogTime, NodeId, RequestId, RequestMark, RoleSpec, WallTime};
@@ -102,10 +108,19 @@ pub enum Command {
     UpgradePassword(UpgradePassword),
     BeginRun(BeginRun),
     AdvanceRun(AdvanceRun),
+    Files(FilesCommand),
+    WithFilesystem(WithFilesystem),
+    Move(MoveCommand),
 }
 
 /// The highest feature level that this program knows.
-pub const FEATURE_LEVEL: u32 = 4;
+pub const FEATURE_LEVEL: u32 = 7;
+/// From this level on a user's files may be moved.
+pub const MOVES: u32 = 7;
+/// From this level on a user that an import took over can be put back after any number of runs.
+pub(crate) const KEEPS_TAKEN_OVER: u32 = 7;
+/// From this level on a user may have a storage of its own.
+pub const FILESYSTEMS: u32 = 6;
 /// From this level on requests are marked, and their replies are kept for a time as well as by number.
 pub const MARKS_REQUESTS: u32 = 3;
 /// From this level on all nodes take what people bring from other servers: hashes, names, host keys, whole tables.

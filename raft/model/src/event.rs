@@ -143,6 +143,29 @@ pub enum Fact {
         moment: RunMoment,
         counts: RunCounts,
     },
+    File(Box<crate::FileEvent>),
+    /// A node had more of those than it may tell.
+    FileEventsLost {
+        count: u64,
+    },
+    Move {
+        username: Username,
+        moment: MoveMoment,
+        from: String,
+        to: String,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MoveMoment {
+    Begun,
+    Paused,
+    Resumed,
+    Cancelled,
+    /// It has paused itself, for this reason.
+    Failed(String),
+    Switched,
+    Ended,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

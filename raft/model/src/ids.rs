@@ -196,7 +196,12 @@ macro_rules! name {
 impl Username {
     /// Below every name: where a range of names begins.
     pub(crate) fn least() -> Self {
-        Username("".into())
+        Username::from_beginning("")
+    }
+
+    /// Where the range of names that begin so starts. It need not be a name itself.
+    pub(crate) fn from_beginning(beginning: &str) -> Self {
+        Username(beginning.into())
     }
 }
 name!(Username, "username", check_name);

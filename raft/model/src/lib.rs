@@ -18,7 +18,9 @@ pub use event::Event;
 pub use ids::*;
 pub(crate) use record::change;
 pub use record::*;
-pub use reply::{AccountDone, AccountRefusal, Done, ImportRefusal, MembershipRefusal, Refusal, Reply, SlotHolder};
+pub use reply::{
+    AccountDone, AccountRefusal, Done, ImportRefusal, MembershipRefusal, MoveRefusal, Refusal, Reply, SlotHolder,
+};
 
 mod apply;
 pub mod codec;

@@ -1,6 +1,7 @@
 //! Queries: what others may ask of the state.
 
 mod imports;
+mod moves;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -8,6 +9,9 @@ use std::sync::Arc;
 
 use crate::index::{Referrer, SessionByAge};
 use crate::*;
+
+/// Sessions that a refusal names.
+const MAX_HOLDERS: usize = 16;
 
 impl State {
     pub fn applied_index(&self) -> LogIndex {
@@ -44,6 +48,10 @@ impl State {
     /// Users that an import has staged are not seen here, nor in the count and the list.
     pub fn user(&self, username: &Username) -> Option<&Arc<User>> {
         self.users.get(username).filter(|_| self.hidden_by(username).is_none())
+    }
+    pub fn has_name_beginning(&self, beginning: &str) -> bool {
+        let first = self.users.range(Username::from_beginning(beginning)..).next();
+        first.is_some_and(|user| user.username.as_str().starts_with(beginning))
     }
     pub fn user_count(&self) -> usize {
         self.users.len() - self.hidden_count()
@@ -95,8 +103,16 @@ impl State {
     pub fn secret(&self, name: &str) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&name.to_owned())
     }
+    /// The cluster's own.
     pub fn secrets(&self) -> impl Iterator<Item = &Arc<SealedSecret>> {
-        self.secrets.rows()
+        self.secrets.rows().take_while(|secret| !secret.name.starts_with(SealedSecret::OF_USERS))
+    }
+    /// The settings and secrets of a user's own storage.
+    pub fn filesystem(&self, username: &Username) -> Option<&Arc<SealedSecret>> {
+        self.secrets.get(&SealedSecret::name_for(username))
+    }
+    pub fn filesystems(&self) -> impl Iterator<Item = &Arc<SealedSecret>> {
+        self.secrets.rows().filter(|secret| secret.name.starts_with(SealedSecret::OF_USERS))
     }
     pub fn token(&self, name: &str) -> Option<&Arc<Token>> {
         self.tokens.get(&name.to_owned())
@@ -123,9 +139,6 @@ impl State {
     ) -> impl DoubleEndedIterator<Item = &'a Arc<Kept<S>>> + use<'a, S> {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
         S::table(self).range((from, Bound::Unbounded))
-    }
-    pub fn kept_count<S: Spec>(&self) -> usize {
-        S::table(self).len()
     }
     /// Who names a group, a folder or a role.
     pub fn referrers<'a>(&'a self, kind: RecordKind, name: &Name) -> impl Iterator<Item = &'a Referrer> + use<'a> {
@@ -194,14 +207,20 @@ impl State {
         sessions
     }
 
-    /// At most `count` living sessions of a user, oldest first.
-    pub(crate) fn oldest_sessions(&self, username: &Username, count: usize) -> Vec<Arc<Session>> {
+    /// The oldest living sessions of a user, as a refusal names them.
+    pub fn slot_holders(&self, username: &Username) -> Vec<SlotHolder> {
         let epochs = self.user_slots(username);
-        let found = epochs.flat_map(|(node, epoch, _)| self.by_age(username, node, epoch).take(count));
-        let mut sessions: Vec<_> = found.cloned().collect();
+        let found = epochs.flat_map(|(node, epoch, _)| self.by_age(username, node, epoch).take(MAX_HOLDERS));
+        let mut sessions: Vec<_> = found.collect();
         sessions.sort_by_key(|row| (row.opened_index, row.id));
-        sessions.truncate(count);
-        sessions
+        let holder = |session: &Arc<Session>| SlotHolder {
+            session: session.id,
+            remote: session.remote.clone(),
+            opened_at: session.opened_at,
+            opened_wall: session.opened_wall,
+            slots: session.slots,
+        };
+        sessions.into_iter().take(MAX_HOLDERS).map(holder).collect()
     }
 
     fn by_age<'a>(

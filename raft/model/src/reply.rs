@@ -135,6 +135,27 @@ pub enum Refusal {
     RequestReused,
     #[error("{0}")]
     Import(#[from] ImportRefusal),
+    #[error("{0}")]
+    Move(#[from] MoveRefusal),
+}
+
+/// Why a move, or something in its way, was refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum MoveRefusal {
+    #[error("no files of {username} are being moved")]
+    NotMoving { username: Username },
+    #[error("a move of the files of {username} is in the way: wait for its end, or cancel it")]
+    Moving { username: Username },
+    #[error("{home} is in use through the home {other} too: a move needs both homes for its user alone")]
+    Shared { home: String, other: String },
+    #[error("{most} moves are open already: wait until one has ended")]
+    TooMany { most: u32 },
+    #[error("{username} has the new home already: only the removal of the old files can be stopped, by keeping them")]
+    Switched { username: Username },
+    #[error("the files are being moved to another storage: try again in a few minutes")]
+    Locked,
+    #[error("the move was changed, or another node runs it")]
+    Overtaken,
 }
 
 /// Why an import, or something in its way, was refused. `name` is the source's.
@@ -239,4 +260,8 @@ pub enum AccountRefusal {
     ScanUnconfirmed,
     #[error("the lease of node {node} ended during the scan: what it stored meanwhile is not known")]
     EndedDuringScan { node: NodeId },
+    #[error("another session has taken or ended the upload")]
+    UploadTaken,
+    #[error("the room of the file cannot be lent now")]
+    NotLent,
 }

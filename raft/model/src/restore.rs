@@ -9,7 +9,7 @@ use crate::table::Table;
 use crate::*;
 
 impl State {
-    /// What a new cluster begins with. Nodes, sessions, dead epochs, node commands and storage claims are dropped; what was
+    /// What a new cluster begins with. Nodes, sessions, dead epochs, node commands, moves and storage claims are dropped; what was
     /// granted counts as used, and every account is marked and uncertain: files may have changed since the save, so limited
     /// accounts take no upload before their scan. `secrets` are the ones that were sealed anew, by name; others are dropped.
     /// `first` is the new cluster's first node, added in an entry of its own: indices go on from the saved one, so that no
@@ -34,12 +34,15 @@ impl State {
         state.settings = settings.map(Arc::new);
         state.nodes = Table::default();
         state.sessions = Table::default();
+        state.uploads = Table::default();
+        state.owed_actions = Table::default();
+        state.moves = Table::default();
         state.storages = Table::default();
         state.dead_epochs = Table::default();
         state.answered_numbers = Table::default();
         state.accounts = self.accounts.rewritten(|row| Some(closed(row, index, wall)));
         state.secrets = self.secrets.rewritten(|row| {
-            let sealed = secrets.get(&row.name)?.clone();
+            let sealed = secrets.get(&row.name).filter(|_| row.name == row.sealed_as())?.clone();
             Some(SealedSecret { sealed, revision: index, ..row.clone() })
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };

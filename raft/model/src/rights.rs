@@ -95,7 +95,7 @@ fn own_characters(entry: &str) -> usize {
 }
 
 /// What cannot be read as a pattern fits nothing. Takes at most as many steps as both lengths multiplied.
-fn fits(pattern: &str, name: &[u8]) -> bool {
+pub fn fits(pattern: &str, name: &[u8]) -> bool {
     let name = characters(name);
     let (mut rest, mut at) = (pattern, 0);
     // Behind the last `*`, and where in the name it was tried last.

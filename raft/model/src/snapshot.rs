@@ -27,6 +27,8 @@ const CHANGES: u8 = 18;
 /// Homes that users left.
 pub(crate) const HOMES: u8 = 19;
 const SECTIONS: usize = 24;
+/// Rows of each section, and of moves.
+type Rows = ([u64; SECTIONS], u64);
 
 /// Why a snapshot cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +46,7 @@ struct Header {
     meta: Meta,
     settings: Option<Settings>,
     events_before: EventsBefore,
-    /// Rows of each section.
+    /// Rows of each section. The number of moves follows the header, if there are any: the first version had no place left for it.
     rows: [u64; SECTIONS],
 }
 
@@ -55,7 +57,8 @@ impl State {
         let mut header = Some(self.header());
         iter::from_fn(move || {
             if let Some(header) = header.take() {
-                return Some(encoded(vec![V1, HEADER], &header));
+                let (chunk, moves) = (encoded(vec![V1, HEADER], &header), self.moves.len() as u64);
+                return Some(if moves == 0 { chunk } else { encoded(chunk, &moves) });
             }
             let (section, first) = rows.next()?;
             let mut chunk = vec![V1, section];
@@ -107,6 +110,8 @@ impl State {
         rows[usize::from(Group::TABLE)] = self.groups.len() as u64;
         rows[usize::from(Folder::TABLE)] = self.folders.len() as u64;
         rows[usize::from(Role::TABLE)] = self.roles.len() as u64;
+        rows[usize::from(Uploads::TABLE)] = self.uploads.len() as u64;
+        rows[usize::from(OwedAction::TABLE)] = self.owed_actions.len() as u64;
         rows[usize::from(Source::TABLE)] = self.sources.len() as u64;
         rows[usize::from(Origin::TABLE)] = self.origins.len() as u64;
         rows[usize::from(EVENTS)] = self.history.window.len() as u64;
@@ -136,9 +141,11 @@ impl State {
             .chain(rows_of::<AnsweredRequest>(self))
             .chain(rows_of::<AnsweredNumber>(self))
             .chain(rows_of::<DeadEpoch>(self))
+            .chain(rows_of::<Uploads>(self))
             .chain(events)
             .chain(rows_of::<Source>(self))
             .chain(rows_of::<Origin>(self))
+            .chain(rows_of::<OwedAction>(self))
             .chain(rows_of::<MarkedRequest>(self))
             .chain(before)
             .chain(changes)
@@ -147,6 +154,7 @@ impl State {
             .chain(rows_of::<Group>(self))
             .chain(rows_of::<Folder>(self))
             .chain(rows_of::<Role>(self))
+            .chain(rows_of::<Move>(self))
     }
 }
 
@@ -162,7 +170,7 @@ fn encoded(head: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
 #[derive(Default)]
 pub struct Restore {
     state: State,
-    expected: Option<[u64; SECTIONS]>,
+    expected: Option<Rows>,
 }
 
 impl Restore {
@@ -182,7 +190,7 @@ impl Restore {
     /// The state, once all rows that the header promised have come.
     pub fn finish(self) -> Result<State, SnapshotError> {
         match self.expected {
-            Some(expected) if expected == self.state.section_rows() => Ok(self.state),
+            Some(expected) if expected == (self.state.section_rows(), self.state.moves.len() as u64) => Ok(self.state),
             _ => Err(SnapshotError::Misplaced("rows are missing")),
         }
     }
@@ -211,22 +219,26 @@ impl Restore {
             }
             HOMES => each(rows, |row: LeftHome| self.state.history.homes.put(row)),
             MarkedRequest::TABLE => self.table::<MarkedRequest>(rows),
+            Uploads::TABLE => self.table::<Uploads>(rows),
+            OwedAction::TABLE => self.table::<OwedAction>(rows),
             Source::TABLE => self.table::<Source>(rows),
             Origin::TABLE => self.table::<Origin>(rows),
             Admin::TABLE => self.table::<Admin>(rows),
             Group::TABLE => self.table::<Group>(rows),
             Folder::TABLE => self.table::<Folder>(rows),
             Role::TABLE => self.table::<Role>(rows),
+            Move::TABLE => self.table::<Move>(rows),
             _ => Err(SnapshotError::Misplaced("a section is unknown")),
         }
     }
 
     fn header(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
-        let header: Header = postcard::from_bytes(bytes)?;
+        let (header, rest) = postcard::take_from_bytes::<Header>(bytes)?;
+        let moves = if rest.is_empty() { 0 } else { postcard::from_bytes(rest)? };
         self.state.meta = header.meta;
         self.state.settings = header.settings.map(Arc::new);
         self.state.history.before = header.events_before;
-        self.expected = Some(header.rows);
+        self.expected = Some((header.rows, moves));
         Ok(())
     }
 

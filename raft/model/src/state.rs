@@ -31,6 +31,9 @@ pub struct State {
     pub(crate) roles: Table<Role>,
     pub(crate) sources: Table<Source>,
     pub(crate) origins: Table<Origin>,
+    pub(crate) uploads: Table<Uploads>,
+    pub(crate) owed_actions: Table<OwedAction>,
+    pub(crate) moves: Table<Move>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

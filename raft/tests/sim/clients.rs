@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use flotilla_cluster::SubmitError;
 use flotilla_model::command::{CreateUser, DeleteUser, KillSession, PutToken, UpdateUser};
-use flotilla_model::{
-    Command, CommandId, Filters, Permission, RequestId, Root, State, Status, StorageName, UserPatch, UserSpec, Username,
-};
+use flotilla_model::{Command, CommandId, RequestId, Root, State, Status, StorageName, UserPatch, UserSpec, Username};
 use flotilla_raft::testing::simulation::{Core, Purpose};
 
 use crate::node::{Node, WALL};
@@ -282,26 +280,10 @@ impl Clients {
     fn spec(&mut self, number: u64) -> UserSpec {
         let storage = StorageName::parse("files").expect("a name");
         UserSpec {
-            status: Status::Enabled,
-            expiration_date: 0,
-            password_hash: None,
-            public_keys: Vec::new(),
-            home: Root::new(storage, &format!("u{number}")).expect("a root"),
-            uid: 0,
-            gid: 0,
             // The limit and the quota of a name stay the same in all its lives.
             max_sessions: (number % 3) as u32,
             quota_size: if number.is_multiple_of(2) { 200_000 } else { 0 },
-            quota_files: 0,
-            permissions: BTreeMap::from([("/".to_owned(), vec![Permission::Any])]),
-            upload_bandwidth: 0,
-            download_bandwidth: 0,
-            filters: Filters::default(),
-            email: String::new(),
-            description: String::new(),
-            additional_info: String::new(),
-            groups: Vec::new(),
-            role: None,
+            ..UserSpec::new(Root::new(storage, &format!("u{number}")).expect("a root"))
         }
     }
 }

@@ -65,7 +65,7 @@ fn report(failed: Option<Outcome>, sum: &Sum, took: Duration) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The gate's share: some seeds twice, then seeds for six minutes.
+/// The gate's share: some seeds twice, then seeds for twelve minutes of processor time, however busy the machine is.
 fn gate(first: u64) -> ExitCode {
     for seed in first..first + 3 {
         let [one, two] = [0, 1].map(|_| replayed(seed));
@@ -84,7 +84,7 @@ fn gate(first: u64) -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    soak(360, first)
+    soak_until(Bound::Processor(Duration::from_secs(720)), first)
 }
 
 /// The trace in a process of its own, as `make sim-replay` prints it. An error is the last thing that the process said.
@@ -96,8 +96,11 @@ fn replayed(seed: u64) -> Result<String, String> {
 }
 
 fn soak(seconds: u64, first: u64) -> ExitCode {
+    soak_until(Bound::Clock(Duration::from_secs(seconds)), first)
+}
+
+fn soak_until(bound: Bound, first: u64) -> ExitCode {
     let began = Instant::now();
-    let bound = Bound::Clock(Duration::from_secs(seconds));
     let (sum, failed) = Batch { first, bound, at_once: batch::cores(), bug: batch::NO_BUG }.run();
     report(failed, &sum, began.elapsed())
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+use flotilla_auth::stored::{self, Text};
 
 use super::file;
 use crate::intake::Intake;
@@ -45,15 +46,24 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
         if !is_pure_ftpd {
             (cells[1], cells[6]) = shadow.get(cells[0]).map_or((cells[1], ""), |(hash, expires)| (hash, expires));
         }
+        if is_no_hash(cells[1]) {
+            cells[1] = "";
+        }
         cells[4] = cells[4].trim_end_matches(',');
         intake.row(number, &cells)?;
     }
     Ok(())
 }
 
+/// These files hold no clear text. So no password fits what is no hash, and `!` or `*` in front locks a hash.
+fn is_no_hash(text: &str) -> bool {
+    text.starts_with(['!', '*']) || stored::read(text) == Text::Clear && stored::begins_as(text).is_none()
+}
+
 fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) -> Option<Outcome> {
     let is_of_system = |uid: &str| uid.parse().is_ok_and(|uid: u32| uid < min_uid || uid == NOBODY);
     Some(match cells {
+        [name, ..] if name.starts_with(['+', '-']) => Outcome::Skipped("a line for NIS".into()),
         _ if cells.len() != expected => {
             Outcome::Refused(format!("{} fields, where {expected} are expected", cells.len()))
         }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use flotilla_auth::key::file::{self, NoKeys};
 use flotilla_auth::{PublicKey, text};
 
@@ -23,6 +23,17 @@ pub(crate) fn at(path: &Path) -> Result<Vec<String>> {
         files.iter().filter(|file| file.is_file()).map(|file| text::read_small(file)).collect::<std::io::Result<_>>()
     };
     read().with_context(|| path.display().to_string())
+}
+
+/// A user without a file has no keys. So a folder that is mistyped or not mounted would take everybody's keys away.
+pub(crate) fn check_template(template: &str) -> Result<()> {
+    let fixed = template
+        .split_once("%username%")
+        .map_or(template, |(before, _)| &before[..before.rfind('/').map_or(0, |at| at + 1)]);
+    let path = Path::new(if fixed.is_empty() { "." } else { fixed });
+    let is_there = path.is_file() || path.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    ensure!(is_there, "--keys: {} is missing or empty", path.display());
+    Ok(())
 }
 
 pub(crate) fn sorted_entries(folder: &Path) -> std::io::Result<Vec<PathBuf>> {

@@ -70,13 +70,14 @@ fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Passwo
 
 /// The scheme that a hash names in front of its salt.
 fn named(hash: &str) -> String {
-    let end = hash[1..].find(['$', '}']).filter(|end| *end < 16);
+    let end = hash[1..].find(['$', '}', ':', ',']).filter(|end| *end < 16);
     end.map_or_else(String::new, |end| format!(": {}", &hash[..end + 2]))
 }
 
 fn old_kind(text: &str) -> &'static str {
     match text.len() {
         13 => "DES crypt",
+        20 => "extended DES crypt",
         16 => "MySQL's OLD_PASSWORD",
         84 => "ASP.NET Identity's hashes",
         _ => "a bare SHA-224 or SHA-384",

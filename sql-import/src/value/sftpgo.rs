@@ -6,16 +6,6 @@ use serde_json::{Map, Value, json};
 
 use crate::mapping::Mapping;
 
-/// What is not offered here is denied anyhow.
-const NOT_OFFERED: [&str; 6] = [
-    "DAV",
-    "keyboard-interactive",
-    "publickey+password",
-    "publickey+keyboard-interactive",
-    "TLSCertificate",
-    "TLSCertificate+password",
-];
-
 /// By path; or one list for the whole home, as SFTPGo 0.9 and people write them.
 pub(crate) fn permissions(text: &str) -> Result<Value> {
     ensure!(!text.is_empty(), "none are given; * is all");
@@ -36,11 +26,6 @@ pub(crate) fn allow_changes(permissions: &Value) -> bool {
 pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String, Value>>> {
     let mut filters = object(text)?;
     filters.retain(|name, _| !mapping.leaves_behind(&format!("filters.{name}")));
-    for list in ["denied_login_methods", "denied_protocols"] {
-        let Some(Value::Array(denied)) = filters.get_mut(list) else { continue };
-        denied.retain(|name| !NOT_OFFERED.iter().any(|other| name == other));
-        denied.iter_mut().filter(|name| **name == "password-over-SSH").for_each(|name| *name = "password".into());
-    }
     Ok(Some(filters).filter(|filters| !filters.is_empty()))
 }
 
@@ -54,7 +39,7 @@ pub(crate) fn local_only(text: &str) -> Result<()> {
         Some(4) => "encrypted by SFTPGo",
         _ => "on another server",
     };
-    bail!("the files are {place}, and only folders are served in this version")
+    bail!("the files are {place}, and an import takes only folders")
 }
 
 fn object(text: &str) -> Result<Map<String, Value>> {

@@ -63,6 +63,10 @@ fn a_file_that_cannot_be_read_whole_names_the_cause_and_gives_no_user() {
         assert!(said.contains(why), "{said}");
     }
     assert!(rows("login\nann", Format::Csv, "fields.qouta = 'login'").unwrap_err().contains("is no field"));
+    assert!(rows("login\nann", Format::Csv, "without = ['uidd']").unwrap_err().contains("is none of"));
+    assert!(
+        rows("login\nann", Format::Csv, "keys = '/not/mounted/%username%'").unwrap_err().contains("missing or empty")
+    );
     for dump in ["{}", r#"{"users": [{"username": "ann"}"#, r#"{"users": []} {}"#] {
         assert!(rows(dump, Format::SftpgoDump, "").is_err(), "{dump}");
     }
@@ -94,6 +98,19 @@ fn passwd_and_shadow_give_people_and_no_system_accounts() {
 }
 
 #[test]
+fn no_lock_in_a_shadow_file_becomes_a_password_and_nis_brings_no_user() {
+    let locks = ["!*", "*LOCKED*", "NP", "!tIPfkZoSFpA/w"];
+    let shadow = file(String::from_iter(locks.iter().zip(0..).map(|(lock, n)| format!("u{n}:{lock}:1::::::\n"))));
+    let passwd = String::from_iter((0..4).map(|n| format!("u{n}:x:1000:0:::\n"))) + "+::::::";
+    let format = Format::Passwd { shadow: Some(shadow.path().into()), min_uid: 1000 };
+    let users = (0..4).map(|n| json!({"username": format!("u{n}"), "uid": 1000}));
+    assert_eq!(
+        rows(passwd, format, "password_formats = ['all-clear']"),
+        Ok(users.chain([json!("5 +: a line for NIS")]).collect())
+    );
+}
+
+#[test]
 fn users_conf_says_of_each_password_what_it_is() {
     let expected = json!([{"username": "ann", "clear": "Mypassword123", "uid": 1001}, {"username": "bob", "password": HASH, "uid": 1002, "gid": 100}, {"username": "cid"}]);
     gives("ann:Mypassword123:1001\nbob:HASH:e:1002:100:in,out\n\ncid::::in\n", || Format::UsersConf, expected);
@@ -113,11 +130,11 @@ fn a_tahoe_account_has_its_password_and_keys_and_no_capability() {
 #[test]
 fn a_dump_keeps_what_denies_and_refuses_files_that_lie_elsewhere() {
     let dump = r#"{"users": [
-        {"username": "zoë", "password": "HASH", "permissions": ["list"], "filters": {"denied_login_methods": ["password-over-SSH", "TLSCertificate"]}},
+        {"username": "zoë", "password": "HASH", "permissions": ["list"], "filters": {"denied_login_methods": ["password"]}},
         {"username": "bob", "permissions": {"/": ["*"]}, "filesystem": {"provider": 1}}], "folders": null}"#;
     let expected = json!([
         {"username": "zoë", "password": HASH, "permissions": {"/": ["list"]}, "filters": {"denied_login_methods": ["password"]}},
-        "2 bob: filesystem: the files are in S3, and only folders are served in this version",
+        "2 bob: filesystem: the files are in S3, and an import takes only folders",
     ]);
     gives(dump, || Format::SftpgoDump, expected);
 }

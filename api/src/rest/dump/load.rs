@@ -41,7 +41,7 @@ pub(in crate::rest) struct LoadQuery {
 }
 
 /// A user, and what the dump is silent about.
-type UserRow = (Username, UserSpec, Unsaid);
+type UserRow = (Username, crate::Described<UserSpec>, Unsaid);
 /// Another record, and whether the dump is silent about what then stays.
 type Row<S> = (Name, (S, bool));
 
@@ -250,7 +250,7 @@ async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>
         }
         let status = body.status.is_none();
         let spec = service.spec(&name, body.into()).await.map_err(of_row)?;
-        let unsaid = Unsaid { status, password: spec.password_hash.is_none() && !has_none };
+        let unsaid = Unsaid { status, password: spec.record.password_hash.is_none() && !has_none };
         read.push((name, spec, unsaid));
         loading.checked_one();
     }
@@ -276,7 +276,7 @@ impl Writer<'_> {
         let to_scan = loaded.users.iter().filter(|(_, spec, _)| match query.scan_quota {
             0 => false,
             1 => true,
-            _ => spec.is_limited(),
+            _ => spec.record.is_limited(),
         });
         let to_scan: Vec<Username> = to_scan.map(|(name, ..)| name.clone()).collect();
         let mut done = self.kept(loaded.roles).await?;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// Made by the server.
-pub(crate) const MADE: [&str; 17] = [
+pub(crate) const MADE: [&str; 16] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -25,8 +25,6 @@ pub(crate) const MADE: [&str; 17] = [
     "revision",
     // Of the addition to an answer that ended sessions.
     "unconfirmed_nodes",
-    // Read below.
-    "filesystem",
 ];
 
 /// A setting without effect would be a promise that is not kept.
@@ -63,6 +61,10 @@ const UNSERVED_FILTERS: [&str; 26] = [
     "recovery_codes",
 ];
 
+pub(crate) fn of_settings(schema: &mut Schema) {
+    taken(schema, &[&MADE[..], &["filesystem"]].concat(), &UNSERVED);
+}
+
 /// Adds to a schema what `strip` takes.
 pub(crate) fn of_users(schema: &mut Schema) {
     taken(schema, &MADE, &UNSERVED);
@@ -97,8 +99,13 @@ pub(crate) fn needed(schema: &mut Schema, names: &[&str]) {
 
 /// Leaves the fields that have an effect, and those that nobody knows.
 pub(crate) fn strip(body: Value) -> Result<Value, ApiError> {
-    local_only(body.get("filesystem"), "filesystem.provider")?;
     strip_of(body, &MADE, &UNSERVED, &UNSERVED_FILTERS)
+}
+
+/// As `strip`, of a group's settings. A group gives no storage.
+pub(crate) fn strip_settings(mut body: Value) -> Result<Value, ApiError> {
+    local_only(body.get_mut("filesystem").map(Value::take).as_ref(), "filesystem.provider")?;
+    strip(body)
 }
 
 /// As `strip`, of a record with other names: made by the server, unserved, unserved within `filters`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Account, Filters, MemberOf, Membership, Permission, Status, User};
+use flotilla_model::{Filters, MemberOf, Membership, Permission, State, Status, User};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -57,8 +57,9 @@ pub(crate) struct UserShown {
 }
 
 impl UserShown {
-    pub(crate) fn of(service: &Service, user: &User, account: Option<&Account>) -> UserShown {
-        let used = account.map(|account| account.used.at_least_zero()).unwrap_or_default();
+    pub(crate) fn of(service: &Service, state: &State, user: &User) -> UserShown {
+        let own = service.filesystem_shown(state, &user.username).and_then(|shown| serde_json::from_value(shown).ok());
+        let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
         UserShown {
             id: user.incarnation,
             status: u8::from(user.status == Status::Enabled),
@@ -88,7 +89,7 @@ impl UserShown {
             groups: user.groups.iter().map(membership_shown).collect(),
             role: user.role.as_ref().map(ToString::to_string).unwrap_or_default(),
             filters: FiltersShown::of(&user.filters),
-            filesystem: Filesystem::default(),
+            filesystem: own.unwrap_or_default(),
             revision: user.revision,
         }
     }
@@ -160,20 +161,27 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// A file system of the nodes. All seven objects are always present.
-#[derive(Clone, Default, Serialize, JsonSchema)]
+/// Where the files are. SFTPGo's seven objects are always present.
+#[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]
+#[serde(default)]
 pub(crate) struct Filesystem {
-    /// 0: local.
+    /// 0: a storage of the nodes, 1: S3, 100: Swift, 101: Tahoe-LAFS.
     provider: u8,
     osconfig: Nothing,
-    s3config: Nothing,
+    s3config: Settings,
     gcsconfig: Nothing,
     azblobconfig: Nothing,
-    cryptconfig: Nothing,
+    cryptconfig: Settings,
     sftpconfig: Nothing,
     httpconfig: Nothing,
+    #[serde(skip_serializing_if = "Settings::is_empty")]
+    swiftconfig: Settings,
+    #[serde(skip_serializing_if = "Settings::is_empty")]
+    tahoeconfig: Settings,
 }
 
+type Settings = serde_json::Map<String, serde_json::Value>;
+
 /// An empty object.
-#[derive(Clone, Default, Serialize, JsonSchema)]
+#[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]
 pub(crate) struct Nothing {}

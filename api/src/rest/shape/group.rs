@@ -33,7 +33,7 @@ fn fields(schema: &mut Schema) {
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-#[schemars(rename = "GroupSettingsInput", transform = known::of_users)]
+#[schemars(rename = "GroupSettingsInput", transform = known::of_settings)]
 struct SettingsBody {
     home_dir: String,
     max_sessions: u32,
@@ -78,7 +78,7 @@ fn settings(body: Value) -> Result<SettingsBody, ApiError> {
         },
         None => ApiError::field("user_settings", error.message),
     };
-    known::strip(body).and_then(typed).map_err(within)
+    known::strip_settings(body).and_then(typed).map_err(within)
 }
 
 /// A group.

@@ -2,7 +2,7 @@
 
 use flotilla_model::FieldChange;
 use flotilla_model::command::Note;
-use flotilla_model::event::{Fact, RunMoment};
+use flotilla_model::event::{Fact, MoveMoment, RunMoment};
 
 /// A fact in words.
 pub(super) struct Told {
@@ -102,6 +102,40 @@ impl Told {
                 };
                 told(kind, "import", source, counts.iter().map(|(what, count)| (*what, count.to_string())).collect())
             }
+            Move { username, moment, from, to } => {
+                let mut details = vec![("from", from.clone()), ("to", to.clone())];
+                let kind = match moment {
+                    MoveMoment::Begun => "move_begun",
+                    MoveMoment::Paused => "move_paused",
+                    MoveMoment::Resumed => "move_resumed",
+                    MoveMoment::Cancelled => "move_cancelled",
+                    MoveMoment::Failed(error) => {
+                        details.push(("error", error.clone()));
+                        "move_failed"
+                    }
+                    MoveMoment::Switched => "move_switched",
+                    MoveMoment::Ended => "move_ended",
+                };
+                told(kind, "user", username, details)
+            }
+            File(event) => {
+                let text = |path: &[u8]| String::from_utf8_lossy(path).into_owned();
+                let mut details = vec![
+                    ("username", event.username.to_string()),
+                    ("status", (event.status as u8).to_string()),
+                    ("target", text(&event.target)),
+                    ("command", event.command.clone()),
+                    ("size", event.size.to_string()),
+                    ("elapsed_ms", event.elapsed_ms.to_string()),
+                    ("protocol", event.protocol.clone()),
+                    ("address", event.address.clone()),
+                    ("session", event.session.to_string()),
+                ];
+                details.retain(|(_, value)| !value.is_empty());
+                let failed = if event.status == flotilla_model::FileStatus::Ok { "" } else { "_failed" };
+                told(&format!("{}{failed}", event.verb.name()), "file", &text(&event.path), details)
+            }
+            FileEventsLost { count } => told("file_events_lost", "cluster", &"", vec![("count", count.to_string())]),
             ScanAsked { account, root, force } => {
                 let details = vec![("root", root.clone()), ("force", force.to_string())];
                 told("scan_asked", "account", account, details)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_auth::name;
 use flotilla_model::command::ImportedUser;
 use flotilla_model::{
-    Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, StorageName, WallTime,
+    Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, StorageName, Username, WallTime,
 };
 
 use super::{PlanBase, cluster_id, plan_anew};
@@ -72,14 +72,16 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
         return Ok(Verdict::Conflict(why));
     }
     let difference = state.judge_import(user, WallTime(wall_ms()))?;
-    Ok(match name::user_meant(state, user.username.as_str()) {
-        None => Verdict::Create,
-        Some(twin) if twin.username != user.username => match state.standing(source, &twin.username) {
-            // The source has renamed it.
-            Standing::InStep => Verdict::Create,
-            _ => Verdict::Conflict(format!("user {} is here, and the names differ only by case", twin.username)),
-        },
+    Ok(match state.user(&user.username) {
+        None => twin_in_the_way(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
         Some(_) if difference.fields.is_empty() && standing == Standing::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
+}
+
+/// Why a new name cannot come. A twin that the source itself has brought was renamed there.
+pub(super) fn twin_in_the_way(state: &State, source: &Name, username: &Username) -> Option<String> {
+    let mut twins = name::twins(state, username).into_iter();
+    let twin = twins.find(|twin| state.standing(source, &twin.username) != Standing::InStep)?;
+    Some(format!("user {} is here, and the names differ only by case", twin.username))
 }

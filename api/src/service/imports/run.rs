@@ -7,6 +7,7 @@ use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, RunStep, STAGE
 use flotilla_model::{Command, CommandId, Done, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime};
 use futures::{StreamExt, TryStreamExt};
 
+use super::plan::twin_in_the_way;
 use super::{PlanBase, cluster_id, plan_anew};
 use crate::error::ApiError;
 use crate::service::{AT_ONCE, Caller, DEADLINE, Service, asked, wall_ms};
@@ -56,6 +57,10 @@ impl Service {
         run: LogIndex,
         steps: Vec<RunStep>,
     ) -> Result<Advanced, ApiError> {
+        let misfits = twins(&self.local_state(), source, &steps);
+        if !misfits.is_empty() {
+            return Ok(Advanced { misfits, ..Advanced::default() });
+        }
         let propose = |step: RunStep| async move {
             let changed = changed_by(&step).map(|(username, _)| username.clone());
             let command = Command::AdvanceRun(AdvanceRun { source: source.clone(), run, step });
@@ -85,6 +90,12 @@ impl Service {
 }
 
 const CHANGED: &str = "it was changed or deleted here";
+
+/// New users whose names somebody has taken in another case since the plan. Apply knows no cases.
+fn twins(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
+    let new = steps.iter().flat_map(|step| if let RunStep::Stage(users) = step { &users[..] } else { &[] });
+    new.filter_map(|user| Some((user.username.to_string(), twin_in_the_way(state, source, &user.username)?))).collect()
+}
 
 fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     match step {

@@ -51,6 +51,10 @@ fn session(row: &v1::Session) -> Value {
     })
 }
 
+fn a_move(row: &v1::Move) -> Value {
+    row!(row; username, from, to, stage, paused, error, node, total_size, grace_seconds, keep_files, started_at)
+}
+
 fn event(row: &v1::Event) -> Value {
     let change = |change: &v1::FieldChange| row!(change; field, before, after);
     let mut event =
@@ -65,6 +69,7 @@ fn event(row: &v1::Event) -> Value {
 pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) -> Option<Result<Value, Status>> {
     use Verb::*;
     let named = || name.to_owned();
+    let moving = || super::moving(name).to_owned();
     let hash = || Sha256::digest("another text").to_vec();
     let changed = || v1::User { username: named(), description: AFTER.into(), ..crate::fixture::user(name) };
     let answer = match verb {
@@ -123,6 +128,31 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         GetQuota => {
             let answer = server.quotas().get_quota(v1::GetQuotaRequest { username: named(), consistency: 0 }).await;
             answer.map(|answer| answer.into_inner().quota.expect("a quota").username.into())
+        }
+        StartMove => {
+            let (home_dir, request_id) = (super::new_home(name), once.into());
+            let request = v1::StartMoveRequest { username: named(), home_dir, request_id, ..Default::default() };
+            server.moves().start_move(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        GetMove => {
+            let answer = server.moves().get_move(v1::GetMoveRequest { username: moving() }).await;
+            answer.map(|answer| a_move(&answer.into_inner().r#move.expect("a move")))
+        }
+        ListMoves => {
+            let answer = server.moves().list_moves(v1::ListMovesRequest {}).await;
+            answer.map(|answer| answer.into_inner().moves.iter().map(a_move).collect())
+        }
+        PauseMove => {
+            let request = v1::PauseMoveRequest { username: moving(), request_id: once.into() };
+            server.moves().pause_move(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        ResumeMove => {
+            let request = v1::ResumeMoveRequest { username: moving(), bandwidth: None, request_id: once.into() };
+            server.moves().resume_move(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        CancelMove => {
+            let request = v1::CancelMoveRequest { username: moving(), keep_files: false, request_id: once.into() };
+            server.moves().cancel_move(request).await.map(|answer| done(answer.into_inner().result))
         }
         ScanQuota => {
             let request = v1::ScanQuotaRequest { username: named(), request_id: once.into(), ..Default::default() };

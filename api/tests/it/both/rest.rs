@@ -40,6 +40,12 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ReleaseAddress => call(Method::DELETE, "/logins/held/{address}", super::address(name), none),
         ScanQuota => call(Method::POST, "/quotas/users/{username}/scan", name, none),
         ListScans => call(get, "/quotas/users/scans", name, none),
+        StartMove => call(Method::POST, "/moves", name, json!({"username": name, "home_dir": super::new_home(name)})),
+        GetMove => call(get, "/moves/{username}", super::moving(name), none),
+        ListMoves => call(get, "/moves", name, none),
+        PauseMove => call(Method::POST, "/moves/{username}/pause", super::moving(name), none),
+        ResumeMove => call(Method::POST, "/moves/{username}/resume", super::moving(name), none),
+        CancelMove => call(Method::POST, "/moves/{username}/cancel", super::moving(name), none),
         GetStatus => call(get, "/cluster", name, none),
         Login => {
             let basic = super::basic(name);

@@ -1,13 +1,14 @@
 //! Files, large and small, by OpenSSH's client against both servers in turn.
 
 use std::path::Path;
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use flotilla_jepsen::lab::Lab;
+use flotilla_jepsen::client::openssh_sftp;
+use flotilla_jepsen::lab::{Lab, Sshd};
 use serde_json::json;
 
-use crate::sshd::{Sshd, timed};
-use crate::{Size, beside};
+use crate::{Size, beside, median};
 
 pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let source = lab.folder().join("large.bin");
@@ -25,6 +26,43 @@ pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     beside(&format!("{} MiB down", size.large_mib), down, down_peer);
     std::fs::remove_file(&theirs)?;
     timed(lab.sftp_port(1), "demo", lab, "rm large.bin\n").await?;
+    Ok(())
+}
+
+/// The file of `large`, by SCP's own protocol.
+pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
+    let theirs = format!("n9:{}/large.bin", sshd.files.display());
+    for (way, command) in [("up", "scp -O large.bin THERE"), ("down", "scp -O THERE /dev/null")] {
+        let (mut ours, mut peer) = (vec![], vec![]);
+        for _ in 0..size.rounds {
+            ours.push(timed_script(lab, &command.replace("THERE", "n1:large.bin")).await?);
+            peer.push(timed_script(lab, &command.replace("THERE", &theirs)).await?);
+        }
+        beside(&format!("{} MiB {way} by SCP", size.large_mib), ours, peer);
+    }
+    std::fs::remove_file(sshd.files.join("large.bin"))?;
+    lab.shell("sftp n1 'rm large.bin'").await.map(drop)
+}
+
+/// The file of `large` under a quota of its size: new, over itself, and behind a small part that another node has kept.
+pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
+    const CUT: &str = "sftp n1 'rm large.bin'; soon counts 0 0
+        (exec sftp -l 8000 -F ssh_config -b - n2 <<<'put large.bin') & soon staged 4000000; kill -9 $!";
+    lab.shell(&format!("flotilla user update demo --home-dir $FILES/again --quota-size {}", size.large_mib << 20))
+        .await?;
+    let (mut new, mut replaced, mut resumed) = (vec![], vec![], vec![]);
+    for _ in 0..size.rounds {
+        new.push(timed_script(lab, "sftp n1 'put large.bin'").await?);
+        replaced.push(timed_script(lab, "sftp n1 'put large.bin'").await?);
+        lab.shell(CUT).await?;
+        resumed.push(timed_script(lab, "sftp n1 'reput large.bin'").await?);
+        lab.shell("sftp n1 'rm large.bin'").await?;
+    }
+    let [new, replaced, resumed] = [new, replaced, resumed].map(median);
+    println!(
+        "{} MiB at a full quota: new {new:.2} s, replaced {replaced:.2} s, resumed {resumed:.2} s",
+        size.large_mib
+    );
     Ok(())
 }
 
@@ -55,4 +93,17 @@ pub async fn small(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
 
 fn put_all(source: &Path, target: &str) -> String {
     format!("mkdir {target}\nput {}/* {target}/\n", source.display())
+}
+
+/// One timed batch of OpenSSH's client with the demo key; seconds.
+async fn timed(port: u16, user: &str, lab: &Lab, batch: &str) -> Result<f64> {
+    let started = Instant::now();
+    let (ok, _, errors) = openssh_sftp(port, user, &lab.folder().join("demo.key"), batch).await?;
+    ensure!(ok, "{errors}");
+    Ok(started.elapsed().as_secs_f64())
+}
+
+async fn timed_script(lab: &Lab, script: &str) -> Result<f64> {
+    let started = Instant::now();
+    lab.shell(script).await.map(|_| started.elapsed().as_secs_f64())
 }

@@ -9,14 +9,11 @@ mod failover;
 mod files;
 mod memory;
 mod rates;
-mod sshd;
 
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use flotilla_jepsen::lab::Lab;
-
-use self::sshd::Sshd;
+use flotilla_jepsen::lab::{Lab, Sshd};
 
 /// How much of each part is run.
 pub struct Size {
@@ -73,7 +70,7 @@ async fn main() -> Result<()> {
         let started = Instant::now();
         let mut lab = Lab::start_with(3, &["--durability", durability, "--log-level", "warn"]).await?;
         println!("\n== three nodes, durability {durability}; dev to ready: {:.2} s", started.elapsed().as_secs_f64());
-        let sshd = Sshd::start(&lab)?;
+        let sshd = Sshd::start(&lab, "internal-sftp")?;
         // Memory first, on nodes that have done nothing else.
         if whole && wants("memory") {
             memory::per_idle_session(&lab, &sshd, &size).await?;
@@ -83,6 +80,8 @@ async fn main() -> Result<()> {
         }
         if wants("transfers") {
             files::large(&lab, &sshd, &size).await?;
+            files::by_scp(&lab, &sshd, &size).await?;
+            files::again(&lab, &size).await?;
         }
         if whole && wants("logins") {
             rates::logins(&lab, &sshd, &size).await?;

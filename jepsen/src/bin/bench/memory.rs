@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use flotilla_jepsen::client::{LoggedIn, Sftp};
-use flotilla_jepsen::lab::Lab;
+use flotilla_jepsen::lab::{Lab, Sshd};
 use futures::stream::{self, StreamExt};
 
 use crate::Size;
-use crate::sshd::Sshd;
 
 /// What a session may take, and what 10,000 of them may take on a node, KiB.
 const SESSION_BUDGET: f64 = 60.0;

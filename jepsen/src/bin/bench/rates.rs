@@ -4,11 +4,10 @@ use std::time::Instant;
 
 use anyhow::Result;
 use flotilla_jepsen::client::LoggedIn;
-use flotilla_jepsen::lab::Lab;
+use flotilla_jepsen::lab::{Lab, Sshd};
 use futures::stream::{self, StreamExt};
 use serde_json::json;
 
-use crate::sshd::Sshd;
 use crate::{Size, percentile};
 
 /// By key against OpenSSH with the same key; by password (argon2id, as many as the cores allow) alone.

@@ -6,7 +6,7 @@ use super::faults::{Disturbance, disturbances, disturbed, recovered};
 use super::{grown, text};
 use crate::check::Findings;
 use crate::check::files::{self, Read, Seen, Write};
-use crate::check::quota::{self, Counted, Quota, Refusal, Rest, Sample};
+use crate::check::quota::{self, Counted, Overlap, Quota, Refusal, Rest, Sample};
 use crate::content::{HEAD, Saw, content};
 use crate::history::{Kind, Operation, Record};
 use crate::stall::STALL;
@@ -14,6 +14,8 @@ use crate::workload::quota::LONGEST_PROBE;
 
 /// What a removed or failed upload held is credited this long after its answer at the latest, when nothing is disturbed.
 const CREDIT: u64 = 1_000_000_000;
+/// A session whose client has left ends within this time.
+const CLEARED: u64 = 5_000_000_000;
 
 pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findings {
     let mut findings = Findings::new("W4 quota");
@@ -65,7 +67,8 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
         if let Some(counts) = counts.get_mut(user) {
             counts.retain(|counted| swept(counted.sample.at_ns));
         }
-        quota::samples(user, *quota, samples.get(user).map_or(&[], Vec::as_slice), &mut findings);
+        let overlaps = overlaps(user, records, operations);
+        quota::samples(user, *quota, samples.get(user).map_or(&[], Vec::as_slice), &overlaps, &mut findings);
         quota::counted(user, counts.get(user).map_or(&[], Vec::as_slice), &mut findings);
         match rests.get(user) {
             Some(rest) => quota::at_rest(user, *quota, rest, &mut findings),
@@ -80,6 +83,24 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
         }
     }
     findings
+}
+
+/// Uploads to a name that another one has used. Of files that are changed in place the history knows no sizes.
+fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Overlap> {
+    let mut faults = disturbances(records, operations);
+    faults.sort_by_key(|fault| fault.from);
+    let writes = |one: &&Operation| matches!(one.f.as_str(), "W4.put" | "W4.shared") && text(one, "user") == user;
+    let size = |one: &Operation| one.asked["size"].as_u64().filter(|_| one.f == "W4.put").unwrap_or(u64::MAX);
+    let mut by_name: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
+    operations.iter().filter(writes).for_each(|one| by_name.entry(text(one, "path")).or_default().push(one));
+    let overlap = |put: &Operation, rivals: &[&Operation]| {
+        let outlast = |end: u64, fault: &Disturbance| if fault.from <= end { end.max(fault.settled) } else { end };
+        let answered = put.answered.saturating_add(CREDIT);
+        let end = if put.is_ok() { answered } else { faults.iter().fold(answered.saturating_add(CLEARED), outlast) };
+        let others = rivals.iter().filter(|other| other.index != put.index && other.invoked <= end);
+        Some(Overlap { during: put.invoked..=end, bytes: others.map(|other| size(other)).max()?.min(size(put)) })
+    };
+    by_name.values().flat_map(|rivals| rivals.iter().filter_map(|put| overlap(put, rivals))).collect()
 }
 
 /// From each power cut of the storage to the answer of the account's first change behind it, once every node has answered again, so that
@@ -236,6 +257,9 @@ fn files_of(checker: &str, prefix: &str, exclusive: bool, operations: &[Operatio
         match what {
             "put" => {
                 closed(operation, &mut findings);
+                if operation.answer["resumed_at"].as_u64() > Some(0) {
+                    findings.count("uploads that were resumed", 1);
+                }
                 let path = paths.entry(name(operation)).or_default();
                 path.writes.push(written(id));
                 let size = operation.asked["size"].as_u64().filter(|size| *size < HEAD as u64);

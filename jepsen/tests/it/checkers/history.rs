@@ -1,6 +1,6 @@
-//! Histories on disk: what is written is read back, pairs are made, EDN is well formed.
+//! Histories on disk: what is written is read back, pairs are made.
 
-use flotilla_jepsen::history::{self, Kind, Recorder, pair, write_edn};
+use flotilla_jepsen::history::{self, Kind, Recorder, pair};
 use serde_json::json;
 
 #[test]
@@ -50,20 +50,4 @@ fn broken_histories_are_refused_by_line() {
     std::fs::write(&file, format!("{}\n{}\n", line(0, 5), line(1, 6))).unwrap();
     let twice = pair(&history::read(&file).unwrap()).unwrap_err();
     assert!(twice.to_string().contains("asks twice"), "{twice}");
-}
-
-#[test]
-fn edn_quotes_what_edn_has_no_word_for() {
-    let folder = tempfile::tempdir().unwrap();
-    let recorder = Recorder::create(&folder.path().join("h")).unwrap();
-    let process = recorder.process();
-    let big = u64::MAX;
-    recorder.invoke(process, "W1.update", json!({"a b": "say \"hi\"\n", "n": [1, null, true, big]})).info("x");
-    recorder.observe("cluster.view", json!(1.5));
-    let mut text = Vec::new();
-    write_edn(&recorder.records(), &mut text).unwrap();
-    let text = String::from_utf8(text).unwrap();
-    assert!(text.contains(":type :invoke :f :W1.update :process 1"), "{text}");
-    assert!(text.contains(r#"{"a b" "say \"hi\"\n" :n [1 nil true 18446744073709551615N]}"#), "{text}");
-    assert!(text.contains(":process :nemesis") && text.trim_end().ends_with(']'), "{text}");
 }

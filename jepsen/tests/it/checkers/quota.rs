@@ -20,8 +20,8 @@ fn check_rest(rest: Rest) -> Findings {
 #[test]
 fn one_byte_or_one_file_over_the_quota_is_found() {
     let mut findings = Findings::new("quota");
-    let sample = |bytes, files| Sample { at_ns: 7, bytes, files };
-    samples("u", QUOTA, &[sample(100, 5), sample(101, 1), sample(1, 6)], &mut findings);
+    let sample = |bytes, files| Sample { at_ns: 7, bytes, files, staged: (0, 0) };
+    samples("u", QUOTA, &[sample(100, 5), sample(101, 1), sample(1, 6)], &[], &mut findings);
     assert_eq!(rules(&findings), ["Q-bytes", "Q-bytes"]);
     assert_eq!(findings.counts["samples within a tenth of the quota"], 2);
 }
@@ -47,4 +47,14 @@ fn a_refusal_although_it_fitted_is_found() {
     refusals("u", (100, "bytes"), &[refusal(41), refusal(40)], &mut findings);
     assert_eq!(rules(&findings), ["Q-refuse"]);
     assert_eq!(findings.counts["refusals judged"], 1, "the other has an upload of unknown outcome for an excuse");
+}
+
+#[test]
+fn staged_files_exceed_the_quota_only_by_what_they_may_replace_at_that_time() {
+    let overlaps = [flotilla_jepsen::check::quota::Overlap { during: 5..=9, bytes: 30 }];
+    for (at_ns, bytes, staged, violations) in [(7, 130, 50, 0), (7, 131, 50, 1), (7, 130, 29, 1), (10, 101, 50, 1)] {
+        let mut findings = Findings::new("quota");
+        samples("u", QUOTA, &[Sample { at_ns, bytes, files: 2, staged: (staged, 1) }], &overlaps, &mut findings);
+        assert_eq!(rules(&findings).len(), violations, "{bytes} at {at_ns}");
+    }
 }

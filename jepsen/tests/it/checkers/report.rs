@@ -62,14 +62,9 @@ fn a_doubled_session_is_a_violation_with_a_magnified_report() {
         line("11:59:57.900000", "too early") + &line("12:00:00.100000", "lease <lost>") + &line("12:00:09.0", "late");
     std::fs::write(log.join("node.log"), lines).unwrap();
     let html = page(&records, &about(), &findings, folder.path()).unwrap();
-    for part in [
-        "<h1 class=violated>",
-        "First violation: S-safe",
-        "Sessions of u, limit 1",
-        "no &lt;nft&gt;",
-        "lease &lt;lost&gt;",
-        "</html>",
-    ] {
+    for part in
+        ["<h1 class=violated>", "First violation: S-safe", "<td>W2.", "no &lt;nft&gt;", "lease &lt;lost&gt;", "</html>"]
+    {
         assert!(html.contains(part), "no {part:?} in the page");
     }
     assert!(!html.contains("too early") && !html.contains("late&quot;"), "only what is near the violation");
@@ -142,19 +137,4 @@ fn questions_that_are_asked_ahead_belong_to_their_session() {
     };
     assert_eq!(doubled(true), Verdict::Violated);
     assert_eq!(doubled(false), Verdict::Unknown, "too few served to say anything");
-}
-
-#[test]
-fn what_is_counted_and_granted_stands_beside_what_is_stored() {
-    let folder = tempfile::tempdir().unwrap();
-    let recorder = Recorder::create(&folder.path().join("h")).unwrap();
-    recorder.observe("W4.quota", json!({"user": "u", "bytes": 1000, "files": 0}));
-    let sample = json!({"at_ns": 5, "bytes": 300, "files": 1});
-    recorder.observe("W4.sample", json!({"user": "u", "sample": sample}));
-    let said = json!({"used_size": 400, "granted_size": 250, "used_files": 1, "granted_files": 7});
-    recorder.observe("W4.counted", json!({"user": "u", "sample": sample, "said": said}));
-    let html = page(&recorder.records(), &about(), &[], folder.path()).unwrap();
-    for part in ["quota 1000 bytes", "<title>used 400</title>", "<title>granted 250</title>"] {
-        assert!(html.contains(part), "no {part:?} in the page");
-    }
 }

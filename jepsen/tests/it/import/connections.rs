@@ -75,7 +75,7 @@ async fn postgresql_is_read_in_any_type_and_tls_mode_and_never_written() {
     let (operator, database) = (Operator::of(1).await, Database::start(Kind::Postgres).await);
     let table = format!(
         "CREATE TYPE state AS ENUM ('active', 'locked');
-        CREATE TABLE people (login char(20), pw bytea, status state, quota_mb numeric(9, 2), expires timestamptz, ssh_keys text[], allowed_ip inet[], other point, id uuid, more jsonb);
+        CREATE TABLE people (login char(20), pw bytea, status state, quota_mb numeric(9, 3), expires timestamptz, ssh_keys text[], allowed_ip inet[], other point, id uuid, more jsonb);
         INSERT INTO people VALUES ('ann', decode(md5('secret'), 'hex'), 'active', 1.5, '2100-01-01 02:00+02', ARRAY['{KEY}'], '{{127.0.0.1,::1}}', '(1,2)', gen_random_uuid(), '[]')"
     );
     database.sql(&table).await;
@@ -83,6 +83,9 @@ async fn postgresql_is_read_in_any_type_and_tls_mode_and_never_written() {
     let is_encrypted =
         "SELECT CASE WHEN ssl THEN 'yes' ELSE 'no' END AS login FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
     speaks_tls(&operator, &database, ["disable", "prefer", "require", "verify-ca", "verify-full"], is_encrypted).await;
+    operator.write("old.url", format!("{}?sslmode=allow", database.url()));
+    let plan = operator.json(&format!("{PLAN} --source tls --query \"{is_encrypted}\"")).await;
+    assert_eq!(with_verdict(&plan, "create"), ["no"]);
     says_what_went_wrong(&operator, &database, "SELECT generate_series(1, 100000) AS login").await;
 }
 
@@ -90,11 +93,16 @@ async fn postgresql_is_read_in_any_type_and_tls_mode_and_never_written() {
 async fn mariadb_is_read_in_any_type_and_tls_mode_and_never_written() {
     let (operator, database) = (Operator::of(1).await, Database::start(Kind::MariaDb).await);
     let table = format!(
-        "CREATE TABLE people (login char(20) CHARACTER SET latin1, pw binary(16), active bit(1), quota_mb decimal(9, 2), expires datetime, ssh_keys blob, deleted_at datetime, other point, more json);
+        "CREATE TABLE people (login char(20) CHARACTER SET latin1, pw binary(16), active bit(1), quota_mb decimal(9, 3), expires datetime, ssh_keys blob, deleted_at datetime, other point, more json);
         INSERT INTO people VALUES ('ann', UNHEX(MD5('secret')), 1, 1.5, '2100-01-01', '{KEY}', '0000-00-00', POINT(1, 2), '[]')"
     );
     database.sql(&table).await;
     reads_any_type_and_writes_nothing(&operator, &database).await;
+    database
+        .sql("CREATE TABLE padded (login text, pw binary(20)); INSERT INTO padded VALUES ('bob', 'my secret')")
+        .await;
+    operator.run(0, &format!("{PLAN} --table padded --source padded --password-format clear --apply")).await;
+    operator.login(1, "bob", "my secret").await.leave().await;
     let is_encrypted = "SELECT IF(variable_value = '', 'no', 'yes') AS login FROM information_schema.session_status WHERE variable_name = 'ssl_cipher'";
     speaks_tls(
         &operator,
@@ -103,6 +111,16 @@ async fn mariadb_is_read_in_any_type_and_tls_mode_and_never_written() {
         is_encrypted,
     )
     .await;
+    database.sql("CREATE USER certified IDENTIFIED BY 'secret' REQUIRE X509; GRANT SELECT ON old.* TO certified").await;
+    let (url, plan) = (
+        database.url().replace("old:", "certified:"),
+        format!("{PLAN} --table people --source tls --without password"),
+    );
+    operator.write("old.url", format!("{url}?ssl-mode=REQUIRED"));
+    operator.hears(1, &plan, "Access denied").await;
+    let [certificate, key] = ["server.pem", "server.key"].map(|name| database.file(name).display().to_string());
+    operator.write("old.url", format!("{url}?ssl-mode=REQUIRED&ssl-cert={certificate}&ssl-key={key}"));
+    operator.run(0, &plan).await;
     says_what_went_wrong(&operator, &database, "SELECT seq AS login FROM seq_1_to_100000").await;
 }
 

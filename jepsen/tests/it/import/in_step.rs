@@ -74,7 +74,11 @@ async fn a_plan_that_no_longer_fits_is_refused_and_leaves_nothing() {
     operator.hears(1, &format!("{PLAN} --plan old.csv"), "is no plan").await;
     operator.source_has("ann,#,new bob,#, cid,#,");
     operator.write("password", PASSWORD);
-    for by_hand in ["user add cid --password-file password", "user update ann --max-sessions 1"] {
+    for by_hand in [
+        "user add cid --password-file password",
+        "user add BoB --password-file password",
+        "user update ann --max-sessions 1",
+    ] {
         operator.run(0, PLAN).await;
         operator.run(0, by_hand).await;
         let before = operator.users().await;
@@ -95,4 +99,53 @@ async fn a_plan_that_no_longer_fits_is_refused_and_leaves_nothing() {
         elsewhere.write("old.plan", text);
         elsewhere.hears(code, "import apply old.plan", why).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_source_that_has_changed_its_shape_takes_nothing_away() {
+    let operator = Operator::of(1).await;
+    operator.write("password", PASSWORD);
+    operator.run(0, "user add Zoë --password-file password").await;
+    operator.source_has("ann,#, zOË,#, bob,first-secret,");
+    let plan = operator.json(&format!("{PLAN} --apply")).await;
+    assert_eq!(with_verdict(&plan, "conflict"), ["zOË"]);
+    let (hashes, homes) = (&plan["passwords"]["md5-crypt"], &plan["homes"][operator.0.files().to_str().unwrap()]);
+    assert!(hashes["users"] == 1 && hashes["first_logins_seconds"].as_f64() > Some(0.0), "{plan}");
+    assert!(homes["users"] == 3 && homes["storage"] == "files" && homes["exists"] == true, "{plan}");
+    let before = operator.users().await;
+    operator.write("old.csv", format!("login,geheim\nann,{HASH}\nbob,first-secret"));
+    operator.hears(4, &format!("{PLAN} --apply"), "--field password=COLUMN").await;
+    operator.source_has("ann,clear-text, bob,first-secret,");
+    operator.hears(4, "import csv old.csv --skip-refused --apply", "all 2 rows are refused").await;
+    assert_eq!(operator.users().await, before);
+
+    operator.write("old.csv", "kundennr,kennung,platz\n7,cid,5");
+    let (mapping, _) = operator.run(0, "import csv old.csv --suggest").await;
+    assert!(mapping.contains("kennung is a guess") && mapping.contains("not used: platz"), "{mapping}");
+    operator.write("map.toml", mapping);
+    assert_eq!(
+        with_verdict(&operator.json("import csv old.csv --map map.toml --source other").await, "create"),
+        ["cid"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_that_takes_long_is_drawn_on_a_terminal() {
+    let operator = Operator::of(1).await;
+    // The source is a pipe that has no end until the bar has come.
+    let program = flotilla_jepsen::lab::binary().unwrap();
+    let script = format!(
+        "mkfifo slow.csv; {{ echo login; for n in $(seq 600); do seq -f u$n-%g 30; grep -qs reading drawn && break; sleep 0.1; done; }} >slow.csv &
+        script --quiet --return --flush --command '{} import csv slow.csv' drawn; wait",
+        program.display()
+    );
+    let mut shell = tokio::process::Command::new("bash");
+    shell.args(["-ec", &script]).current_dir(operator.0.folder()).stdin(std::process::Stdio::null());
+    shell.env("FLOTILLA_ENDPOINT", format!("127.0.0.1:{}", operator.0.admin_port(1)));
+    let shown = shell.env("FLOTILLA_TOKEN", operator.0.admin_token().unwrap()).output().await.unwrap().stdout;
+    let shown = String::from_utf8_lossy(&shown);
+    assert!(
+        shown.contains("\rplan of slow: reading ") && shown.contains(" rows\x1b[K") && shown.contains("0 refused"),
+        "{shown:?}"
+    );
 }

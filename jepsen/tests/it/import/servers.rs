@@ -31,9 +31,9 @@ const POSTGRES: &str = "PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):$PAT
     exec postgres -D data -h 127.0.0.1 -p $PORT -k '' -F -c ssl=on -c ssl_cert_file=$PWD/server.pem -c ssl_key_file=$PWD/own.key";
 const MARIADB: &str = "own=\"--no-defaults --datadir=$PWD/data --tmpdir=$PWD --innodb-log-file-size=4M --innodb-flush-log-at-trx-commit=0\"
     mariadb-install-db $own --skip-test-db
-    echo \"CREATE DATABASE old CHARACTER SET utf8mb4;\nGRANT ALL ON *.* TO old IDENTIFIED BY 'secret';\" >first.sql
+    echo \"CREATE DATABASE old CHARACTER SET utf8mb4;\nGRANT ALL ON *.* TO old IDENTIFIED BY 'secret' WITH GRANT OPTION;\" >first.sql
     exec /usr/sbin/mariadbd $own --bind-address=127.0.0.1 --port=$PORT --socket=$PWD/socket --pid-file=$PWD/pid --skip-name-resolve \
-        --init-file=$PWD/first.sql --ssl-cert=$PWD/server.pem --ssl-key=$PWD/own.key";
+        --init-file=$PWD/first.sql --ssl-cert=$PWD/server.pem --ssl-key=$PWD/own.key --ssl-ca=$PWD/ca.pem";
 const NOBODY: u32 = 65_534;
 
 impl Database {

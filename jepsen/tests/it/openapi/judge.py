@@ -79,6 +79,13 @@ for kind, (key, body) in kinds.items():
 assert len(expect(200, "GET", "/connections")) == 1
 expect(202, "POST", "/quotas/users/one/scan", "/quotas/users/{username}/scan")
 expect(200, "GET", "/quotas/users/scans")
+# The walker's session keeps its move from the switch.
+elsewhere = expect(200, "GET", "/users/walker", "/users/{username}")["home_dir"] + "-moved"
+expect(202, "POST", "/moves", body={"username": "walker", "home_dir": elsewhere})
+expect(200, "GET", "/moves")
+expect(200, "GET", "/moves/walker", "/moves/{username}")
+for step in ["pause", "resume", "cancel"]:
+    expect(202, "POST", f"/moves/walker/{step}", f"/moves/{{username}}/{step}")
 for usage in ["usage", "transfer-usage"]:
     expect(501, "PUT", f"/quotas/users/one/{usage}", f"/quotas/users/{{username}}/{usage}")
     seen.add(("put", f"/quotas/users/{{username}}/{usage}"))

@@ -47,12 +47,12 @@ async fn names_that_other_nodes_made_or_took_are_seen_at_once() {
         // Asked for before it is there, so that the client remembers that nothing is.
         assert!(!storages[1].is_root_used("home").await.unwrap());
         assert_eq!(storages[1].scan("home", 7, &guard).await.unwrap().files, 0);
-        storages[1].fence(7, 1, &guard).await.unwrap();
+        storages[1].fence("", 7, 1, &guard).await.unwrap();
         let one = storages[0].open_root("home", 7).await.unwrap();
         upload(&one, "first", 10, 1).await;
         let left = one.stage(b"never-published", 0o644, 1, &guard).await.unwrap();
         assert_eq!(storages[1].scan("home", 7, &guard).await.unwrap().files, 2);
-        storages[1].fence(7, 1, &guard).await.unwrap();
+        storages[1].fence("", 7, 1, &guard).await.unwrap();
         assert_eq!(storages[0].scan("home", 7, &guard).await.unwrap().files, 1, "the upload was fenced");
         drop(left);
 

@@ -98,6 +98,21 @@ async fn a_right_password_is_remembered_for_that_revision_of_that_user_only() {
     assert_eq!(verifier.refuse(None, &"secret".into()).await, Verdict::Wrong, "a user that may not log in");
 }
 
+#[tokio::test]
+async fn logins_that_wait_behind_the_same_right_password_compute_no_hash() {
+    let verifier = verifier(64);
+    let (hash, right, wrong) = (hash_password(b"secret").unwrap(), "secret".into(), "other".into());
+    // All are in the queue before the first is through. The damaged text would open for none of them.
+    let verdicts = tokio::join!(
+        biased;
+        verifier.verify("demo", 7, &hash, &right),
+        verifier.verify("demo", 7, "damaged", &right),
+        verifier.verify("demo", 7, &hash, &wrong),
+        verifier.verify("other", 7, "damaged", &right),
+    );
+    assert_eq!(verdicts, (Verdict::Right, Verdict::Right, Verdict::Wrong, Verdict::Wrong));
+}
+
 #[tokio::test(start_paused = true)]
 async fn what_is_remembered_is_forgotten_after_a_minute() {
     let verifier = verifier(64);

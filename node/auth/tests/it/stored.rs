@@ -90,6 +90,7 @@ fn passwords_that_remind_of_hashes_are_passwords() {
         "{curly} braces are fine",
         "a$b$c",
         "md5isdead",
+        "note:this-one-is-long-and-has-a-colon",
         "*starred*",
         "!important",
         "!!!",
@@ -99,11 +100,27 @@ fn passwords_that_remind_of_hashes_are_passwords() {
     for password in clear {
         assert_eq!(read(password), Text::Clear, "{password}");
     }
-    for either in ["0123456789abcdef", "5f4dcc3b5aa765d61d8327deb882cf99", "Mypassword123"] {
+    for either in ["0123456789abcdef", "5f4dcc3b5aa765d61d8327deb882cf99", "Mypassword123", "_J9..rasmBYk8r9AiWNc"] {
         assert_eq!(read(either), Text::Either, "{either}");
     }
-    for lock in ["!", "!!", "*", "x", "*LK*", "!Yb3kfO1sXz0aQp8vLw2rTn5mUe7cHd4gJi6oKs9t"] {
+    for lock in ["!", "!!", "*", "x", "!*", "*LK*", "*NP*", "*LOCKED*", "!Yb3kfO1sXz0aQp8vLw2rTn5mUe7cHd4gJi6oKs9t"] {
         assert_eq!(read(lock), Text::Lock, "{lock}");
     }
     assert_eq!(read("$argon2id$v=19$m=19456,t=2"), Text::Known(Kind::Argon2id), "cut off, and said to be");
+}
+
+#[test]
+fn hashes_of_other_grammars_and_cut_ones_are_no_passwords() {
+    let unknown = [
+        "pbkdf2:sha256:260000$Xy1abcDe$9c11f0e5",
+        "scrypt:32768:8:1$Xy1abcDe$9c11f0e5aa",
+        "SHA256:1000:c2FsdA==:aGFzaGhhc2hoYXNo",
+        "5f4dcc3b5aa765d61d8327deb882cf99:Zq",
+        "Zq$5f4dcc3b5aa765d61d8327deb882cf99",
+        "$md5,rounds=5000$GUBv0xjJ$$mSwgIswdjlTY0YxV7HBVm0",
+        "$2a$10$9clPmOyeII1CTgw",
+    ];
+    for hash in unknown {
+        assert_eq!(read(hash), Text::LikeAHash, "{hash}");
+    }
 }

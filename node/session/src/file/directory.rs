@@ -12,6 +12,8 @@ use crate::session::Session;
 pub(crate) struct OpenDirectory {
     pub session: Arc<Session>,
     pub dir: Box<dyn Dir>,
+    /// The user's interrupted uploads, which come first.
+    pub kept: Vec<DirEntry>,
     pub _handle: OwnedSemaphorePermit,
 }
 
@@ -19,6 +21,9 @@ pub(crate) struct OpenDirectory {
 impl OpenDir for OpenDirectory {
     async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, Failure> {
         let work = self.session.begin().await?;
+        if !self.kept.is_empty() {
+            return Ok(self.kept.drain(..max.min(self.kept.len())).collect());
+        }
         self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))
     }
 }

@@ -14,6 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 pub(super) use growth::Growth;
 
 use super::Transfer;
+use super::upload_state::UploadState;
 use crate::files::{Failure, OpenFile};
 use crate::open_inodes::{OpenHere, OpenInode};
 use crate::session::{Change, ReadOnly, Session, Work};
@@ -56,7 +57,7 @@ pub(crate) struct InPlace {
     read: bool,
     /// `None`: opened for reading only.
     writer: Option<Writer>,
-    failed: Mutex<Option<String>>,
+    state: UploadState,
     changed: AtomicBool,
     closed: AtomicBool,
     /// Known once it is closed.
@@ -85,7 +86,7 @@ impl InPlace {
             number,
             read,
             writer,
-            failed: Mutex::new(None),
+            state: UploadState::default(),
             changed: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
@@ -99,11 +100,6 @@ impl InPlace {
 
     fn writer(&self) -> Result<&Writer, Failure> {
         self.writer.as_ref().ok_or_else(|| Failure::Invalid("file is not open for writing".into()))
-    }
-
-    fn note_failure(&self, failure: &Failure) {
-        let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        failed.get_or_insert_with(|| failure.to_string());
     }
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
@@ -136,9 +132,7 @@ impl InPlace {
     }
 
     async fn finish(&self) -> Result<(), Failure> {
-        if let Some(text) = self.failed.lock().unwrap_or_else(PoisonError::into_inner).clone() {
-            return Err(Failure::UploadFailed(text));
-        }
+        self.state.check()?;
         self.session.check()?;
         if self.writer.is_none() {
             return Ok(());
@@ -149,14 +143,15 @@ impl InPlace {
         self.session.before_answer(&work).await
     }
 
-    async fn end(&self, outcome: &Result<(), Failure>) {
+    async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(here) = here {
             let removed = leave(&self.session, &self.file, here, self.changed.load(Ordering::Acquire)).await;
             self.removed.store(removed, Ordering::Release);
         }
         self.session.note_closed(self.number);
-        self.transfer.log(&self.session, self.writer.is_some(), outcome);
+        let written = self.writer.as_ref().map(|_| (&self.file, self.transfer.path()));
+        self.transfer.end(&self.session, written, self.state.status(&outcome), outcome).await
     }
 }
 
@@ -232,11 +227,7 @@ impl OpenFile for InPlace {
     }
 
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
-        let written = self.write_charged(offset, data).await;
-        if let Err(failure) = &written {
-            self.note_failure(failure);
-        }
-        written
+        self.state.note(self.write_charged(offset, data).await)
     }
 
     async fn stat(&self) -> Result<FileStat, Failure> {
@@ -245,27 +236,25 @@ impl OpenFile for InPlace {
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
+        let wanted = self.session.heeded(wanted);
         let work = self.session.begin().await?;
         self.session.authorize_attributes(&self.transfer, &wanted)?;
         if let Some(size) = wanted.size {
             self.resize(&work, size).await?;
         }
         let others = SetStat { size: None, ..wanted };
-        if others == SetStat::default() {
-            return Ok(());
+        if others != SetStat::default() {
+            let change = self.session.begin_change(&work).await?;
+            let done = self.file.writable(&change).set_stat(others, &work.guard).await;
+            done.map_err(|error| self.session.failure(error))?;
         }
-        let change = self.session.begin_change(&work).await?;
-        self.file.writable(&change).set_stat(others, &work.guard).await.map_err(|error| self.session.failure(error))
+        self.session.log_attributes(self.transfer.path(), wanted);
+        Ok(())
     }
 
     async fn sync(&self) -> Result<(), Failure> {
         let work = self.session.begin().await?;
-        let synced = self.file.sync(&work.guard).await.map_err(|error| self.session.failure(error));
-        if let Err(failure) = &synced {
-            // The system tells it only once: CLOSE would hear of nothing.
-            self.note_failure(failure);
-        }
-        synced
+        self.state.note(self.file.sync(&work.guard).await.map_err(|error| self.session.failure(error)))
     }
 
     async fn close(&self) -> Result<(), Failure> {
@@ -274,8 +263,7 @@ impl OpenFile for InPlace {
             return Err(Failure::Invalid("file is closed already".into()));
         }
         let outcome = self.finish().await;
-        self.end(&outcome).await;
-        outcome
+        self.end(outcome).await
     }
 
     fn frees_room(&self) -> bool {
@@ -285,7 +273,7 @@ impl OpenFile for InPlace {
     async fn abandon(&self) {
         let _job = self.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
-            self.end(&Err(Failure::SessionOver("ended without CLOSE".into()))).await;
+            let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
         }
     }
 }

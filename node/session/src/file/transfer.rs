@@ -4,17 +4,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
+use flotilla_model::{FileEvent, FileStatus, FileVerb};
+use flotilla_vfs::{File, NoGuard};
 use tokio::time::Instant;
 
 use crate::files::Failure;
 use crate::path::VPath;
-use crate::session::Session;
+use crate::session::{ReadOnly, Session, Via};
 
 /// Bytes that one handle moved.
 pub(crate) struct Transfer {
     path: VPath,
     /// The folder in which the file was found, where rights differ by folder.
     folder: Option<VPath>,
+    /// It changes a file that had content before, which no client can send again.
+    is_edit: bool,
+    via: Via,
     started: Instant,
     read: AtomicU64,
     written: AtomicU64,
@@ -22,12 +27,26 @@ pub(crate) struct Transfer {
 
 impl Transfer {
     pub fn new(path: VPath, folder: Option<VPath>) -> Self {
-        Transfer { path, folder, started: Instant::now(), read: AtomicU64::new(0), written: AtomicU64::new(0) }
+        Transfer {
+            path,
+            folder,
+            is_edit: false,
+            via: Via::current(),
+            started: Instant::now(),
+            read: AtomicU64::new(0),
+            written: AtomicU64::new(0),
+        }
+    }
+
+    pub fn editing(self, is_edit: bool) -> Self {
+        Transfer { is_edit, ..self }
     }
 
     pub fn note_read(&self, session: &Session, bytes: usize) {
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
-        session.note_downloaded(bytes as u64);
+        if self.via != Via::Command {
+            session.note_downloaded(bytes as u64);
+        }
     }
 
     pub fn note_written(&self, session: &Session, bytes: usize) {
@@ -56,24 +75,54 @@ impl Transfer {
         }
     }
 
+    /// Tells of its end, and returns what the client is to hear. `written`: the file of an upload, and where it is.
+    pub async fn end(
+        &self,
+        session: &Session,
+        written: Option<(&ReadOnly<impl File + ?Sized>, &VPath)>,
+        status: FileStatus,
+        outcome: Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if self.via == Via::Command {
+            return outcome;
+        }
+        let mut event = match written {
+            Some((_, path)) => session.event(FileVerb::Upload, self.via, Some(path)),
+            None => session.event(FileVerb::Download, self.via, Some(&self.path)),
+        };
+        event.size = if written.is_some() { &self.written } else { &self.read }.load(Ordering::Relaxed);
+        (event.status, event.elapsed_ms) = (status, self.started.elapsed().as_millis() as u64);
+        self.log(session, &event, &outcome);
+        if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
+            event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
+        }
+        let told = session.tell(event).await;
+        if let (Err(Failure::RefusedByHook), Some((file, path))) = (&told, written.filter(|_| !self.is_edit)) {
+            // The hook may have moved it away itself.
+            let _ = session.take_back(path, file.inode()).await;
+        }
+        outcome.and(told)
+    }
+
     /// One line per transfer, in the sender that its direction has.
-    pub fn log(&self, session: &Session, for_writing: bool, outcome: &Result<(), Failure>) {
-        let (sender, size) = if for_writing { ("Upload", &self.written) } else { ("Download", &self.read) };
+    fn log(&self, session: &Session, event: &FileEvent, outcome: &Result<(), Failure>) {
         let connection = session.connection();
         let error = outcome.as_ref().err().map(ToString::to_string);
         tracing::info!(
-            sender,
+            sender = session.sender(event.verb),
             local_addr = %connection.local(),
             remote_addr = %connection.remote(),
-            elapsed_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            size_bytes = size.load(Ordering::Relaxed),
+            elapsed_ms = event.elapsed_ms,
+            size_bytes = event.size,
             username = %session.username(),
+            file_path = session.file_path(&self.path),
             virtual_path = self.path.shown(),
             connection_id = %session.id(),
-            protocol = connection.protocol(),
+            protocol = event.protocol,
             error,
             "transfer"
         );
+        let sender = if event.verb == FileVerb::Upload { "Upload" } else { "Download" };
         let result = if error.is_some() { "failed" } else { "ok" };
         metrics::counter!("flotilla_transfers_total", "sender" => sender, "result" => result).increment(1);
     }

@@ -1,41 +1,55 @@
 //! An upload: staged, charged by its largest size, published by its first CLOSE (`docs/protocol.md` 8.2, 8.3). Its handles share it.
 
+mod end;
+mod note;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use flotilla_vfs::{FileStat, InodeName, SetStat, Staged, VfsError, VfsResult};
+use flotilla_model::UploadTarget;
+use flotilla_vfs::{FileStat, InodeName, SetStat, Staged, VfsResult};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
+use tokio_util::sync::CancellationToken;
 
 use super::in_place::{Growth, end_of, leave, resize};
+use super::upload_room::{Place, UploadRoom};
+use super::upload_state::UploadState;
+use super::written::Written;
 use crate::files::Failure;
-use crate::ledger::Charge;
 use crate::open_inodes::{OpenHere, OpenInode};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, ReadOnly, Session, Work};
+use crate::session::{Change, ReadOnly, Session, Work, target_of};
+use note::Note;
 
 enum Phase {
     Staged,
     /// Goes on in place.
     Published(Arc<OpenInode>),
-    /// Nothing was or will be stored.
-    Failed(String),
+    /// Nothing was or will be stored. `UploadState` says why.
+    Discarded,
 }
 
 pub(crate) struct Upload {
     staged: ReadOnly<dyn Staged>,
-    charge: Charge,
+    room: UploadRoom,
+    written: Mutex<Written>,
+    /// Locked while the log is told about it.
+    note: AsyncMutex<Note>,
+    /// It is published, discarded or kept.
+    unstaged: CancellationToken,
     /// Writes share it; what changes the whole file, publishes or discards it has it alone.
     phase: RwLock<Phase>,
     /// The largest size while staged.
     size: AtomicU64,
+    /// It began with the content of a stored file.
+    pub(super) is_version: AtomicBool,
     /// Room is held for what was announced at OPEN and is not written yet.
     is_ahead: AtomicBool,
     /// Appends come one after another, so that each finds the end that the last one made.
     appending: AsyncMutex<()>,
-    /// Why something was not synced. The system tells that only once, and all handles share one descriptor.
-    unsynced: OnceLock<String>,
+    pub(super) state: UploadState,
     /// Open handles; it begins with one.
     handles: AtomicUsize,
     /// Whether it was written to after it was published.
@@ -48,15 +62,20 @@ pub(crate) struct Upload {
 
 impl Upload {
     /// `announced`: the size that is charged already.
-    pub fn new(staged: Arc<dyn Staged>, charge: Charge, announced: u64) -> Arc<Self> {
+    pub fn new(staged: ReadOnly<dyn Staged>, room: UploadRoom, announced: u64) -> Arc<Self> {
+        let (size, note) = room.resumed().map_or((0, Note::NotYet), |length| (length, Note::Confirmed));
         Arc::new(Upload {
-            staged: ReadOnly::new(staged),
-            charge,
+            staged,
+            room,
+            written: Mutex::new(Written::new(size)),
+            note: AsyncMutex::new(note),
+            unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
-            size: AtomicU64::new(0),
+            size: AtomicU64::new(size),
+            is_version: AtomicBool::new(false),
             is_ahead: AtomicBool::new(announced > 0),
             appending: AsyncMutex::new(()),
-            unsynced: OnceLock::new(),
+            state: UploadState::default(),
             handles: AtomicUsize::new(1),
             changed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
@@ -64,9 +83,24 @@ impl Upload {
         })
     }
 
+    /// A version has the size of its base before any write.
+    pub fn inherit(&self, size: u64) {
+        self.size.store(size, Ordering::Release);
+        self.is_version.store(size > 0, Ordering::Release);
+    }
+
     /// Parent inode, and path relative to the root.
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.staged.target()
+    }
+
+    pub fn noted_target(&self) -> UploadTarget {
+        let (folder, path) = self.target();
+        target_of(folder, &VPath::from_storage(path))
+    }
+
+    fn written(&self) -> MutexGuard<'_, Written> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn staged(&self) -> &ReadOnly<dyn Staged> {
@@ -74,7 +108,7 @@ impl Upload {
     }
 
     pub async fn write(&self, session: &Session, offset: u64, data: Bytes, append: bool) -> Result<(), Failure> {
-        let work = session.begin().await?;
+        let work = self.state.note(session.begin().await)?;
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
             let _ = self.close(session, &work).await;
@@ -84,8 +118,8 @@ impl Upload {
         } else {
             self.write_at(session, &work, offset, data).await
         };
-        match written {
-            Err(failure) if !matches!(failure, Failure::UploadFailed(_)) => {
+        match self.state.note(written) {
+            Err(failure) if !matches!(failure, Failure::UploadFailed(_) | Failure::SessionOver(_)) => {
                 self.fail(session, &failure.to_string()).await;
                 Err(failure)
             }
@@ -93,9 +127,13 @@ impl Upload {
         }
     }
 
-    async fn write_at(&self, session: &Session, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
+    pub async fn write_at(&self, session: &Session, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
         let end = end_of(offset, data.len() as u64)?;
         session.check_size(end)?;
+        // It makes no file longer, so it must not be charged as if it did.
+        if data.is_empty() {
+            return self.state.check();
+        }
         let change = session.begin_change(work).await?;
         let phase = loop {
             let phase = self.phase.read().await;
@@ -104,10 +142,10 @@ impl Upload {
             }
             drop(phase);
             let _no_write_runs = self.phase.write().await;
-            self.give_back_old_room();
+            self.give_back_old_room().await;
         };
         match &*phase {
-            Phase::Failed(text) => Err(Failure::UploadFailed(text.clone())),
+            Phase::Discarded => self.state.check(),
             Phase::Staged => {
                 self.charge_to(session, work, end).await?;
                 self.staged
@@ -116,6 +154,7 @@ impl Upload {
                     .await
                     .map_err(|error| session.failure(error))?;
                 self.size.fetch_max(end, Ordering::AcqRel);
+                self.written().add(offset, end);
                 Ok(())
             }
             Phase::Published(inode) => {
@@ -143,18 +182,18 @@ impl Upload {
     /// Whether growing to `end` would use room that was granted ahead under another limit (4.4).
     fn holds_old_room(&self, end: u64) -> bool {
         let grows_ahead = self.is_ahead.load(Ordering::Acquire) && end > self.size.load(Ordering::Acquire);
-        grows_ahead && self.charge.is_outdated()
+        grows_ahead && self.room.charge.is_outdated()
     }
 
     /// So that it is asked for anew. While no write runs.
-    fn give_back_old_room(&self) {
+    async fn give_back_old_room(&self) {
         if self.is_ahead.swap(false, Ordering::AcqRel) {
-            self.charge.lower_to(self.size.load(Ordering::Acquire), 1);
+            self.room.lower_to(self.size.load(Ordering::Acquire)).await;
         }
     }
 
     async fn charge_to(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
-        session.raise_to(work, &self.charge, size, 1).await
+        self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await
     }
 
     /// Attributes; a new size of a staged file is charged or given back exactly, since nobody else sees the file.
@@ -174,7 +213,7 @@ impl Upload {
         if let Some(size) = wanted.size {
             session.check_size(size)?;
             match &*phase {
-                Phase::Failed(text) => return Err(Failure::UploadFailed(text.clone())),
+                Phase::Discarded => return self.state.check(),
                 Phase::Staged => self.resize_staged(session, &change, size).await?,
                 Phase::Published(inode) => {
                     self.changed.store(true, Ordering::Release);
@@ -192,9 +231,14 @@ impl Upload {
     async fn resize_staged(&self, session: &Session, change: &Change<'_>, size: u64) -> Result<(), Failure> {
         let largest = size.max(self.size.load(Ordering::Acquire));
         if self.holds_old_room(largest) {
-            self.give_back_old_room();
+            self.give_back_old_room().await;
         }
         self.charge_to(session, change, largest).await?;
+        if size < largest {
+            self.forget_note(session).await?;
+        }
+        let _shrinks = self.room.resumed().filter(|stored| size < *stored).map(|_| change.account.shrinking());
+        self.room.shrink_resumed(size);
         let wanted = SetStat { size: Some(size), ..SetStat::default() };
         let done = self.staged.writable(change).set_stat(wanted, &change.guard).await;
         let now = match &done {
@@ -202,7 +246,7 @@ impl Upload {
             Err(_) => self.staged.fstat(&change.guard).await.map_or(largest, |stat| stat.size),
         };
         self.size.store(now, Ordering::Release);
-        self.charge.lower_to(now, 1);
+        self.room.lower_to(now).await;
         done.map_err(|error| session.failure(error))
     }
 
@@ -210,116 +254,8 @@ impl Upload {
         self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))
     }
 
-    /// The upload failed: the staged file goes at once and its room is given back, since others may wait for it. `false`: it was
-    /// published or discarded before.
-    pub async fn fail(&self, session: &Session, text: &str) -> bool {
-        self.charge.fail();
-        let mut phase = self.phase.write().await;
-        let is_staged = matches!(*phase, Phase::Staged);
-        if is_staged {
-            *phase = Phase::Failed(text.to_owned());
-            self.discard(session).await;
-        }
-        is_staged
-    }
-
-    /// The staged file is unlinked before its room is free.
-    async fn discard(&self, session: &Session) {
-        session.remove_upload(self);
-        match self.staged.discard().await {
-            Ok(()) => self.charge.give_back(),
-            Err(error) => {
-                // It stays charged, and the account wants a scan.
-                tracing::error!(sender = "upload", %error, "staged file could not be removed");
-                self.charge.publish();
-                if let Ok(account) = session.account() {
-                    account.mark();
-                }
-            }
-        }
-    }
-
-    /// The session ended: what is not published is discarded.
-    pub async fn abandon(&self, session: &Session) {
-        self.fail(session, "the session ended before CLOSE").await;
-    }
-
-    /// A CLOSE: the first one publishes. OK means stored (P5).
-    pub async fn close(&self, session: &Session, work: &Work) -> Result<(), Failure> {
-        let change = session.begin_change(work).await?;
-        let mut phase = self.phase.write().await;
-        if let Some(text) = self.unsynced.get() {
-            return Err(Failure::UploadFailed(text.clone()));
-        }
-        match &*phase {
-            Phase::Failed(text) => return Err(Failure::UploadFailed(text.clone())),
-            Phase::Published(_) => return self.sync_published(session, work).await,
-            Phase::Staged => {}
-        }
-        // What was announced at OPEN and not written is not stored.
-        self.charge.lower_to(self.size.load(Ordering::Acquire), 1);
-        // Before anybody can find and remove it.
-        let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
-        // A file that came to the name since OPEN is replaced only by who may overwrite.
-        let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
-        let measuring = change.account.measuring();
-        match self.staged.writable(&change).publish(session.services.config.durability, &guard).await {
-            Ok(caught) => {
-                *phase = self.published(session, here);
-                drop(phase);
-                if let Some(caught) = caught {
-                    session.credit(change.account, measuring, caught).await;
-                }
-                session.before_answer(work).await
-            }
-            Err(error) if self.staged.is_published() => {
-                change.account.mark();
-                *phase = self.published(session, here);
-                let (caught, error) = match error {
-                    VfsError::Taken { caught, after } => (Some(caught), *after),
-                    error => (None, error),
-                };
-                let _ = self.unsynced.set(error.to_string());
-                drop(phase);
-                if let Some(caught) = caught {
-                    session.credit(change.account, measuring, caught).await;
-                }
-                Err(session.failure(error))
-            }
-            Err(error) => {
-                if matches!(error, VfsError::IsDirectory) {
-                    // A folder may have been caught and put back.
-                    drop(change.account.moving());
-                }
-                let failure = session.failure(error);
-                *phase = Phase::Failed(failure.to_string());
-                self.discard(session).await;
-                Err(failure)
-            }
-        }
-    }
-
-    fn published(&self, session: &Session, here: OpenHere) -> Phase {
-        self.charge.publish();
-        session.remove_upload(self);
-        let inode = Arc::clone(here.inode());
-        inode.found(self.size.load(Ordering::Acquire));
-        inode.made_here();
-        *self.here.lock().unwrap_or_else(PoisonError::into_inner) = Some(here);
-        Phase::Published(inode)
-    }
-
-    async fn sync_published(&self, session: &Session, work: &Work) -> Result<(), Failure> {
-        self.note_lost(session, self.staged.flush(session.services.config.durability, &work.guard).await)?;
-        session.before_answer(work).await
-    }
-
-    /// The storage tells only once of what it lost.
     fn note_lost(&self, session: &Session, synced: VfsResult<()>) -> Result<(), Failure> {
-        if let Err(error) = &synced {
-            let _ = self.unsynced.set(error.to_string());
-        }
-        synced.map_err(|error| session.failure(error))
+        self.state.note(synced.map_err(|error| session.failure(error)))
     }
 
     /// As a client asks for it. What it finds lost no CLOSE may answer with OK: none is under way meanwhile.
@@ -345,8 +281,8 @@ impl Upload {
     /// A handle has gone; with the last one the charge ends. All that it held was published or given back.
     pub async fn remove_handle(&self, session: &Session) {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.charge.publish();
-            self.charge.give_back();
+            self.room.charge.publish();
+            self.room.charge.give_back();
             let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(here) = here {
                 let removed = leave(session, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
@@ -366,6 +302,10 @@ impl Upload {
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
+        if self.room.borrows().await {
+            return Err(Failure::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
+        }
+        self.forget_note(session).await?;
         let renamed = self.staged.retarget(to.as_bytes(), &rights.guard()).await;
         renamed.map(|()| true).map_err(|error| session.failure(error))
     }

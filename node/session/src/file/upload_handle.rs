@@ -1,7 +1,7 @@
 //! A handle on an upload. The first CLOSE of one that writes publishes; the others go on in place.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,7 +18,6 @@ pub(crate) struct UploadHandle {
     upload: Arc<Upload>,
     number: u64,
     flags: OpenFlags,
-    failed: Mutex<Option<String>>,
     closed: AtomicBool,
     transfer: Transfer,
     _handle: OwnedSemaphorePermit,
@@ -33,13 +32,12 @@ impl UploadHandle {
         flags: OpenFlags,
         handle: OwnedSemaphorePermit,
     ) -> Arc<dyn OpenFile> {
-        let number = session.next_handle();
+        let (number, transfer) = (session.next_handle(), transfer.editing(upload.is_version.load(Ordering::Acquire)));
         let open: Arc<dyn OpenFile> = Arc::new(UploadHandle {
             session: Arc::clone(&session),
             upload,
             number,
             flags,
-            failed: Mutex::new(None),
             closed: AtomicBool::new(false),
             transfer,
             _handle: handle,
@@ -52,26 +50,22 @@ impl UploadHandle {
         if held { Ok(()) } else { Err(Failure::Invalid(format!("file is not open for {what}"))) }
     }
 
-    fn note_failure(&self, failure: &Failure) {
-        let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        failed.get_or_insert_with(|| failure.to_string());
-    }
-
     async fn finish(&self) -> Result<(), Failure> {
         if !self.flags.write {
             return self.session.check();
         }
-        if let Some(text) = self.failed.lock().unwrap_or_else(PoisonError::into_inner).clone() {
-            return Err(Failure::UploadFailed(text));
-        }
         let work = self.session.begin().await?;
-        self.upload.close(&self.session, &work).await
+        self.upload.close(&self.session, &work).await?;
+        self.session.store_late_attributes(&work, &self.upload).await;
+        Ok(())
     }
 
-    async fn end(&self, outcome: &Result<(), Failure>) {
+    async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         self.session.note_closed(self.number);
         self.upload.remove_handle(&self.session).await;
-        self.transfer.log(&self.session, self.flags.write, outcome);
+        let path = crate::VPath::from_storage(self.upload.target().1);
+        let written = self.flags.write.then(|| (self.upload.staged(), &path));
+        self.transfer.end(&self.session, written, self.upload.state.status(&outcome), outcome).await
     }
 }
 
@@ -105,12 +99,9 @@ impl OpenFile for UploadHandle {
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
-        let written = self.upload.write(&self.session, offset, data, self.flags.append).await;
-        match &written {
-            Ok(()) => self.transfer.note_written(&self.session, len),
-            Err(failure) => self.note_failure(failure),
-        }
-        written
+        self.upload.write(&self.session, offset, data, self.flags.append).await?;
+        self.transfer.note_written(&self.session, len);
+        Ok(())
     }
 
     async fn stat(&self) -> Result<FileStat, Failure> {
@@ -119,10 +110,13 @@ impl OpenFile for UploadHandle {
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
+        let wanted = self.session.heeded(wanted);
         self.demand(self.flags.write, "writing")?;
         let work = self.session.begin().await?;
         self.session.authorize_attributes(&self.transfer, &wanted)?;
-        self.upload.set_stat(&self.session, &work, wanted).await
+        self.upload.set_stat(&self.session, &work, wanted).await?;
+        self.session.log_attributes(self.transfer.path(), wanted);
+        Ok(())
     }
 
     async fn sync(&self) -> Result<(), Failure> {
@@ -137,12 +131,13 @@ impl OpenFile for UploadHandle {
             return Err(Failure::Invalid("file is closed already".into()));
         }
         let outcome = self.finish().await;
-        if let Err(failure) = &outcome {
-            // What could not be published has no handle any more; a published one is not touched by this.
-            self.upload.fail(&self.session, &failure.to_string()).await;
+        // What could not be published has no handle any more; a published one is not touched by this.
+        match &outcome {
+            Ok(()) => {}
+            Err(Failure::SessionOver(_)) => self.upload.abandon(&self.session).await,
+            Err(failure) => _ = self.upload.fail(&self.session, &failure.to_string()).await,
         }
-        self.end(&outcome).await;
-        outcome
+        self.end(outcome).await
     }
 
     fn frees_room(&self) -> bool {
@@ -155,7 +150,7 @@ impl OpenFile for UploadHandle {
             if self.flags.write {
                 self.upload.abandon(&self.session).await;
             }
-            self.end(&Err(Failure::SessionOver("ended without CLOSE".into()))).await;
+            let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
         }
     }
 }

@@ -1,172 +1,167 @@
 //! What one upload holds of its account's room: raised before the write, published or given back after.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use flotilla_model::Amount;
+use flotilla_book::{Action, Event, QuotaRefused, Want};
+use flotilla_model::{Amount, Limits, LogIndex};
 use flotilla_vfs::GuardRef;
+use tokio::time::{Instant, sleep};
 
-use super::QuotaRefused;
-use super::account::Seat;
+use super::seat::Seat;
 
-/// The room that one upload holds. End it with `publish` or `give_back`; one that is dropped while it holds room counts as stored, and marks.
+/// How often a waiting request looks at its guard.
+const GUARD_EVERY: Duration = Duration::from_millis(100);
+/// A request waits no longer than this beyond its 10 s, whatever the log says.
+const GRACE: Duration = Duration::from_secs(20);
+
+/// The room that one upload holds. End it with `give_back`. One that is dropped while it holds room counts as stored, and marks.
 pub struct Charge {
     seat: Arc<Seat>,
-    number: u64,
-    ended: AtomicBool,
-    /// One ask of an upload at a time: writes that come meanwhile find what it brought.
+    upload: u64,
+    /// An upload has one ask at a time. Writes that come meanwhile find what it brought.
     asking: tokio::sync::Mutex<()>,
 }
 
 impl Charge {
     pub(super) fn new(seat: Arc<Seat>) -> Self {
-        let number = seat.book.lock().begin_holding();
-        Charge { seat, number, ended: AtomicBool::new(false), asking: tokio::sync::Mutex::new(()) }
+        let upload = seat.driver.number();
+        seat.driver.on(Event::Begin(upload));
+        Charge { seat, upload, asking: tokio::sync::Mutex::new(()) }
     }
 
-    /// Charges this much more if it can be done here and now. `false`: nothing was charged, use `raise`.
+    /// Charges this much more if the room is here. `false`: nothing was charged, use `raise`.
     pub fn try_raise(&self, bytes: u64, files: u64) -> bool {
-        let spent = self.seat.book.try_spend(self.number, || self.seat.limits(), Amount::of(bytes, files));
-        if spent {
-            self.seat.ask_ahead_if_low();
-        }
-        spent
+        self.try_charge(Want::More(Amount::of(bytes, files)))
     }
 
-    /// Charges this much more; waits for room if it must, about 10 s at most. A refusal is final for a staged upload: discard the
-    /// staged file at once, then `give_back`: others wait for its room.
+    /// Charges this much more, and waits for room about 10 s at most. A refusal is final for a staged upload: discard the
+    /// staged file at once, then `give_back`, since others wait for its room.
     pub async fn raise(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaRefused> {
-        if self.try_raise(bytes, files) {
-            return Ok(());
-        }
-        let want = Amount::of(bytes, files);
-        let _one_at_a_time = self.asking.lock().await;
-        if let Some(text) = self.refused() {
-            return Err(QuotaRefused::Exceeded(text));
-        }
-        if self.try_raise(bytes, files) {
-            return Ok(());
-        }
-        self.ask(want, guard).await
+        self.charge(Want::More(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Charges up to this total. For staged uploads, where the total is the largest size written so far and 1 file.
+    /// Charges up to this total. That of a staged upload is its largest size and 1 file.
     pub fn try_raise_to(&self, bytes: u64, files: u64) -> bool {
-        let spent = self.seat.book.try_spend_to(self.number, || self.seat.limits(), Amount::of(bytes, files));
-        if spent {
-            self.seat.ask_ahead_if_low();
-        }
-        spent
+        self.try_charge(Want::Total(Amount::of(bytes, files)))
     }
 
     pub async fn raise_to(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaRefused> {
-        if self.try_raise_to(bytes, files) {
+        self.charge(Want::Total(Amount::of(bytes, files)), false, guard).await
+    }
+
+    /// As `raise_to`, but only with room that is free now. After `false` the log recalls what nodes have not spent.
+    pub async fn raise_if_free(&self, bytes: u64, files: u64, guard: &GuardRef) -> bool {
+        self.charge(Want::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
+    }
+
+    /// Takes what the log has lent at this index.
+    pub fn take_loan(&self, limits: Limits, amount: Amount, index: LogIndex) {
+        self.seat.driver.on(Event::Lent { upload: self.upload, limits, amount, index });
+    }
+
+    fn try_charge(&self, want: Want) -> bool {
+        let mut turn = self.seat.driver.lock();
+        let actions = turn.on(Event::Raise { upload: self.upload, want, limits: self.seat.limits() });
+        if let Some(&Action::RunsLow(limits)) = actions.last() {
+            turn.on(Event::AskAhead { spender: &self.seat.spender, limits });
+        }
+        actions.contains(&Action::Charged)
+    }
+
+    async fn charge(&self, want: Want, hurries: bool, guard: &GuardRef) -> Result<(), QuotaRefused> {
+        if self.try_charge(want) {
             return Ok(());
         }
         let _one_at_a_time = self.asking.lock().await;
-        if let Some(text) = self.refused() {
-            return Err(QuotaRefused::Exceeded(text));
+        let (driver, upload) = (&self.seat.driver, self.upload);
+        driver.lease.check().map_err(|_| QuotaRefused::Stopped)?;
+        let _asks = Asking(self);
+        let decision = {
+            let mut turn = driver.lock();
+            let decision = turn.expect_decision(upload);
+            turn.on(Event::Ask { upload, want, spender: &self.seat.spender, state: &driver.inner.cluster.state() });
+            if hurries {
+                turn.on(Event::Hurry(upload));
+            }
+            decision
+        };
+        tokio::select! {
+            biased;
+            decided = decision => decided.unwrap_or(Err(QuotaRefused::Stopped)),
+            why = self.lose_patience(guard) => Err(why),
         }
-        if self.try_raise_to(bytes, files) {
-            return Ok(());
-        }
-        // From here on nothing else is charged to this upload until the ask is over, so the difference stays what it is.
-        self.seat.book.set_asking(self.number, true);
-        let more = (Amount::of(bytes, files) - self.held()).at_least_zero();
-        let asked = if more.is_zero() { Ok(()) } else { self.seat.ask(self.number, more, guard).await };
-        self.seat.book.set_asking(self.number, false);
-        asked
     }
 
-    async fn ask(&self, want: Amount, guard: &GuardRef) -> Result<(), QuotaRefused> {
-        self.seat.book.set_asking(self.number, true);
-        let asked = self.seat.ask(self.number, want, guard).await;
-        self.seat.book.set_asking(self.number, false);
-        asked
+    /// Tells the book how the wait goes, and returns when it makes no sense any more.
+    async fn lose_patience(&self, guard: &GuardRef) -> QuotaRefused {
+        let (driver, upload) = (&self.seat.driver, self.upload);
+        let (patience, mut begun) = (driver.inner.config.wait_for_room, None);
+        while guard.check().is_ok() && !driver.lease.is_dead() && !driver.inner.stop.is_cancelled() {
+            let changed = driver.changed.notified();
+            if driver.lock().book().is_waiting(upload) {
+                let waited = begun.get_or_insert_with(Instant::now).elapsed();
+                if waited >= patience + GRACE {
+                    return QuotaRefused::Unavailable("no decision about room in time".into());
+                }
+                let (time_over, buffer_full) = (waited >= patience, self.seat.progress.is_stuck());
+                driver.on(Event::Impatient { upload, time_over, buffer_full });
+            }
+            tokio::select! {
+                () = changed => {}
+                () = sleep(GUARD_EVERY) => {}
+            }
+        }
+        QuotaRefused::Stopped
     }
 
     /// Gives back what is held beyond this total: a staged file was made shorter.
     pub fn lower_to(&self, bytes: u64, files: u64) {
-        let mut pages = self.seat.book.lock();
-        let held = pages.holdings.get(&self.number).map_or(Amount::ZERO, |holding| holding.room());
-        let over = (held - Amount::of(bytes, files)).at_least_zero();
-        if over.is_zero() {
-            return;
-        }
-        pages.give_back(self.number, over);
-        drop(pages);
-        self.seat.due();
+        self.seat.driver.on(Event::Lower { upload: self.upload, total: Amount::of(bytes, files) });
     }
 
     /// Whether some of what is held was granted under limits under which its user may spend no more.
     pub fn is_outdated(&self) -> bool {
-        let pages = self.seat.book.lock();
-        let (Some(limits), Some(holding)) = (self.seat.limits(), pages.holdings.get(&self.number)) else {
-            return false;
-        };
-        holding.held.keys().any(|tag| !tag.is_some_and(|tag| limits.may_spend(tag)))
+        let turn = self.seat.driver.lock();
+        self.seat.limits().is_some_and(|limits| turn.book().is_outdated(self.upload, limits))
     }
 
-    /// What is held now.
     pub fn held(&self) -> Amount {
-        self.seat.book.lock().holdings.get(&self.number).map_or(Amount::ZERO, |holding| holding.room())
+        self.seat.driver.lock().book().held(self.upload)
     }
 
-    /// The text of an earlier refusal.
-    pub fn refused(&self) -> Option<String> {
-        let pages = self.seat.book.lock();
-        let holding = pages.holdings.get(&self.number)?;
-        holding.refused.as_ref().map(|(_, shortage)| shortage.to_string())
-    }
-
-    /// The upload failed for another reason and will be discarded: those who wait count on its room.
+    /// The upload will be discarded, so waiters may count on its room.
     pub fn fail(&self) {
-        let mut pages = self.seat.book.lock();
-        if let Some(holding) = pages.holdings.get_mut(&self.number) {
-            holding.failed = true;
-            pages.answer_stale = true;
-        }
-        drop(pages);
-        self.seat.inner.touch(self.seat.book.key.account);
+        self.seat.driver.on(Event::Fail(self.upload));
     }
 
-    /// What is held is stored from now on. The charge can go on (in-place writes after the first CLOSE).
+    /// What is held is stored from now on. The charge can go on.
     pub fn publish(&self) {
-        self.seat.book.lock().publish(self.number);
-        self.seat.due();
+        self.seat.driver.on(Event::Publish(self.upload));
     }
 
-    /// The staged file is gone: everything held is free again. The charge is over.
+    /// The staged file is gone, so everything held is free again. The charge is over.
     pub fn give_back(&self) {
-        let mut pages = self.seat.book.lock();
-        let held = pages.holdings.get(&self.number).map_or(Amount::ZERO, |holding| holding.room());
-        pages.give_back(self.number, held);
-        drop(pages);
-        self.end();
-    }
-
-    fn end(&self) {
-        if self.ended.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        self.seat.book.lock().end(self.number);
-        self.seat.book.changed.notify_waiters();
-        self.seat.due();
+        self.seat.driver.on(Event::End(self.upload));
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        if self.ended.load(Ordering::Acquire) {
-            return;
+        let mut turn = self.seat.driver.lock();
+        if !turn.book().held(self.upload).is_zero() {
+            turn.on(Event::Publish(self.upload));
+            turn.on(Event::Mark);
         }
-        let mut pages = self.seat.book.lock();
-        let held = pages.holdings.get(&self.number).is_some_and(|holding| !holding.room().is_zero());
-        if held {
-            pages.publish(self.number);
-            pages.mark = true;
-        }
-        drop(pages);
-        self.end();
+        turn.on(Event::End(self.upload));
+    }
+}
+
+/// Withdraws an ask that is undecided when its asker goes.
+struct Asking<'a>(&'a Charge);
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        self.0.seat.driver.lock().withdraw(self.0.upload);
     }
 }

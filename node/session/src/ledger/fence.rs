@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::command::{AccountCommand, Fenced, SettleDead};
-use flotilla_model::{Account, Amount, Epoch, NodeId, State};
+use flotilla_model::{Account, Amount, Epoch, NodeId, Root, State, Username};
 use flotilla_vfs::{GuardRef, Storage, VfsError, VfsResult};
 use tokio::task::JoinHandle;
 
@@ -12,22 +12,38 @@ use super::Inner;
 use super::account::AccountHandle;
 
 /// A fence on its way to the log.
-type Told = JoinHandle<Option<flotilla_cluster::Submitted>>;
+type Told = JoinHandle<Option<flotilla_model::Reply>>;
 
 impl AccountHandle {
     /// Before every change on the storage. Fast when no epoch has ended since the last call; else ends the staging folders of dead
     /// epochs of this account, so that nothing late of theirs can replace what is stored from here on.
     pub async fn before_change(&self, guard: &GuardRef) -> VfsResult<()> {
-        let ends = self.seat.inner.ends.load(Ordering::Acquire);
-        if self.seat.fenced_at.load(Ordering::Acquire) == ends {
+        let ends = self.seat.driver.inner.ends.load(Ordering::Acquire);
+        if self.fenced_at.load(Ordering::Acquire) == ends {
             return Ok(());
         }
-        let inner = &self.seat.inner;
+        self.fence_now(guard).await?;
+        self.fenced_at.store(ends, Ordering::Release);
+        Ok(())
+    }
+
+    /// Fences every epoch that the visible state knows to be dead.
+    pub(crate) async fn fence_now(&self, guard: &GuardRef) -> VfsResult<()> {
+        let inner = &self.seat.driver.inner;
         let state = inner.cluster.state();
-        if let Some(row) = state.account(self.seat.book.key.account) {
-            inner.clear_ended(&state, row, guard).await?;
+        if let Some(row) = state.account(self.seat.driver.key.account) {
+            inner.clear_ended(&state, row, Some(&self.seat.spender.username), guard).await?;
         }
-        self.seat.fenced_at.store(ends, Ordering::Release);
+        Ok(())
+    }
+}
+
+impl super::Ledger {
+    /// Returns when the log knows that the dead epochs of a home's account are fenced.
+    pub(crate) async fn fence_ended(&self, home: &Root, guard: &GuardRef) -> VfsResult<()> {
+        let state = self.inner.cluster.state();
+        let Some(row) = state.account_by_root(home) else { return Ok(()) };
+        futures::future::join_all(self.inner.clear_ended(&state, row, None, guard).await?).await;
         Ok(())
     }
 }
@@ -36,7 +52,7 @@ impl Inner {
     /// The account's storage, which has just been found to be this cluster's (8.1): in another folder nothing is
     /// touched nor counted.
     pub(super) async fn storage_of(&self, row: &Account) -> VfsResult<Arc<dyn Storage>> {
-        let found = self.storages.usable(&row.root.storage).await?;
+        let found = self.storages.of(&row.root, None).await?;
         Ok(Arc::clone(&found.storage))
     }
 
@@ -45,9 +61,10 @@ impl Inner {
         self: &Arc<Self>,
         state: &State,
         row: &Account,
+        by: Option<&Username>,
         guard: &GuardRef,
     ) -> VfsResult<Vec<Told>> {
-        let storage = self.storage_of(row).await?;
+        let storage = Arc::clone(&self.storages.of(&row.root, by).await?.storage);
         let told = self.fence_all(&*storage, state, row, guard).await?;
         self.sweep(&*storage, state, row, guard).await?;
         Ok(told)
@@ -65,11 +82,12 @@ impl Inner {
         let dead: Vec<(NodeId, Epoch)> = unfenced.map(|(node, epoch, _)| (node, epoch)).collect();
         let mut told = Vec::new();
         for (node, epoch) in dead {
-            storage.fence(row.id.0, epoch.0, guard).await?;
+            super::parts::rescue(storage, state, row.id, epoch, guard).await?;
+            storage.fence(row.root.path(), row.id.0, epoch.0, guard).await?;
             tracing::info!(sender = "fence", account = row.id.0, node = node.0, epoch = epoch.0, "dead epoch fenced");
             let command = AccountCommand::Fenced(Fenced { account: row.id, node, epoch });
             let inner = Arc::clone(self);
-            told.push(self.runtime.spawn(async move { inner.submit_plain("fenced", command).await }));
+            told.push(self.runtime.spawn(async move { inner.submit_plain(command).await }));
         }
         Ok(told)
     }
@@ -82,12 +100,12 @@ impl Inner {
         let held: Vec<u64> = row.holders.keys().map(|(_, epoch)| epoch.0).collect();
         // An epoch is the index of its registration: of later ones this node has not heard yet.
         let is_over = move |epoch: u64| epoch <= known && !alive.contains(&epoch) && !held.contains(&epoch);
-        let left = storage.sweep(row.id.0, Box::new(is_over), guard).await?;
+        let left = storage.sweep(row.root.path(), row.id.0, Box::new(is_over), guard).await?;
         if let Some(epoch) = left.first() {
             self.mark_for_ended(row, Epoch(*epoch)).await?;
         }
         for epoch in left {
-            storage.fence(row.id.0, epoch, guard).await?;
+            storage.fence(row.root.path(), row.id.0, epoch, guard).await?;
         }
         Ok(())
     }
@@ -95,11 +113,11 @@ impl Inner {
     /// A scan may have counted what lies in an ended epoch's folder while the epoch was alive. The log knows before it
     /// is gone, whatever ends this node then. A settlement of an epoch that has no row any more changes no number, it
     /// marks (7.1).
-    async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
+    pub(super) async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
         let (account, node) = (row.id, self.cluster.node());
         let late = SettleDead { account, node, epoch, since: 0, total: Amount::ZERO, credits: Vec::new(), mark: true };
-        let told = self.submit_plain("settle_dead", AccountCommand::SettleDead(late)).await;
-        let is_marked = told.is_some_and(|submitted| submitted.reply.is_ok());
+        let told = self.submit_plain(AccountCommand::SettleDead(late)).await;
+        let is_marked = told.is_some_and(|reply| reply.is_ok());
         let unmarked = || VfsError::Io(std::io::Error::other("the log could not be told that a scan is wanted"));
         if is_marked { Ok(()) } else { Err(unmarked()) }
     }

@@ -4,12 +4,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flotilla_book::{BookKey, Event, FIRST_AHEAD};
 use flotilla_cluster::Changed;
 use flotilla_model::{Amount, Effect, Session, SessionId, State, User};
 
 use super::Inner;
-use super::ask::FIRST_AHEAD;
-use super::book::BookKey;
 
 impl Inner {
     /// See [`super::Ledger::wanted_at_open`].
@@ -19,13 +18,13 @@ impl Inner {
             return Amount::ZERO;
         };
         let limits = user.limits();
-        let here: Amount = self.books_of(row.id).iter().map(|book| book.lock().spendable(limits)).sum();
+        let here: Amount = self.books_of(row.id).iter().map(|book| book.lock().book().spendable(limits)).sum();
         let enough = Amount::new(FIRST_AHEAD.bytes / 2, FIRST_AHEAD.files / 2).fits(here);
         if enough { Amount::ZERO } else { FIRST_AHEAD }
     }
 
     /// From `reconcile`, in order, each state once: what was opened since the last one is new.
-    pub(super) fn take_first_grants(&self, state: &Arc<State>, changed: &Changed) {
+    pub(super) fn take_first_grants(self: &Arc<Self>, state: &Arc<State>, changed: &Changed) {
         let before = self.seen.lock().expect("no panic while locked").applied_index();
         let own = self.cluster.node();
         match changed {
@@ -59,18 +58,14 @@ impl Inner {
         *self.seen.lock().expect("no panic while locked") = Arc::clone(state);
     }
 
-    fn take(&self, state: &State, session: &Session) {
+    fn take(self: &Arc<Self>, state: &State, session: &Session) {
         let Some(first) = session.first_grant else { return };
         let Some(lease) = self.cluster.lease().filter(|lease| lease.epoch() == session.id.epoch) else { return };
         let Some(row) = state.account(session.account) else { return };
-        let Some(holder) = row.holders.get(&(lease.node(), lease.epoch())) else { return };
-        let key = BookKey { account: row.id, epoch: lease.epoch(), since: holder.since };
         // The session's place in the book: without it the room would go back before the session enters.
-        let book = self.open_book(key, &lease, holder, 1);
-        self.reserved.lock().expect("no panic while locked").insert(session.id, key);
-        let index = session.opened_index;
-        book.lock()
-            .deliver(None, Amount::ZERO, first.limits, first.amount, index, |_| unreachable!("nothing is charged"));
+        let Some(book) = self.open_book(row, &lease, |_| true) else { return };
+        self.reserved.lock().expect("no panic while locked").insert(session.id, book.key);
+        book.on(Event::FirstGrant(first, session.opened_index));
     }
 
     /// The session enters: whether its place is there already.
@@ -87,9 +82,7 @@ impl Inner {
             ids.iter().filter_map(|id| reserved.remove(id)).collect()
         };
         for book in gone.into_iter().filter_map(|key| self.book(key)) {
-            book.lock().members -= 1;
-            self.book_is_due(&book, true);
-            self.touch(book.key.account);
+            book.on(Event::Leave);
         }
     }
 

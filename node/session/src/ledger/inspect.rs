@@ -8,7 +8,7 @@ use flotilla_model::{Account, AccountId, Amount};
 use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError, VfsResult};
 use tokio::time::{Instant, timeout_at};
 
-use super::book::Book;
+use super::driver::Driver;
 use super::{EnterRefused, Inner};
 
 /// A login does not wait longer for the count of a folder: it has a few seconds in all.
@@ -25,11 +25,10 @@ impl Guard for Until {
 impl Inner {
     /// Looks into a root that no session has used yet; the first answer counts. No grants are given before it. One look
     /// serves all logins that wait for it, and the log hears of it also when they have gone.
-    pub(super) async fn inspect(self: &Arc<Self>, book: &Arc<Book>) -> Result<(), EnterRefused> {
+    pub(super) async fn inspect(self: &Arc<Self>, book: &Arc<Driver>) -> Result<(), EnterRefused> {
         let (inner, book) = (Arc::clone(self), Arc::clone(book));
         let looked = self.runtime.spawn(async move {
-            let _one_at_a_time = book.inspecting.lock().await;
-            inner.inspect_once(book.key.account).await
+            book.inspected.get_or_try_init(|| inner.inspect_once(book.key.account)).await.copied()
         });
         looked.await.unwrap_or_else(|_| Err(EnterRefused::Unavailable("this node is shutting down".into())))
     }
@@ -39,7 +38,7 @@ impl Inner {
         let Some(row) = state.account(account).filter(|row| !row.inspected) else { return Ok(()) };
         let found = self.count_soon(row).await.map_err(|error| EnterRefused::Unavailable(error.to_string()))?;
         let command = Inspected { account, found: found.unwrap_or_default(), uncounted: found.is_none() };
-        match self.submit_plain("inspected", AccountCommand::Inspected(command)).await {
+        match self.submit_plain(AccountCommand::Inspected(command)).await {
             Some(_) => Ok(()),
             None => Err(EnterRefused::Unavailable("no quorum".into())),
         }

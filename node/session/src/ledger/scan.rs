@@ -49,8 +49,8 @@ impl Candidates {
     }
 }
 
-/// A scan stops with the lease of the node that makes it.
-struct LeaseGuard(Arc<Lease>);
+/// For work that stops only with the node's lease.
+pub(crate) struct LeaseGuard(pub Arc<Lease>);
 impl Guard for LeaseGuard {
     fn check(&self) -> Result<(), Stopped> {
         self.0.check().map_err(|_| Stopped)
@@ -188,6 +188,17 @@ impl Inner {
         self.scans.noted.lock().expect("no panic while locked").insert(account, Some(Instant::now() + pause));
     }
 
+    /// Lets unanswered requests arrive before a walk (13.7). Another scan has this one's place meanwhile.
+    pub(super) async fn await_late(&self, row: &Account) -> VfsResult<()> {
+        let late = self.storage_of(row).await?.late();
+        if !late.is_zero() {
+            self.scans.places.add_permits(1);
+            tokio::time::sleep(late).await;
+            self.scans.places.acquire().await.map_err(|_| Stopped)?.forget();
+        }
+        Ok(())
+    }
+
     /// What lies in the account's folder and in its staging folders.
     pub(super) async fn count(&self, row: &Account, guard: &GuardRef) -> VfsResult<Amount> {
         let usage = self.storage_of(row).await?.scan(row.root.path(), row.id.0, guard).await?;
@@ -199,29 +210,34 @@ impl Inner {
     /// Fence, begin, count, commit.
     async fn scan(self: &Arc<Self>, state: &State, row: &Account, lease: Arc<Lease>) -> Result<(), VfsError> {
         let guard: GuardRef = Arc::new(LeaseGuard(Arc::clone(&lease)));
-        for told in self.clear_ended(state, row, &guard).await? {
+        for told in self.clear_ended(state, row, None, &guard).await? {
             told.await.map_err(|_| VfsError::Invalid("stopping"))?;
         }
         if has_to_wait(state, row) {
             return Err(VfsError::Invalid("account is in use, or a dead epoch may still write"));
         }
+        self.remove_unnoted_parts(row, &guard).await?;
         if state.scan_obstacle(row, row.forced).is_some() {
             return self.scan_in_use(row.id, &lease, &guard).await;
         }
         let begin =
             ScanBegin { account: row.id, node: lease.node(), epoch: lease.epoch(), force: row.forced, live: false };
-        let begun = match self.submit_plain("scan_begin", AccountCommand::ScanBegin(begin)).await.map(|s| s.reply) {
+        let begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
             Some(Ok(Done::Account(AccountDone::ScanBegun { begun }))) => begun,
             _ => return Err(VfsError::Invalid("scan was not begun")),
         };
-        let counted = self.count(row, &guard).await;
+        let counted = async {
+            self.await_late(row).await?;
+            self.count(row, &guard).await
+        };
+        let counted = counted.await;
         if let Err(refused @ VfsError::StorageRefused(_)) = &counted {
             // Other nodes leave the account to this one until it says so.
             self.give_up_scan(row.id, begun, refused.to_string()).await;
         }
         let found = counted?;
         let commit = ScanCommit { account: row.id, begun, found };
-        let reply = self.submit_plain("scan_commit", AccountCommand::ScanCommit(commit)).await.map(|s| s.reply);
+        let reply = self.submit_plain(AccountCommand::ScanCommit(commit)).await;
         tracing::info!(account = row.id.0, bytes = found.bytes, files = found.files, ?reply, "account scanned");
         Ok(())
     }

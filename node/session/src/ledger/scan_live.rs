@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_cluster::Lease;
 use flotilla_model::command::{AccountCommand, MAX_REASON, ScanBegin, ScanGiveUp, ScanWalked};
 use flotilla_model::reply::{AccountDone, AccountRefusal};
-use flotilla_model::{Account, AccountId, Amount, Done, LogIndex, NodeId, Refusal, Reply, Scan, State, Walked};
+use flotilla_model::{Account, AccountId, Amount, Done, LogIndex, NodeId, Refusal, Scan, State, Walked};
 use flotilla_vfs::{GuardRef, Usage, VfsError};
 use tokio::time::{Instant, timeout_at};
 
@@ -69,7 +69,7 @@ impl Inner {
         }
         reason.truncate(end);
         let give_up = ScanGiveUp { account, begun, reason };
-        self.submit_plain("scan_give_up", AccountCommand::ScanGiveUp(give_up)).await;
+        self.submit_plain(AccountCommand::ScanGiveUp(give_up)).await;
     }
 
     async fn try_in_use(
@@ -81,12 +81,12 @@ impl Inner {
     ) -> Result<Tried, VfsError> {
         let state = self.cluster.state();
         let Some(row) = state.account(account) else { return Ok(Tried::Done) };
-        for told in self.clear_ended(&state, row, guard).await? {
+        for told in self.clear_ended(&state, row, None, guard).await? {
             told.await.map_err(|_| VfsError::Invalid("stopping"))?;
         }
         let (node, epoch) = (lease.node(), lease.epoch());
         let begin = ScanBegin { account, node, epoch, force: row.forced, live: true };
-        *begun = match self.reply_to("scan_begin", AccountCommand::ScanBegin(begin)).await {
+        *begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
             Some(Ok(Done::Account(AccountDone::ScanBegun { begun }))) => begun,
             Some(Err(Refusal::Account(AccountRefusal::MayStillWrite { .. } | AccountRefusal::ScanUnderWay { .. }))) => {
                 return Ok(Tried::Later);
@@ -99,13 +99,14 @@ impl Inner {
             Heard::Over => return Ok(Tried::Again("another scan has begun".to_owned())),
             Heard::Silent(why) => return Ok(Tried::Again(why)),
         }
+        self.await_late(row).await?;
         let found = self.storage_of(row).await?.scan_in_use(row.root.path(), account.0, guard).await?;
         // The folder may have been swapped under the walk.
         self.storage_of(row).await?;
         let amount = |usage: Usage| Amount::of(usage.bytes, usage.files);
         let walked = Walked { found: amount(found.all), staged: amount(found.staged) };
         let walked = ScanWalked { account, begun: *begun, walked };
-        match self.reply_to("scan_walked", AccountCommand::ScanWalked(walked)).await {
+        match self.submit_plain(AccountCommand::ScanWalked(walked)).await {
             Some(Ok(_)) => {}
             // Repeated without its answer, or over already.
             Some(Err(refusal)) if !self.is_walked(account, *begun) => return Ok(Tried::Again(refusal.to_string())),
@@ -134,10 +135,6 @@ impl Inner {
         let state = self.cluster.state();
         let live = |row: &Account| scan_of(row, begun).map(|scan| scan.live.is_some_and(|live| live.walked.is_some()));
         state.account(account).is_none_or(|row| live(row).unwrap_or(row.scan_committed > begun || row.scan_tries > 0))
-    }
-
-    async fn reply_to(&self, verb: &'static str, command: AccountCommand) -> Option<Reply> {
-        self.submit_plain(verb, command).await.map(|submitted| submitted.reply)
     }
 
     /// Waits until a scan is so far. A node that it waits for and whose lease ends says nothing any more.

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use flotilla_model::LogIndex;
+use flotilla_book::{Action, Errand, Event};
 use flotilla_model::command::{AccountCommand, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settle};
 
 use super::Inner;
-use super::book::{Book, Parcel};
-use super::submit::Outcome;
+use super::driver::Driver;
 
 /// Runs until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
@@ -25,57 +24,30 @@ impl Inner {
     /// Brings everything that is due to the log, in commands of bounded size.
     async fn settle_due(self: &Arc<Self>) {
         let due = std::mem::take(&mut *self.due.lock().expect("no panic while locked"));
-        let mut books: Vec<Arc<Book>> = due.into_iter().filter_map(|key| self.book(key)).collect();
-        books.retain(|book| book.lock().is_dirty());
-        while !books.is_empty() {
-            let batch = take_batch(&mut books);
-            self.settle_batch(batch).await;
-        }
-    }
-
-    async fn settle_batch(self: &Arc<Self>, books: Vec<Arc<Book>>) {
-        let applied: LogIndex = self.cluster.state().applied_index();
-        let mut packed: Vec<(Arc<Book>, Parcel)> = Vec::with_capacity(books.len());
-        let mut carrying = Vec::with_capacity(books.len());
-        for book in books {
-            // An answer or confirmation is on its way and takes all with it; what comes up meanwhile is due again behind it.
-            let Ok(mine) = Arc::clone(&book.carrying).try_lock_owned() else { continue };
-            carrying.push(mine);
-            let parcel = book.lock().pack(book.key, false, applied);
-            packed.push((book, parcel));
-        }
-        let Some(lease) = packed.first().map(|(book, _)| Arc::clone(&book.lease)) else { return };
-        let accounts = packed.iter().map(|(_, parcel)| parcel.settlement.clone()).collect();
-        let outcome = self.submit_numbered(&lease, "settle", AccountCommand::Settle(Settle { accounts })).await;
-        let applied = matches!(&outcome, Outcome::Answered(submitted) if submitted.reply.is_ok());
-        for (book, parcel) in packed {
-            let mut pages = book.lock();
-            pages.arrived(parcel, applied);
-            let more = pages.is_dirty() && applied;
-            drop(pages);
-            self.heard(&book);
-            if more {
-                self.book_is_due(&book, false);
+        let mut books: Vec<Arc<Driver>> = due.into_iter().filter_map(|key| self.book(key)).collect();
+        books.sort_by_key(|book| book.key.epoch);
+        for of_one_lease in books.chunk_by(|one, other| one.key.epoch == other.key.epoch) {
+            let mut left = of_one_lease.iter();
+            while left.len() > 0 {
+                self.settle_some(&mut left).await;
             }
         }
     }
-}
 
-/// Takes books of one lease, few enough for one command.
-fn take_batch(books: &mut Vec<Arc<Book>>) -> Vec<Arc<Book>> {
-    let epoch = books[0].key.epoch;
-    let mut credits = 0;
-    let mut batch = Vec::new();
-    let mut rest = Vec::new();
-    for book in books.drain(..) {
-        let fits = book.key.epoch == epoch && batch.len() < MAX_SETTLED_ACCOUNTS && credits < 2 * MAX_CREDITS;
-        if fits {
-            credits += book.lock().credits.len().min(MAX_CREDITS);
-            batch.push(book);
-        } else {
-            rest.push(book);
+    /// Takes as many books as fit into one command.
+    async fn settle_some(&self, books: &mut std::slice::Iter<'_, Arc<Driver>>) {
+        let applied = self.cluster.state().applied_index();
+        let (mut packed, mut accounts, mut credits) = (Vec::new(), Vec::new(), 0);
+        while accounts.len() < MAX_SETTLED_ACCOUNTS && credits < 2 * MAX_CREDITS {
+            let Some(book) = books.next() else { break };
+            if let Some(Action::Settle(settlement)) = book.lock().on(Event::Settle(applied)).pop() {
+                credits += settlement.credits.len();
+                accounts.push(settlement);
+                packed.push(book);
+            }
         }
+        let Some(first) = packed.first() else { return };
+        let reply = self.submit_parcel(&first.lease, AccountCommand::Settle(Settle { accounts })).await;
+        packed.iter().for_each(|book| book.heard(Errand::Parcel, reply.as_ref()));
     }
-    *books = rest;
-    batch
 }

@@ -78,7 +78,6 @@ fn refused(refusal: Refusal) -> Admission {
         | Refusal::UserNotFound { .. }
         | Refusal::UserDisabled { .. }
         | Refusal::UserExpired { .. } => Admission::Moved,
-        Refusal::NumberTooFar { .. } => Admission::Unavailable("too many logins at this moment".into()),
         other => Admission::Refused(Cause::NoSession.because(other.to_string())),
     }
 }
@@ -99,8 +98,8 @@ async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
         match report {
             OpenReport::Opened(id) => return Ok(Open { pending, lease, id }),
             OpenReport::Unavailable(why) => return Err(NoSlot::Unavailable(why)),
-            OpenReport::Refused(Refusal::StaleEpoch { .. }) if Instant::now() < until => over = Some(lease.epoch()),
-            OpenReport::Refused(Refusal::StaleEpoch { .. }) => {
+            OpenReport::LeaseOver if Instant::now() < until => over = Some(lease.epoch()),
+            OpenReport::LeaseOver => {
                 return Err(NoSlot::Unavailable("this node lost its lease in the cluster".into()));
             }
             OpenReport::Refused(refusal) => return Err(NoSlot::Refused(refusal)),
@@ -118,9 +117,6 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
 
 /// Hands the open to its owner, which outlives this login, and waits for its outcome as long as for an election.
 async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(Pending, OpenReport), String> {
-    if login.core.registry.len() >= login.core.services.config.sessions {
-        return Err("this node serves as many sessions as it may".into());
-    }
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,

@@ -63,7 +63,7 @@ async fn decide(login: &Login<'_>) -> Decision {
     }
     let mut judged = login.judge_fresh().await;
     for _ in 0..MAX_ROUNDS {
-        let user = match judged {
+        let user = match login.or_outside(judged).await {
             Judged::Right(user) => user,
             Judged::Wrong(why) => return Decision::Rejected(why),
             Judged::Unavailable(why) => return Decision::Unavailable(why),

@@ -99,6 +99,9 @@ impl Login<'_> {
         match self.credential {
             Credential::Password(password) => self.verify_password(user, password).await,
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => verify_key(user, key),
+            // `Bob` and `bob` are two people to the system.
+            Credential::System if user.is_some_and(|user| user.username.as_str() == self.username) => Verdict::Right,
+            Credential::System => Verdict::Wrong,
         }
     }
 

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_cluster::{Lease, Submitted};
+use flotilla_cluster::{Lease, Owed, Patience, Unanswered};
 use flotilla_model::command::{CloseSession, OpenSession};
-use flotilla_model::{Command, CommandId, Refusal, SessionId};
+use flotilla_model::{Command, Refusal, SessionId};
 use tokio::sync::oneshot;
 
 use crate::connection::Connection;
 use crate::core::Core;
 use crate::gate::EndReason;
-use crate::owed::{PAUSE, repeat_numbered, session_of};
 use crate::registry::Entry;
 use crate::session::Lifecycle;
 
@@ -23,6 +22,7 @@ const LAST_REQUESTS: Duration = Duration::from_secs(5);
 pub(super) enum OpenReport {
     Opened(SessionId),
     Refused(Refusal),
+    LeaseOver,
     /// Nothing happened and nothing will.
     Unavailable(String),
 }
@@ -30,11 +30,11 @@ pub(super) enum OpenReport {
 struct Owner {
     core: Arc<Core>,
     lease: Arc<Lease>,
-    entry: Arc<Entry>,
+    connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
 }
 
-/// Puts the gate into the table, then proposes the open in a task of its own. `patience`: how long the login can wait.
+/// Proposes the open in a task of its own. `patience`: how long the login can wait.
 pub(super) fn start(
     core: &Arc<Core>,
     connection: &Arc<Connection>,
@@ -42,39 +42,56 @@ pub(super) fn start(
     open: OpenSession,
     patience: Duration,
 ) -> (Arc<Lifecycle>, oneshot::Receiver<OpenReport>) {
-    let id = lease.number();
     let lifecycle = Arc::new(Lifecycle::default());
-    let (username, connection) = (open.username.clone(), Arc::clone(connection));
-    let entry = core.registry.insert(session_of(id), username, connection, Arc::clone(&lifecycle));
-    let owner = Owner { core: Arc::clone(core), lease: Arc::clone(lease), entry, lifecycle: Arc::clone(&lifecycle) };
+    let (core, lease, connection) = (Arc::clone(core), Arc::clone(lease), Arc::clone(connection));
+    let owner = Owner { core, lease, connection, lifecycle: Arc::clone(&lifecycle) };
     let (report, outcome) = oneshot::channel();
-    tokio::spawn(owner.run(id, open, patience, report));
+    tokio::spawn(owner.run(open, patience, report));
     (lifecycle, outcome)
 }
 
 impl Owner {
-    async fn run(self, id: CommandId, open: OpenSession, patience: Duration, report: oneshot::Sender<OpenReport>) {
-        match self.repeat(id, Command::OpenSession(open), Some(patience)).await {
-            Ok(Submitted { reply: Ok(_), .. }) => {
-                let _ = report.send(OpenReport::Opened(self.entry.id));
-                self.keep().await;
+    async fn run(self, open: OpenSession, patience: Duration, report: oneshot::Sender<OpenReport>) {
+        let mut entry = None;
+        let outcome = self.open(open, patience, &mut entry).await;
+        let is_open = matches!(outcome, OpenReport::Opened(_));
+        let _ = report.send(outcome);
+        if let Some(entry) = entry {
+            if is_open {
+                self.keep(&entry).await;
             }
-            Ok(Submitted { reply: Err(refusal), .. }) => _ = report.send(OpenReport::Refused(refusal)),
-            Err(why) => _ = report.send(OpenReport::Unavailable(why)),
+            self.core.registry.remove(&entry);
         }
-        self.core.registry.remove(&self.entry);
         self.lifecycle.note_closed();
     }
 
-    async fn repeat(&self, id: CommandId, command: Command, patience: Option<Duration>) -> Result<Submitted, String> {
-        repeat_numbered(&*self.core.services.cluster, &self.lease, id, command, patience).await
+    /// A session is named by the number of its open. Its gate is in the table before that is proposed (3.3).
+    async fn open(&self, open: OpenSession, patience: Duration, entry: &mut Option<Arc<Entry>>) -> OpenReport {
+        let (registry, username) = (&self.core.registry, open.username.clone());
+        if registry.len() >= self.core.services.config.sessions {
+            return OpenReport::Unavailable("this node serves as many sessions as it may".into());
+        }
+        let mut id = SessionId { node: self.lease.node(), epoch: self.lease.epoch(), number: 0 };
+        let enter = |number| {
+            id.number = number;
+            let new = registry.insert(id, username.clone(), Arc::clone(&self.connection), Arc::clone(&self.lifecycle));
+            if let Some(not_taken) = entry.replace(new) {
+                registry.remove(&not_taken);
+            }
+        };
+        let owed = Owed::new(&self.lease, Command::OpenSession(open), Patience::UnlessSent(patience));
+        match self.core.services.cluster.submit_owed(owed, enter).await {
+            Ok(submitted) => submitted.reply.map_or_else(OpenReport::Refused, |_| OpenReport::Opened(id)),
+            Err(Unanswered::Over) => OpenReport::LeaseOver,
+            Err(why) => OpenReport::Unavailable(why.to_string()),
+        }
     }
 
     /// From the open to the close: all slots of the connection are given back together (2.2).
-    async fn keep(&self) {
+    async fn keep(&self, entry: &Entry) {
         let reason = self.lifecycle.ended().await;
-        self.entry.closing.store(true, Ordering::Release);
-        let gate = self.entry.connection.gate();
+        entry.closing.store(true, Ordering::Release);
+        let gate = entry.connection.gate();
         let session = self.lifecycle.take_session();
         // Without one nothing was served, and the client may still have to read why.
         if let Some(session) = &session {
@@ -85,26 +102,16 @@ impl Owner {
             }
             gate.cut(EndReason::Other(reason.to_owned()));
         }
-        self.entry.connection.jobs_done().await;
+        entry.connection.jobs_done().await;
         let reason = gate.ended().map_or_else(|| reason.to_owned(), ToString::to_string);
         let (mut bytes_uploaded, mut bytes_downloaded) = (0, 0);
         if let Some(session) = session {
             session.clear_away(&reason).await;
             (bytes_uploaded, bytes_downloaded) = session.bytes_moved();
         }
-        let close = CloseSession { session: self.entry.id, reason, bytes_uploaded, bytes_downloaded };
-        self.close(close).await;
-    }
-
-    /// Where very many end at once, numbers may be too far ahead of those that are answered. Such a one was not taken and counts as
-    /// answered, so the close comes again under a new one.
-    async fn close(&self, close: CloseSession) {
-        loop {
-            let closed = self.repeat(self.lease.number(), Command::CloseSession(close.clone()), None).await;
-            if !matches!(closed, Ok(Submitted { reply: Err(Refusal::NumberTooFar { .. }), .. })) {
-                return;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
+        let close = CloseSession { session: entry.id, reason, bytes_uploaded, bytes_downloaded };
+        let owed = Owed::new(&self.lease, Command::CloseSession(close), Patience::Endless);
+        // Without an answer, the end of the epoch closes the session.
+        let _ = self.core.services.cluster.submit_owed(owed, drop).await;
     }
 }

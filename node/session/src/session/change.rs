@@ -4,7 +4,9 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_vfs::{Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, Space, Staged, VfsResult};
+use flotilla_vfs::{
+    Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, Staged, VfsResult,
+};
 
 use super::{Session, Work};
 use crate::files::Failure;
@@ -52,6 +54,21 @@ impl<T: ?Sized> ReadOnly<T> {
 }
 
 impl ReadOnly<dyn Root> {
+    pub fn has_objects(&self) -> bool {
+        self.0.objects().is_some()
+    }
+
+    pub fn has_versions(&self) -> bool {
+        self.0.has_versions()
+    }
+
+    pub async fn folder_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<InodeName> {
+        match self.0.objects() {
+            Some(objects) => objects.folder_name(path),
+            None => Ok(self.0.stat(path, true, guard).await?.inode),
+        }
+    }
+
     pub async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         self.0.stat(path, follow, guard).await
     }
@@ -111,6 +128,24 @@ impl ReadOnly<dyn Staged> {
 
     pub async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
         self.0.retarget(path, guard).await
+    }
+
+    pub fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    pub async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        self.0.in_the_way(guard).await
+    }
+
+    /// Leaves this many bytes, synced.
+    pub async fn cut(&self, length: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.0.set_stat(SetStat { size: Some(length), ..SetStat::default() }, guard).await?;
+        self.0.sync(guard).await
+    }
+
+    pub async fn unstored(&self) -> Option<SetStat> {
+        self.0.unstored().await
     }
 
     pub fn is_published(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use flotilla_cluster::{Owed, Patience};
 use flotilla_model::Command;
 use flotilla_model::command::AddSlot;
 use tokio::sync::Notify;
@@ -11,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use crate::door::{Cause, Visitor};
-use crate::owed::repeat_numbered;
 use crate::slot::{self, Asker, GHOST_WAIT, NoSlot};
 use crate::text::bounded_text;
 
@@ -141,9 +141,9 @@ impl Session {
 
     async fn add_slot(&self) -> Result<(), NoSlot> {
         let command = Command::AddSlot(AddSlot { session: self.id });
-        let added =
-            repeat_numbered(&*self.services.cluster, &self.lease, self.lease.number(), command, Some(SLOT_WAIT)).await;
-        added.map_err(NoSlot::Unavailable)?.reply.map_err(NoSlot::Refused)?;
+        let owed = Owed::new(&self.lease, command, Patience::UnlessSent(SLOT_WAIT));
+        let added = self.services.cluster.submit_owed(owed, drop).await;
+        added.map_err(|why| NoSlot::Unavailable(why.to_string()))?.reply.map_err(NoSlot::Refused)?;
         self.channels.counts().slots += 1;
         Ok(())
     }

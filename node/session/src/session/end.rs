@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use super::Session;
-use crate::path::VPath;
 
 impl Session {
     /// The stream is dead: ends the session in the background. Jobs are waited for, uploads abandoned, the ledger settled, then all
@@ -60,21 +59,6 @@ impl Session {
             bytes_downloaded,
             reason,
             "session ended"
-        );
-    }
-
-    /// One line per command that changed names. Successes only.
-    pub(crate) fn log_command(&self, sender: &'static str, path: &VPath, target: Option<&VPath>) {
-        tracing::info!(
-            sender,
-            local_addr = %self.connection.local(),
-            remote_addr = %self.connection.remote(),
-            username = %self.username,
-            virtual_path = path.shown(),
-            virtual_target_path = target.map(VPath::shown),
-            connection_id = %self.id,
-            protocol = self.connection.protocol(),
-            "command"
         );
     }
 }

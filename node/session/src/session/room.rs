@@ -4,26 +4,34 @@ use flotilla_model::Amount;
 
 use super::{Session, Work};
 use crate::files::Failure;
-use crate::ledger::Charge;
+use crate::ledger::{Charge, Room};
 
 impl Session {
-    /// Charges this much more.
-    pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
-        if charge.try_raise(bytes, files) {
-            return Ok(());
-        }
-        let _waits = self.progress.wait();
-        self.services.captures.measured(self.account_id).await;
-        charge.raise(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
-    }
-
     /// Charges up to this total.
-    pub(crate) async fn raise_to(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
+    pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
         if charge.try_raise_to(bytes, files) {
             return Ok(());
         }
-        let _waits = self.progress.wait();
+        let _waits = self.waits_for_room();
+        self.make_room(work, charge, bytes, files).await
+    }
+
+    pub(crate) fn waits_for_room(&self) -> impl Drop {
+        self.progress.wait()
+    }
+
+    /// Asks the log for a total. Kept uploads make way before anybody is refused.
+    pub(crate) async fn make_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
         self.services.captures.measured(self.account_id).await;
+        if !self.kept_at_rest().is_empty() && !charge.raise_if_free(bytes, files, &work.guard).await {
+            self.await_answers().await;
+            self.check()?;
+            let free = self.account()?.room_left();
+            let left = |room: Option<Room>| room.map_or(u64::MAX, |room| room.left);
+            self.evict(Amount::of(bytes, files) - charge.held() - Amount::of(left(free.bytes), left(free.files)))
+                .await?;
+            self.services.captures.measured(self.account_id).await;
+        }
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
 

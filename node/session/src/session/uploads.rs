@@ -13,8 +13,9 @@ use crate::path::VPath;
 use crate::rights;
 
 impl Session {
-    pub(crate) fn add_upload(&self, upload: Arc<Upload>) {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner).push(upload);
+    pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
+        self.uploads.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&upload));
+        upload
     }
 
     /// Forgets an upload that was published or discarded.
@@ -35,6 +36,9 @@ impl Session {
         if let Some(upload) = self.find_upload_at(work, path).await? {
             return Ok(Some(upload));
         }
+        if self.root.has_objects() {
+            return Ok(None);
+        }
         match self.root.stat(path.as_bytes(), false, &work.guard).await {
             Ok(found) if found.kind == FileKind::Symlink => {}
             _ => return Ok(None),
@@ -46,8 +50,8 @@ impl Session {
     }
 
     async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, Failure> {
-        let parent = match self.root.stat(path.parent().as_bytes(), true, &work.guard).await {
-            Ok(parent) => parent.inode,
+        let parent = match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
+            Ok(parent) => parent,
             Err(flotilla_vfs::VfsError::Stopped(stopped)) => return Err(self.failure(stopped.into())),
             Err(_) => return Ok(None),
         };
@@ -81,8 +85,8 @@ impl Session {
                 self.real_path(work, path).await?.parent()
             };
             rights::demand(&user, &folder, needed)?;
-            let found = self.root.stat(folder.as_bytes(), true, &work.guard).await;
-            if found.map_err(|error| self.failure(error))?.inode == holding {
+            let found = self.root.folder_name(folder.as_bytes(), &work.guard).await;
+            if found.map_err(|error| self.failure(error))? == holding {
                 return Ok(Some(folder));
             }
         }
@@ -116,6 +120,10 @@ impl Session {
 
     /// Measures and credits a caught file (6.1), at once if nobody here has it open. The client's answer need not wait for it, unless many are on the way already.
     pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
+        if !caught.is_stored() {
+            // It counts as measured before it went: a scan since then may have left it out already (13.3).
+            return measure(account, caught).await.map_or((), |claim| measuring.credit(claim));
+        }
         let job = self.connection.job();
         let (services, epoch) = (Arc::clone(&self.services), self.epoch());
         let account_id = self.account_id();

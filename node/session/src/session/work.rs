@@ -45,6 +45,17 @@ impl Session {
         Ok(Work { guard: Arc::clone(&self.guard), makes_a_file, _permit: permit, _job: job })
     }
 
+    /// Within a job of the session: work that a cut does not stop.
+    pub(crate) async fn begin_clearing_up(&self) -> Result<Work, Failure> {
+        let _permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.over())?;
+        Ok(Work {
+            guard: self.lease_guard(),
+            makes_a_file: AtomicBool::new(false),
+            _permit,
+            _job: self.connection.job(),
+        })
+    }
+
     /// The first check (`docs/protocol.md` 2.3), which every request passes; for what is answered without a job the only one.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.connection.note_request();

@@ -32,7 +32,7 @@ pub(super) async fn clear(cluster: &dyn Cluster, username: &Username, own: Optio
         let ending = tokio::select! {
             biased;
             () = room(cluster, username) => return true,
-            ending = timeout_at(until, ask(cluster, sessions)) => ending.unwrap_or_default(),
+            ending = timeout_at(until, ending(cluster, sessions)) => ending.unwrap_or_default(),
         };
         if !would_do(&cluster.state(), username, &ending) {
             return false;
@@ -74,7 +74,7 @@ fn would_do(state: &State, username: &Username, ending: &[SessionId]) -> bool {
 }
 
 /// The sessions that are not known to live: closing, found dead, or on a node that does not answer.
-async fn ask(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
+pub(crate) async fn ending(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let mut by_node: BTreeMap<NodeId, Vec<SessionId>> = BTreeMap::new();
     for id in sessions {
         by_node.entry(id.node).or_default().push(id);
@@ -112,8 +112,10 @@ fn missed_renewal(state: &State, node: NodeId) -> bool {
 
 /// Node, address and start of the sessions in the way, as many as a client is shown.
 pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
-    let Refusal::SessionLimitReached { holders, .. } = refusal else { return String::new() };
+    let Refusal::SessionLimitReached { username, holders, .. } = refusal else { return String::new() };
     let state = cluster.state();
+    // While the asker waited, others may have taken the slots of those whom the refusal names.
+    let holders = if has_room(&state, username, 0) { holders.clone() } else { state.slot_holders(username) };
     let one = |holder: &SlotHolder| {
         let node = holder.session.node;
         let name = state.node(node).map_or_else(|| format!("node {node}"), |row| row.name.clone());

@@ -19,6 +19,21 @@ pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
 }
 
 impl Session {
+    /// What this node makes of the attributes that a client wants.
+    pub(crate) fn heeded(&self, wanted: SetStat) -> SetStat {
+        if self.services.config.ignore_attributes {
+            SetStat { size: wanted.size, ..SetStat::default() }
+        } else {
+            wanted
+        }
+    }
+
+    /// Whether the user may read files in every folder.
+    pub fn downloads_everywhere(&self) -> bool {
+        let downloads = |held: &Vec<Permission>| held.iter().any(|held| rights::covers(*held, Permission::Download));
+        self.user().is_ok_and(|user| user.permissions.values().all(downloads))
+    }
+
     /// For an open file: in the folder that its path named, and in the one in which it was found.
     pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), Failure> {
         let (user, needed) = (self.user()?, needed(wanted));

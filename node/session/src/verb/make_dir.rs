@@ -1,6 +1,6 @@
 //! MKDIR. Folders are not counted.
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::SetStat;
 
 use crate::files::Failure;
@@ -22,6 +22,23 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     let durability = session.services.config.durability;
     let made = session.root.writable(&change).make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
     made.map_err(|error| session.failure(error))?;
-    session.log_command("Mkdir", &path, None);
+    session.end_notes_at(&work, &path).await?;
+    session.tell_command(FileVerb::Mkdir, &path, None).await
+}
+
+/// Makes those folders of a path that are missing, each as MKDIR would.
+pub(super) async fn with_parents(session: &Session, mut folder: VPath) -> Result<(), Failure> {
+    let (mut missing, work) = (Vec::new(), session.begin().await?);
+    while !folder.is_root() && session.root.stat(folder.as_bytes(), true, &work.guard).await.is_err() {
+        missing.push(folder.absolute());
+        folder = folder.parent();
+    }
+    drop(work);
+    while let Some(folder) = missing.pop() {
+        match run(session, &folder, SetStat::default()).await {
+            Err(Failure::Exists) => {}
+            made => made?,
+        }
+    }
     Ok(())
 }

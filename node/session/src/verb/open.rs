@@ -15,7 +15,9 @@
 
 use std::sync::Arc;
 
-use super::{open_read, open_write};
+use flotilla_model::{FileVerb, Permission};
+
+use super::{make_dir, open_read, open_write};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::path::VPath;
 use crate::session::Session;
@@ -27,6 +29,28 @@ pub(super) async fn run(
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
     let path = VPath::parse(path)?;
+    let changes = flags.write || flags.append || flags.create;
+    if changes {
+        session.ask_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
+    }
+    if flags.read || !(flags.write || flags.append) {
+        session.ask_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
+    }
+    match open(session, path.clone(), flags, attributes).await {
+        Err(Failure::NotFound) if flags.create && session.services.config.create_missing_folders => {
+            make_dir::with_parents(session, path.parent()).await?;
+            open(session, path, flags, attributes).await
+        }
+        opened => opened,
+    }
+}
+
+async fn open(
+    session: &Session,
+    path: VPath,
+    flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, Failure> {
     let work = session.begin().await?;
     if flags.write || flags.append {
         return open_write::run(session, &work, path, OpenFlags { write: true, ..flags }, attributes).await;

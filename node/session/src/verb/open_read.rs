@@ -25,7 +25,10 @@ pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<A
         }
     }
     let opened = session.root.open(path.as_bytes(), &rights.guard()).await;
-    let file = opened.map_err(|error| session.failure(error))?;
+    let file = match opened {
+        Ok(file) => file,
+        Err(error) => return Err(session.explain(work, &path, session.failure(error)).await),
+    };
     let file = session.note_inode(work, file).await?;
     Ok(InPlace::open(session.arc(), file, Transfer::new(path, rights.reached()), true, None, handle))
 }

@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use flotilla_model::Permission;
+use flotilla_model::{NotedUpload, Permission};
 use flotilla_vfs::SetStat;
 
+use super::resume;
+use super::stage::stage;
 use crate::file::{Transfer, Upload, UploadHandle};
 use crate::files::{Failure, OpenFile, OpenFlags};
 use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Change, Session};
 
-/// Permission bits of a new file when the client names none; the backend's umask applies.
-pub(super) const NEW_FILE_MODE: u32 = 0o666;
-
-/// Charges the file before anything is made, then stages it.
+/// Begins an upload, or goes on in a `kept` one.
 pub(super) async fn begin(
     session: &Session,
     change: &Change<'_>,
@@ -22,28 +21,23 @@ pub(super) async fn begin(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
+    kept: Option<NotedUpload>,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let handle = session.take_handle()?;
-    // A client may say at OPEN how large the file will be: then a lack of room is known now.
-    let announced = attributes.size.unwrap_or(0);
-    session.check_size(announced)?;
-    let charge = change.account.charge();
-    if let Err(failure) = session.raise_to(change, &charge, announced, 1).await {
-        charge.give_back();
+    let (handle, config) = (session.take_handle()?, &session.services.config);
+    let upload = match &kept {
+        Some(kept) => resume::run(session, change, rights, &path, kept).await?,
+        None => {
+            session.end_notes_at(change, &path).await?;
+            stage(session, change, rights, &path, attributes, None).await?
+        }
+    };
+    if !config.in_place || session.root.has_versions() {
+        upload.keep_track(session, if kept.is_some() { std::time::Duration::ZERO } else { config.keep_after });
+    } else if let Err(failure) = upload.close(session, change).await {
+        upload.fail(session, &failure.to_string()).await;
         return Err(failure);
     }
-    let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
-    match session.root.writable(change).stage(path.as_bytes(), mode, session.epoch(), &rights.guard()).await {
-        Ok(staged) => {
-            let upload = Upload::new(staged, charge, announced);
-            session.add_upload(Arc::clone(&upload));
-            Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, rights.reached()), flags, handle))
-        }
-        Err(error) => {
-            charge.give_back();
-            Err(session.failure(error))
-        }
-    }
+    Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }
 
 /// A further handle on the session's own upload; one that truncates starts it anew. `None`: it was published or discarded meanwhile.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
 
-use super::open_upload::{self, NEW_FILE_MODE};
+use super::stage::NEW_FILE_MODE;
+use super::{open_upload, version};
 use crate::file::{InPlace, Transfer};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
@@ -35,16 +36,23 @@ pub(super) async fn run(
     if flags.create && flags.exclusive {
         return exclusive(session, &change, path, flags, attributes).await;
     }
-    match existing(session, work, &path).await? {
-        None if !flags.create => Err(Failure::NotFound),
+    let existing = existing(session, work, &path).await?;
+    let kept = if flags.truncate { None } else { session.to_resume(work, &path, existing.is_none()).await? };
+    match existing {
+        None if !flags.create && kept.is_none() => Err(Failure::NotFound),
         None => {
-            let rights = session.authorize(work, &path.parent(), &[Permission::Upload])?;
-            open_upload::begin(session, &change, &rights, path, flags, attributes).await
+            let mut wanted = vec![Permission::Upload];
+            // Another session has written what is kept.
+            wanted.extend((kept.is_some() && flags.read).then_some(Permission::Download));
+            let rights = session.authorize(work, &path.parent(), &wanted)?;
+            open_upload::begin(session, &change, &rights, path, flags, attributes, kept).await
         }
         Some(kind) => {
             let rights = authorize_existing(session, work, &path, flags, kind)?;
             if flags.truncate || kind == Existing::DanglingLink {
-                open_upload::begin(session, &change, &rights, path, flags, attributes).await
+                open_upload::begin(session, &change, &rights, path, flags, attributes, kept).await
+            } else if session.root.has_versions() {
+                version::open(session, &change, &rights, path, flags, None).await
             } else {
                 in_place(session, &change, &rights, path, flags).await
             }
@@ -114,7 +122,11 @@ async fn exclusive(
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
     let rights = session.authorize(change, &path.parent(), &[Permission::Upload])?;
+    if session.root.has_objects() {
+        return version::open(session, change, &rights, path, flags, None).await;
+    }
     let handle = session.take_handle()?;
+    session.end_notes_at(change, &path).await?;
     let charge = session.charge_now(change, 0, 1).await?;
     let how = OpenHow {
         read: flags.read,
@@ -136,9 +148,15 @@ async fn exclusive(
         }
     };
     settle(Some(charge));
-    if !flags.write && session.services.config.durability == Durability::Close {
+    let is_written_in_place = flags.write && !session.root.has_versions();
+    if !is_written_in_place && session.services.config.durability == Durability::Close {
         // Nothing is written to it, so its CLOSE syncs nothing.
         file.sync(&change.guard).await.map_err(|error| session.failure(error))?;
+    }
+    if flags.write && !is_written_in_place {
+        let empty = file.stat(&change.guard).await.map_err(|error| session.failure(error))?;
+        drop(handle);
+        return version::open(session, change, &rights, path, flags, Some(empty)).await;
     }
     let file = session.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached());
@@ -168,6 +186,6 @@ async fn in_place(
     let opened = session.root.writable(change).open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| session.failure(error))?;
     let file = session.note_inode(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached());
+    let transfer = Transfer::new(path, rights.reached()).editing(true);
     Ok(InPlace::open(session.arc(), file, transfer, flags.read, Some(flags.append), handle))
 }

@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::{FileKind, VfsError};
 
+use super::move_objects::Move;
+use super::mover::Mover;
 use super::rename::authorize_upload;
 use crate::file::Upload;
 use crate::files::Failure;
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Session, Work};
+use crate::session::{Change, Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
     let (from, to) = (VPath::parse(from)?, VPath::parse(to)?);
@@ -36,22 +38,34 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     authorize_replace(session, &work, &rights, &to).await?;
     let change = session.begin_change(&work).await?;
     let replaced = session.find_upload(&work, &to).await?;
-    let durability = session.services.config.durability;
-    let guard = rights.guard();
-    let _moving = change.account.moving();
-    let measuring = change.account.measuring();
-    let renamed = session
-        .root
-        .writable(&change)
-        .rename_over(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard)
-        .await;
+    if let Err(failure) = replace(session, &change, &rights, [&from, &to], replaced).await {
+        return Err(session.explain(&work, &from, failure).await);
+    }
+    session.end_notes_at(&work, &to).await?;
+    session.before_answer(&work).await?;
+    session.tell_command(FileVerb::Rename, &from, Some(&to)).await
+}
+
+async fn replace(
+    session: &Session,
+    change: &Change<'_>,
+    rights: &Arc<Rights>,
+    [from, to]: [&VPath; 2],
+    replaced: Option<Arc<Upload>>,
+) -> Result<(), Failure> {
+    let (root, durability) = (session.root.writable(change), session.services.config.durability);
+    if let Some(objects) = root.objects() {
+        Move { session, change, objects, replaces: true }.run(from, to, &rights.guard()).await?;
+        replace_own(session, replaced).await;
+        return Ok(());
+    }
+    let (guard, measuring) = (Mover::guard(session, change, rights), change.account.measuring());
+    let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard).await;
+    drop(guard);
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {
         replace_own(session, replaced).await;
     }
-    session.credit_taken(change.account, measuring, renamed).await?;
-    session.before_answer(&work).await?;
-    session.log_command("Rename", &from, Some(&to));
-    Ok(())
+    session.credit_taken(Arc::clone(&change.account), measuring, renamed).await
 }
 
 /// The session's own unpublished upload of the target's name is what is replaced.

@@ -1,6 +1,6 @@
 //! REMOVE: the file is caught before it is credited (`docs/protocol.md` 6.1). The answer does not wait for the credit.
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
 use crate::files::Failure;
@@ -9,6 +9,7 @@ use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let path = VPath::parse(path)?;
+    session.ask_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
     let work = session.begin().await?;
     let rights = session.authorize(&work, &path.parent(), &[Permission::DeleteFiles])?;
     if path.is_root() {
@@ -29,8 +30,11 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
         // It may have been caught and put back.
         drop(change.account.moving());
     }
-    session.credit_taken(change.account, measuring, removed.map(Some)).await?;
+    match session.credit_taken(change.account, measuring, removed.map(Some)).await {
+        Ok(()) => _ = session.end_notes_at(&work, &path).await?,
+        Err(Failure::NotFound) if session.end_notes_at(&work, &path).await? => {}
+        Err(failure) => return Err(failure),
+    }
     session.before_answer(&work).await?;
-    session.log_command("Remove", &path, None);
-    Ok(())
+    session.tell_command(FileVerb::Delete, &path, None).await
 }

@@ -1,10 +1,10 @@
 //! RMDIR of an empty folder.
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 
 use crate::files::Failure;
 use crate::path::VPath;
-use crate::session::Session;
+use crate::session::{Session, named};
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let path = VPath::parse(path)?;
@@ -14,9 +14,13 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
         return Err(Failure::Denied);
     }
     let change = session.begin_change(&work).await?;
+    let has_notes = !session.state().noted_uploads(session.account_id()).is_empty();
+    let folder = if has_notes { session.root.stat(path.as_bytes(), false, &work.guard).await.ok() } else { None };
     let durability = session.services.config.durability;
     let removed = session.root.writable(&change).remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| session.failure(error))?;
-    session.log_command("Rmdir", &path, None);
-    Ok(())
+    if let Some(folder) = folder {
+        session.end_notes(|target| target.folder == named(folder.inode)).await?;
+    }
+    session.tell_command(FileVerb::Rmdir, &path, None).await
 }

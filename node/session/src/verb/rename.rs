@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
+use super::move_objects::Move;
+use super::mover::Mover;
 use crate::files::Failure;
 use crate::path::VPath;
 use crate::rights::Rights;
@@ -32,14 +34,19 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
         return Err(Failure::Exists);
     }
     let change = session.begin_change(&work).await?;
-    let _moving = change.account.moving();
-    let durability = session.services.config.durability;
-    let renamed =
-        session.root.writable(&change).rename(from.as_bytes(), to.as_bytes(), durability, &rights.guard()).await;
-    renamed.map_err(|error| session.failure(error))?;
+    let root = session.root.writable(&change);
+    let renamed = if let Some(objects) = root.objects() {
+        Move { session, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
+    } else {
+        let (durability, guard) = (session.services.config.durability, Mover::guard(session, &change, &rights));
+        root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| session.failure(error))
+    };
+    if let Err(failure) = renamed {
+        return Err(session.explain(&work, &from, failure).await);
+    }
+    session.end_notes_at(&work, &to).await?;
     session.before_answer(&work).await?;
-    session.log_command("Rename", &from, Some(&to));
-    Ok(())
+    session.tell_command(FileVerb::Rename, &from, Some(&to)).await
 }
 
 async fn exists(session: &Session, rights: &Arc<Rights>, path: &VPath) -> Result<bool, Failure> {

@@ -1,4 +1,4 @@
-//! STAT and LSTAT: also of the session's own unpublished uploads.
+//! STAT and LSTAT: also of the session's own unpublished uploads, and of the user's kept ones.
 
 use flotilla_model::Permission;
 use flotilla_vfs::FileStat;
@@ -15,5 +15,20 @@ pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<
         session.authorize_own(&work, &path, &upload, &[Permission::List]).await?;
         return upload.stat(session, &work).await;
     }
-    session.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| session.failure(error))
+    let found = session.root.stat(path.as_bytes(), follow, &rights.guard()).await;
+    session.or_kept(&work, &path, found.map_err(|error| session.failure(error))).await
+}
+
+impl Session {
+    /// Whether the path is a folder in which the user may put something. That needs no right to list.
+    pub async fn takes_files(&self, path: &[u8]) -> bool {
+        use Permission::*;
+        let (Ok(path), Ok(work), Ok(user)) = (VPath::parse(path), self.begin().await, self.user()) else {
+            return false;
+        };
+        let may_know =
+            [Upload, Overwrite, CreateDirs, List].into_iter().any(|right| crate::rights::allows(&user, &path, right));
+        let is_folder = |found: FileStat| found.kind == flotilla_vfs::FileKind::Directory;
+        may_know && self.root.stat(path.as_bytes(), true, &work.guard).await.is_ok_and(is_folder)
+    }
 }

@@ -1,6 +1,6 @@
 //! SYMLINK: the right is needed where the link is made and where it leads. A symlink counts as one file.
 
-use flotilla_model::Permission;
+use flotilla_model::{FileVerb, Permission};
 
 use super::open_write::end_uncertain;
 use crate::files::Failure;
@@ -28,9 +28,9 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
     match session.root.writable(&change).symlink(path.as_bytes(), target, durability, &rights.guard()).await {
         Ok(()) => {
             settle(Some(charge));
+            session.end_notes_at(&work, &path).await?;
             session.before_answer(&work).await?;
-            session.log_command("Symlink", &path, Some(&leads_to));
-            Ok(())
+            session.tell_command(FileVerb::Symlink, &path, Some(&leads_to)).await
         }
         Err(error) => {
             end_uncertain(session, charge, &error)?;

@@ -81,13 +81,19 @@ impl Storage for DiskStorage {
     async fn is_root_used(&self, _path: &str) -> VfsResult<bool> {
         Ok(self.0.stored.lock().unwrap().values().any(|usage| usage.files > 0))
     }
-    async fn fence(&self, account: u64, epoch: u64, _guard: &GuardRef) -> VfsResult<()> {
+    async fn fence(&self, _path: &str, account: u64, epoch: u64, _guard: &GuardRef) -> VfsResult<()> {
         self.0.fenced.lock().unwrap().insert((account, epoch));
         let mut left = self.0.left.lock().unwrap();
         *left = left.filter(|left| *left != epoch);
         Ok(())
     }
-    async fn sweep(&self, _account: u64, _is_over: flotilla_vfs::IsOver, _guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(
+        &self,
+        _path: &str,
+        _account: u64,
+        _is_over: flotilla_vfs::IsOver,
+        _guard: &GuardRef,
+    ) -> VfsResult<Vec<u64>> {
         Ok(self.0.left.lock().unwrap().iter().copied().collect())
     }
     async fn forget(&self, _account: u64, _guard: &GuardRef) -> VfsResult<()> {
@@ -149,24 +155,10 @@ pub fn name(text: &str) -> Username {
 pub fn spec(home: &str, quota_size: u64, quota_files: u64) -> UserSpec {
     UserSpec {
         status: flotilla_model::Status::Enabled,
-        expiration_date: 0,
-        password_hash: None,
         public_keys: vec!["ssh-ed25519 AAAA one".into()],
-        home: Root::new(StorageName::parse("files").unwrap(), home).unwrap(),
-        uid: 0,
-        gid: 0,
-        max_sessions: 0,
         quota_size,
         quota_files,
-        permissions: BTreeMap::from([("/".into(), vec![Permission::Any])]),
-        upload_bandwidth: 0,
-        download_bandwidth: 0,
-        filters: Filters::default(),
-        email: String::new(),
-        description: String::new(),
-        additional_info: String::new(),
-        groups: Vec::new(),
-        role: None,
+        ..UserSpec::new(Root::new(StorageName::parse("files").unwrap(), home).unwrap())
     }
 }
 
@@ -186,11 +178,11 @@ impl Fleet {
                 birth_time: true,
                 case_folding: false,
                 symlinks: true,
-                random_writes: true,
             };
             let storage: Arc<dyn Storage> = Arc::new(DiskStorage(Arc::clone(&fleet.disk), capability));
             let cluster = Arc::clone(node) as Arc<dyn Cluster>;
-            let ledger = Ledger::start(Arc::clone(&cluster), Storages::new(cluster, vec![storage]), config.clone());
+            let ledger =
+                Ledger::start(Arc::clone(&cluster), Storages::new(cluster, vec![storage], None), config.clone());
             node.set_agent(Arc::new(LedgerAgent(ledger.clone())));
             let _ = node.ledger.set(ledger);
         }
@@ -305,6 +297,7 @@ impl Fleet {
 
 fn verb(command: &AccountCommand) -> &'static str {
     match command {
+        AccountCommand::Upload { .. } | AccountCommand::ExpireUploads(_) => "upload",
         AccountCommand::Grant(_) => "grant",
         AccountCommand::Settle(_) => "settle",
         AccountCommand::Answer(_) => "answer",
@@ -462,7 +455,7 @@ impl Cluster for FleetNode {
     async fn cuts_effective(&self, _nodes: &[NodeId], _index: LogIndex, _deadline: Duration) -> Vec<NodeId> {
         Vec::new()
     }
-    async fn probe(&self, _node: NodeId, _sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
-        None
+    async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
+        Some(self.fleet().nodes.iter().find(|one| one.id == node)?.agent.get()?.probe(sessions).await)
     }
 }

@@ -289,8 +289,7 @@ async fn a_session_that_is_closing_already_is_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_on_a_node_out_of_reach_is_waited_for_until_its_lease_is_over() {
-    let (house, _) = house_with_a_dead_node().await;
-    let house = Arc::new(house);
+    let house = Arc::new(house_with_a_dead_node().await);
     let expiry = tokio::spawn({
         let house = Arc::clone(&house);
         async move {
@@ -308,7 +307,7 @@ async fn a_session_on_a_node_out_of_reach_is_waited_for_until_its_lease_is_over(
 
 #[tokio::test(start_paused = true)]
 async fn the_wait_for_a_node_out_of_reach_ends_after_eight_seconds() {
-    let (house, _) = house_with_a_dead_node().await;
+    let house = house_with_a_dead_node().await;
     let begun = Instant::now();
     let outcome = house.login("demo", PASSWORD).await;
     let AuthOutcome::AcceptedButRefused(text) = outcome else { panic!("{}", told(&outcome)) };
@@ -320,32 +319,50 @@ async fn the_wait_for_a_node_out_of_reach_ends_after_eight_seconds() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_refusal_names_who_took_the_slot_during_the_wait_and_not_who_had_it_before() {
+    let house = house_with_a_dead_node().await;
+    let taken = async {
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        start_node_2_with_a_session(&house, 2, "192.0.2.1:8");
+    };
+    let (outcome, ()) = tokio::join!(house.login("demo", PASSWORD), taken);
+    let AuthOutcome::AcceptedButRefused(text) = outcome else { panic!("{}", told(&outcome)) };
+    assert!(text.starts_with("demo has 1 of 1 sessions: on node2 from 192.0.2.1:8 "), "{text}");
+}
+
 /// The user's only slot is held on a node that does not answer.
-async fn house_with_a_dead_node() -> (House, Epoch) {
+async fn house_with_a_dead_node() -> House {
     let house = House::build_with(Between::new).await;
     house.create("demo", |user| user.max_sessions = 1);
-    let node = NodeId(2);
     house.cluster.apply(Command::PutNode(PutNode {
         public_key: Vec::new(),
-        node,
+        node: NodeId(2),
         name: "node2".into(),
         peer_address: "127.0.0.1:1".into(),
         admin_address: "127.0.0.1:2".into(),
         sftp_address: "127.0.0.1:3".into(),
     }));
-    let register = RegisterNode { store: 1, nonce: 1, node, start: 1, replaces: Epoch(0), version: "test".into() };
+    start_node_2_with_a_session(&house, 1, "192.0.2.1:7");
+    house
+}
+
+/// Each start ends the sessions of the one before.
+fn start_node_2_with_a_session(house: &House, start: u64, remote: &str) {
+    let node = NodeId(2);
+    let replaces = house.cluster.state().node(node).unwrap().last_epoch;
+    let register = RegisterNode { store: 1, nonce: start.into(), node, start, replaces, version: "test".into() };
     let epoch = Epoch(house.cluster.apply(Command::RegisterNode(register)).index);
     let user = house.cluster.state().user(&name("demo")).unwrap().clone();
     let open = OpenSession {
         username: name("demo"),
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
-        remote: "192.0.2.1:7".into(),
+        remote: remote.into(),
         protocol: "SFTP".into(),
         method: "password".into(),
         ahead: flotilla_model::Amount::ZERO,
     };
     let id = CommandId::Node { node, epoch, number: 1, answered_below: 1 };
     house.cluster.apply_as(id, "node 2", Command::OpenSession(open)).reply.unwrap();
-    (house, epoch)
 }

@@ -294,6 +294,21 @@ async fn a_raised_limit_is_taken_up_by_running_sessions() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_capture_that_holds_up_names_causes_no_commands() {
+    let fleet = Fleet::start(9, 1);
+    fleet.create("demo", 10 * MIB, 0);
+    let (_session, account) = fleet.nodes[0].open("demo").await;
+    let _slow = account.measuring();
+    for inode in (0..300).map(|inode| InodeName { inode, birth_ns: 1 }) {
+        account.measuring().credit(CreditClaim { bytes: 0, files: 0, inode, handle: None });
+    }
+    let before = fleet.state().applied_index();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(fleet.account("demo").credited.len(), 300);
+    assert!(fleet.state().applied_index() - before < 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_node_settles_past_the_credited_names_of_a_busy_one() {
     let fleet = Fleet::start(9, 2);
     fleet.create("demo", 10 * MIB, 0);

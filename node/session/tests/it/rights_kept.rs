@@ -115,7 +115,6 @@ async fn where_case_does_not_tell_names_apart_it_does_not_tell_entries_apart() {
         birth_time: true,
         case_folding: true,
         symlinks: true,
-        random_writes: true,
     };
     troubles.capability.set(folding).unwrap();
     let entries: &[(&str, &[Permission])] =

@@ -2,6 +2,8 @@
 
 mod growth;
 mod late;
+mod replace;
+mod resume;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,6 +23,15 @@ use crate::troubled::{Troubled, Troubles};
 
 const QUOTA: u64 = 400_000;
 const NAMES: u64 = 8;
+const ANEW: OpenFlags =
+    OpenFlags { read: false, write: true, append: false, create: true, truncate: true, exclusive: false };
+
+/// An upload that is not closed.
+async fn begin(session: &Session, path: &str, content: &[u8]) -> Arc<dyn OpenFile> {
+    let file = session.open(path.as_bytes(), ANEW, SetStat::default()).await.unwrap();
+    file.write(0, content.to_vec().into()).await.unwrap();
+    file
+}
 
 struct Town {
     fleet: Arc<Fleet>,
@@ -35,13 +46,29 @@ impl Town {
 
     /// With files that do as the test tells them.
     async fn troubled(seed: u64, nodes: u64, troubles: &Arc<Troubles>) -> Town {
+        Town::with(seed, nodes, CoreConfig::default(), |storage| Troubled::<dyn Storage>::new(storage, troubles)).await
+    }
+
+    /// Two nodes that lend room, and that note an upload at once.
+    async fn of_today() -> Town {
+        let town =
+            Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
+        town.fleet.admin(Command::RaiseFeatureLevel(flotilla_model::TRANSFERS)).unwrap();
+        town
+    }
+
+    async fn with(
+        seed: u64,
+        nodes: u64,
+        config: CoreConfig,
+        wrap: impl Fn(Arc<dyn Storage>) -> Arc<dyn Storage>,
+    ) -> Town {
         let folder = tempfile::tempdir().unwrap();
         let fleet = Fleet::bare(seed, nodes);
         let mut cores = Vec::new();
         for node in &fleet.nodes {
             let storage = LocalStorage::open("files", folder.path(), LocalOptions::default()).await.unwrap();
-            let storage = Troubled::<dyn Storage>::new(storage, troubles);
-            cores.push(Core::new(CoreConfig::default(), Arc::clone(node) as Arc<dyn Cluster>, vec![storage]));
+            cores.push(Core::new(config.clone(), Arc::clone(node) as Arc<dyn Cluster>, vec![wrap(storage)]));
         }
         let spec = flotilla_model::UserSpec { quota_size: QUOTA, ..spec("demo") };
         fleet.admin(Command::CreateUser(CreateUser { username: name("demo"), spec })).unwrap();
@@ -70,6 +97,22 @@ impl Town {
 
     fn account(&self) -> Arc<Account> {
         self.fleet.account("demo")
+    }
+
+    fn update(&self, patch: flotilla_model::UserPatch) {
+        let update = flotilla_model::command::UpdateUser { username: name("demo"), expected_revision: None, patch };
+        self.fleet.admin(Command::UpdateUser(update)).unwrap();
+    }
+
+    fn on_disk(&self, name: &str) -> Option<Vec<u8>> {
+        std::fs::read(self.folder.path().join("demo").join(name)).ok()
+    }
+
+    /// Without a scan the log comes to count just this, which is what is stored.
+    async fn assert_counts(&self, bytes: usize, files: i64) {
+        let wanted = Amount::new(bytes as i64, files);
+        eventually("it is counted", || (self.account().used, self.stored()) == (wanted, wanted)).await;
+        assert_eq!((self.account().marked, self.account().scan_committed), (false, 0));
     }
 
     fn want_scan(&self) {

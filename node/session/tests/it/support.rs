@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use flotilla_model::{Filters, Permission, Root, Status, StorageName, UserSpec, Username};
+use flotilla_model::{Root, StorageName, UserSpec, Username};
 
 pub const PASSWORD: &str = "correct horse";
 
@@ -14,25 +14,8 @@ pub fn hash() -> String {
 
 pub fn spec(name: &str) -> UserSpec {
     UserSpec {
-        status: Status::Enabled,
-        expiration_date: 0,
         password_hash: Some(hash()),
-        public_keys: Vec::new(),
-        home: Root::new(StorageName::parse("files").unwrap(), name).unwrap(),
-        uid: 0,
-        gid: 0,
-        max_sessions: 0,
-        quota_size: 0,
-        quota_files: 0,
-        permissions: [("/".to_owned(), vec![Permission::Any])].into(),
-        upload_bandwidth: 0,
-        download_bandwidth: 0,
-        filters: Filters::default(),
-        email: String::new(),
-        description: String::new(),
-        additional_info: String::new(),
-        groups: Vec::new(),
-        role: None,
+        ..UserSpec::new(Root::new(StorageName::parse("files").unwrap(), name).unwrap())
     }
 }
 

@@ -72,11 +72,11 @@ impl Storage for Troubled<dyn Storage> {
     async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
         self.inner.is_root_used(path).await
     }
-    async fn fence(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
-        self.inner.fence(account, epoch, guard).await
+    async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.fence(path, account, epoch, guard).await
     }
-    async fn sweep(&self, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
-        self.inner.sweep(account, is_over, guard).await
+    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+        self.inner.sweep(path, account, is_over, guard).await
     }
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()> {
         self.inner.forget(account, guard).await
@@ -93,9 +93,6 @@ type MaybeCaught = Option<Box<dyn Caught>>;
 
 #[async_trait]
 impl Root for Troubled<dyn Root> {
-    fn capability(&self) -> &Capability {
-        self.inner.capability()
-    }
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         self.inner.stat(path, follow, guard).await
     }
@@ -188,6 +185,12 @@ impl<T: File + ?Sized> File for Troubled<T> {
 
 #[async_trait]
 impl Staged for Troubled<dyn Staged> {
+    fn name(&self) -> &str {
+        self.inner.name()
+    }
+    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        self.inner.in_the_way(guard).await
+    }
     fn target(&self) -> (InodeName, Vec<u8>) {
         self.inner.target()
     }

@@ -94,7 +94,18 @@ mod tests {
 
     fn stat(kind: FileKind, mode: u32, mtime: i64) -> FileStat {
         let (atime, mtime) = ((0, 0), (mtime, 0));
-        FileStat { kind, size: 1234, mode, uid: 1000, gid: 100, atime, mtime, links: 2, inode: Default::default() }
+        FileStat {
+            kind,
+            size: 1234,
+            mode,
+            uid: 1000,
+            gid: 100,
+            atime,
+            mtime,
+            ctime: mtime,
+            links: 2,
+            inode: Default::default(),
+        }
     }
 
     fn line(stat: &FileStat) -> String {

@@ -4,7 +4,7 @@ use flotilla_session::OpenFlags;
 
 use super::read::{Cursor, in_request};
 use super::{
-    Extended, Malformed, Request,
+    Check, Extended, Malformed, Request,
     attributes::take_attributes,
     numbers::{kind, open},
 };
@@ -56,8 +56,30 @@ fn extended<'a>(from: &mut Cursor<'a>) -> Result<Extended<'a>, &'static str> {
         b"fstatvfs@openssh.com" => Extended::HandleSpace { handle: from.string()? },
         b"fsync@openssh.com" => Extended::Sync { handle: from.string()? },
         b"limits@openssh.com" => Extended::Limits,
+        b"hardlink@openssh.com" => Extended::HardLink { from: from.string()?, to: from.string()? },
+        b"lsetstat@openssh.com" => Extended::LinkSetStat { path: from.string()?, attributes: take_attributes(from)? },
+        b"expand-path@openssh.com" => Extended::ExpandPath { path: from.string()? },
+        b"home-directory" => Extended::Home { user: from.string()? },
+        b"users-groups-by-id@openssh.com" => Extended::Names { users: from.string()?, groups: from.string()? },
+        b"space-available" => Extended::SpaceAvailable { path: from.string()? },
+        b"copy-data" => Extended::Copy {
+            from: from.string()?,
+            offset: from.u64()?,
+            length: from.u64()?,
+            to: from.string()?,
+            at: from.u64()?,
+        },
+        // paramiko sends the first name.
+        b"check-file" | b"check-file-handle" => Extended::CheckHandle { handle: from.string()?, check: check(from)? },
+        b"check-file-name" => Extended::CheckName { path: from.string()?, check: check(from)? },
         name => Extended::Unknown { name },
     })
+}
+
+fn check(from: &mut Cursor<'_>) -> Result<Check, &'static str> {
+    let mut names = from.string()?.split(|byte| *byte == b',');
+    let algorithm = names.find(|name| crate::checksum::Checksum::named(name).is_some()).map(<[u8]>::to_vec);
+    Ok(Check { algorithm, offset: from.u64()?, length: from.u64()?, block: from.u32()? })
 }
 
 /// Flags that version 3 does not know are ignored, as OpenSSH does.

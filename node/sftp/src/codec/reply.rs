@@ -12,12 +12,20 @@ pub const DATA_HEAD: usize = 13;
 /// A message is cut to this many bytes.
 const MAX_MESSAGE: usize = 1024;
 
-const EXTENSIONS: [(&str, &str); 5] = [
+const EXTENSIONS: [(&str, &str); 13] = [
     ("posix-rename@openssh.com", "1"),
     ("statvfs@openssh.com", "2"),
     ("fstatvfs@openssh.com", "2"),
     ("fsync@openssh.com", "1"),
     ("limits@openssh.com", "1"),
+    ("hardlink@openssh.com", "1"),
+    ("lsetstat@openssh.com", "1"),
+    ("expand-path@openssh.com", "1"),
+    ("copy-data", "1"),
+    ("home-directory", "1"),
+    ("users-groups-by-id@openssh.com", "1"),
+    ("check-file", "md5,sha1,sha224,sha256,sha384,sha512"),
+    ("space-available", "1"),
 ];
 
 fn begin(kind: u8, body: usize) -> Vec<u8> {
@@ -214,6 +222,33 @@ pub fn space(id: u32, left: &SpaceLeft) -> Bytes {
 /// `limits@openssh.com`: packet, read, write, handles.
 pub fn limits(id: u32, open_handles: usize) -> Bytes {
     numbers(id, &[MAX_PACKET as u64, MAX_TRANSFER as u64, MAX_TRANSFER as u64, open_handles as u64])
+}
+
+pub fn space_available(id: u32, SpaceLeft { space, .. }: &SpaceLeft) -> Bytes {
+    let mut out = begin_answer(kind::EXTENDED_REPLY, id, 36);
+    let sizes = [space.total_bytes, space.free_bytes, space.total_bytes, space.available_bytes];
+    out.extend(sizes.into_iter().flat_map(u64::to_be_bytes));
+    put_u32(&mut out, space.block_size.try_into().unwrap_or(0));
+    finish(out)
+}
+
+pub fn checksums(id: u32, algorithm: &[u8], sums: &[u8]) -> Bytes {
+    let mut out = begin_answer(kind::EXTENDED_REPLY, id, 32 + sums.len());
+    put_string(&mut out, b"check-file");
+    put_string(&mut out, algorithm);
+    out.extend_from_slice(sums);
+    finish(out)
+}
+
+/// The names of users, then those of groups.
+pub fn owners(id: u32, lists: [Vec<&str>; 2]) -> Bytes {
+    let mut out = begin_answer(kind::EXTENDED_REPLY, id, 64);
+    for names in lists {
+        let mut list = Vec::new();
+        names.iter().for_each(|name| put_string(&mut list, name.as_bytes()));
+        put_string(&mut out, &list);
+    }
+    finish(out)
 }
 
 fn numbers(id: u32, values: &[u64]) -> Bytes {

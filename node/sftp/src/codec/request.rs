@@ -104,12 +104,71 @@ pub enum Request<'a> {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Extended<'a> {
-    PosixRename { from: &'a [u8], to: &'a [u8] },
-    Space { path: &'a [u8] },
-    HandleSpace { handle: &'a [u8] },
-    Sync { handle: &'a [u8] },
+    PosixRename {
+        from: &'a [u8],
+        to: &'a [u8],
+    },
+    Space {
+        path: &'a [u8],
+    },
+    HandleSpace {
+        handle: &'a [u8],
+    },
+    Sync {
+        handle: &'a [u8],
+    },
     Limits,
-    Unknown { name: &'a [u8] },
+    HardLink {
+        from: &'a [u8],
+        to: &'a [u8],
+    },
+    LinkSetStat {
+        path: &'a [u8],
+        attributes: SetStat,
+    },
+    ExpandPath {
+        path: &'a [u8],
+    },
+    Home {
+        user: &'a [u8],
+    },
+    /// Each a row of 32-bit ids.
+    Names {
+        users: &'a [u8],
+        groups: &'a [u8],
+    },
+    SpaceAvailable {
+        path: &'a [u8],
+    },
+    /// A length of 0 means up to the end.
+    Copy {
+        from: &'a [u8],
+        offset: u64,
+        length: u64,
+        to: &'a [u8],
+        at: u64,
+    },
+    CheckHandle {
+        handle: &'a [u8],
+        check: Check,
+    },
+    CheckName {
+        path: &'a [u8],
+        check: Check,
+    },
+    Unknown {
+        name: &'a [u8],
+    },
+}
+
+/// What `check-file` asks for. A length of 0 means up to the end, and a block of 0 means one checksum of it all.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Check {
+    /// The first of the client's that is known here.
+    pub algorithm: Option<Vec<u8>>,
+    pub offset: u64,
+    pub length: u64,
+    pub block: u32,
 }
 
 /// A packet that cannot be decoded. With an id it is answered BAD_MESSAGE; either way the channel is closed.

@@ -101,19 +101,37 @@ impl Engine {
     }
 
     async fn extended(&mut self, id: u32, request: Extended<'_>, inline: &mut Inline<'_>) -> Taken {
-        match request {
-            Extended::PosixRename { from, to } => {
-                self.on_path(id, PathWork::PosixRename { from: from.into(), to: to.into() }, inline).await
+        let work = match request {
+            Extended::PosixRename { from, to } => PathWork::PosixRename { from: from.into(), to: to.into() },
+            Extended::HardLink { from, to } => PathWork::HardLink { from: from.into(), to: to.into() },
+            Extended::LinkSetStat { path, attributes } => {
+                PathWork::LinkSetStat { path: path.into(), wanted: attributes }
             }
-            Extended::Space { path } => self.on_path(id, PathWork::Space { path: path.into() }, inline).await,
-            Extended::HandleSpace { handle } => self.on_handle(id, handle, HandleWork::Space, inline).await,
-            Extended::Sync { handle } => self.on_handle(id, handle, HandleWork::Sync, inline).await,
+            Extended::Space { path } => PathWork::Space { path: path.into() },
+            Extended::SpaceAvailable { path } => PathWork::SpaceAvailable { path: path.into() },
+            Extended::ExpandPath { path } => PathWork::Expand { path: path.into() },
+            Extended::Home { user } => PathWork::Expand { path: [b"~", user].concat() },
+            Extended::Names { users, groups } => PathWork::Names { users: users.into(), groups: groups.into() },
+            Extended::CheckName { path, check } => PathWork::Check { path: path.into(), check },
+            Extended::CheckHandle { handle, check } => {
+                return self.on_handle(id, handle, HandleWork::Check(check), inline).await;
+            }
+            Extended::HandleSpace { handle } => return self.on_handle(id, handle, HandleWork::Space, inline).await,
+            Extended::Sync { handle } => return self.on_handle(id, handle, HandleWork::Sync, inline).await,
+            Extended::Copy { from, offset, length, to, at } => {
+                let source = find(&self.shared.lock(), from, &HandleWork::Read { offset, length: 0 });
+                return match source.map(|found| HandleWork::Copy { from: found.target, offset, length, at }) {
+                    Ok(copy) => self.on_handle(id, to, copy, inline).await,
+                    Err(failure) => self.fail(id, failure, inline),
+                };
+            }
             Extended::Limits => {
                 inline.answer(&self.shared, reply::limits(id, self.shared.config.open_handles));
-                Ok(())
+                return Ok(());
             }
-            Extended::Unknown { .. } => self.fail(id, Failure::Unsupported("unknown extension"), inline),
-        }
+            Extended::Unknown { .. } => return self.fail(id, Failure::Unsupported("unknown extension"), inline),
+        };
+        self.on_path(id, work, inline).await
     }
 
     fn unsupported(&self, request: Request<'_>, inline: &mut Inline<'_>) -> Taken {

@@ -86,6 +86,8 @@ pub(super) struct Schedule {
     is_path_running: bool,
     /// Handles on which something waits, each by the place of the first that does.
     waiting_handles: BTreeMap<u64, Handle>,
+    /// Places of unfinished copies. A copy touches two files, so it runs alone: behind all that came before, and before the rest.
+    copies: BTreeSet<u64>,
     running: usize,
     waiting: usize,
     payload_bytes: usize,
@@ -153,6 +155,7 @@ impl Schedule {
         if work.access(&open.target).is_change() && matches!(open.target, Target::File { .. }) {
             open.changes.insert(place);
         }
+        self.copies.extend(matches!(work, HandleWork::Copy { .. }).then_some(place));
         open.closing |= matches!(work, HandleWork::Close);
         if open.waiting.is_empty() {
             self.waiting_handles.insert(place, handle);
@@ -174,7 +177,7 @@ impl Schedule {
 
     fn start_path(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
         let job = self.paths.front()?;
-        if self.is_path_running || self.has_earlier_change(job) {
+        if self.is_path_running || self.waits_for_copy(job.place) || self.has_earlier_change(job) {
             return None;
         }
         let room = self.room_for(job.work.reply_bytes(), awaited == Some(job.place), config)?;
@@ -182,6 +185,12 @@ impl Schedule {
         let job = self.paths.pop_front()?;
         let ticket = Ticket { id: job.id, place: job.place, handle: None, payload: job.payload, room };
         Some(Started { ticket, work: Work::Path(job.work) })
+    }
+
+    fn waits_for_copy(&self, place: u64) -> bool {
+        let Some(&copy) = self.copies.first() else { return false };
+        let mut firsts = self.waiting_handles.keys().take(1).chain(self.paths.front().map(|job| &job.place));
+        place > copy || (place == copy && (self.running > 0 || firsts.any(|first| *first < copy)))
     }
 
     fn has_earlier_change(&self, job: &Job<PathWork>) -> bool {
@@ -213,7 +222,7 @@ impl Schedule {
         let Job { work, place, .. } = open.waiting.front()?;
         let is_awaited = awaited == Some(*place);
         let access = work.access(&open.target);
-        if open.running.iter().any(|running| running.access.conflicts(&access)) {
+        if self.waits_for_copy(*place) || open.running.iter().any(|running| running.access.conflicts(&access)) {
             return None;
         }
         let room = self.room_for(work.reply_bytes(), is_awaited, config)?;
@@ -247,6 +256,7 @@ impl Schedule {
     /// A job has ended with a reply of this size. The room for it, if it needed any, is held until it is sent or nobody hears it.
     pub fn done(&mut self, ticket: Ticket, reply_bytes: usize) -> Option<Room> {
         self.running -= 1;
+        self.copies.remove(&ticket.place);
         self.release(ticket.payload);
         match ticket.handle {
             None => self.is_path_running = false,
@@ -305,6 +315,7 @@ impl Schedule {
             open.waiting.retain_mut(|job| {
                 let is_kept = keeps(&job.work);
                 if !is_kept {
+                    self.copies.remove(&job.place);
                     forgotten.push(job.payload.take());
                 }
                 is_kept

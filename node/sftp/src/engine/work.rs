@@ -1,5 +1,6 @@
 //! What a job does: one call on the session's files or on an open one, and the reply made of its result.
 
+mod extension;
 mod on_handle;
 mod on_path;
 mod read_dir;

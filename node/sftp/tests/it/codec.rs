@@ -144,7 +144,7 @@ fn attributes_and_listings_are_read_by_their_client_as_meant() {
         other => panic!("{other:?}"),
     }
     match decode(reply::version()) {
-        Packet::Version(version) => assert_eq!((version.version, version.extensions.len()), (3, 5)),
+        Packet::Version(version) => assert_eq!((version.version, version.extensions.len()), (3, 13)),
         other => panic!("{other:?}"),
     }
 }

@@ -60,7 +60,7 @@ async fn a_second_greeting_closes_the_channel() {
 #[tokio::test]
 async fn unknown_requests_and_extensions_are_unsupported() {
     let mut rig = Rig::new().await;
-    for request in [packet(99, 1, &[]), packet(21, 1, &[b"x"]), packet::extended(1, "copy-data", &[])] {
+    for request in [packet(99, 1, &[]), packet(21, 1, &[b"x"]), packet::extended(1, "vendor-id", &[])] {
         rig.feed(&request).await;
         assert_eq!(rig.reply_to(1).await.code(), 8);
     }

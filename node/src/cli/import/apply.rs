@@ -50,6 +50,9 @@ pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Res
 
 pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), Failure> {
     match plan.summary.count(&[Verdict::Refused]) {
+        refused if refused > 0 && refused == plan.summary.rows_read => {
+            Err(Failure::conflict(format!("all {refused} rows are refused, and nothing is changed: mend them")))
+        }
         refused if refused == 0 || skip_refused || plan.head.skip_refused => Ok(()),
         refused => Err(Failure::conflict(format!(
             "{refused} of {} rows are refused, and nothing is changed: mend them, or say --skip-refused",

@@ -24,11 +24,18 @@ pub(super) struct Link {
     globals: Globals,
     /// Nodes that have not confirmed cuts of any step so far.
     pub unconfirmed: BTreeSet<u64>,
+    /// At which the last step held; 0 before any.
+    pub log_index: u64,
 }
 
 impl Link {
     pub async fn connect(globals: &Globals) -> Result<Link, Failure> {
-        Ok(Link { client: Client::connect(globals).await?, globals: globals.clone(), unconfirmed: BTreeSet::new() })
+        Ok(Link {
+            client: Client::connect(globals).await?,
+            globals: globals.clone(),
+            unconfirmed: BTreeSet::new(),
+            log_index: 0,
+        })
     }
 
     pub async fn call<T>(
@@ -71,6 +78,7 @@ impl Link {
     ) -> Result<Vec<String>, Failure> {
         let request = v1::AdvanceRunRequest { source: run.name.clone(), run: run.run, step: step.into(), rows };
         let answer = self.call(async |mut node| node.advance_run(request.clone()).await).await?;
+        self.log_index = answer.log_index;
         self.unconfirmed.extend(answer.unconfirmed_nodes);
         if let Some(now) = answer.source.filter(|now| now.run == run.run) {
             *run = now;

@@ -39,10 +39,12 @@ pub(super) async fn make(
     let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
     let mut file =
         Writer::create(path, &Head { source, cluster_id, follows, sealed_key, skip_refused: options.skip_refused })?;
+    let mapping = layout.mapping.clone();
     let mut summary = Summary::of(layout, seen.rows);
     let mut rows = rows.map(|row| row.map(|row| seen.judged(row)));
     while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
         let judged = judge(link, &base, rows, options).await?;
+        judged.iter().try_for_each(|judged| judged.check_columns(&mapping, options))?;
         judged.iter().for_each(|judged| judged.count(&mut summary));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut entries = futures::stream::iter(judged).map(Judged::entry).buffered(cores);
@@ -90,6 +92,19 @@ async fn judge(
 impl Judged {
     fn has_new_password(&self) -> bool {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
+    }
+
+    /// A column that was renamed at the source would take its field away from everybody. A user who comes back is enabled without one.
+    fn check_columns(&self, mapping: &Mapping, options: &Options) -> Result<(), Failure> {
+        let is_lost = |field: &&String| *field != "status" && !mapping.speaks_of(field);
+        let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
+            return Ok(());
+        };
+        Err(Failure::conflict(format!(
+            "{field}: an earlier run brought it for {}, and now no column gives it, so nothing is planned. \
+             Say --field {field}=COLUMN, or --without {field} to take it away",
+            self.0.username
+        )))
     }
 
     fn count(&self, summary: &mut Summary) {

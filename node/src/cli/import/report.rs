@@ -148,7 +148,7 @@ pub(super) fn sources(sources: &[v1::ImportSource]) -> Output {
 /// What a verb did to a run.
 pub(super) fn run(link: &Link, run: &v1::ImportSource, done: &str) -> Output {
     let result = v1::ChangeResult {
-        log_index: run.run,
+        log_index: link.log_index.max(run.run),
         unconfirmed_nodes: link.unconfirmed.iter().copied().collect(),
         ..Default::default()
     };

@@ -13,6 +13,7 @@ use tokio_util::sync::DropGuard;
 use tracing::Instrument;
 
 use super::outlet::Outlet;
+use super::running::Running;
 use super::subsystem::{Starting, lock};
 use super::{Ended, Handler};
 
@@ -39,6 +40,7 @@ pub(super) enum Stage {
     Open(Arc<Outlet>),
     Starting(Arc<Mutex<Starting>>),
     Serving(Box<Serving>),
+    Running(Running),
     /// Ending, until our close has been sent.
     Over(Arc<Outlet>),
 }
@@ -69,7 +71,7 @@ impl Channels {
     fn sweep(&mut self) {
         self.stages.retain(|_, stage| match stage {
             Stage::Serving(serving) => !serving.outlet.is_closed(),
-            Stage::Over(outlet) => !outlet.is_closed(),
+            Stage::Running(Running { outlet, .. }) | Stage::Over(outlet) => !outlet.is_closed(),
             // A refused one was closed by us.
             Stage::Starting(starting) => !matches!(*lock(starting), Starting::Over),
             Stage::Open(_) => true,
@@ -142,6 +144,11 @@ impl Handler {
                 Ok(session.close(id)?)
             }
             Some(Stage::Open(_)) => Ok(session.close(id)?),
+            Some(Stage::Running(mut running)) => {
+                running.input = None;
+                self.channels.stages.insert(id, Stage::Running(running));
+                Ok(())
+            }
             Some(over @ Stage::Over(_)) => {
                 self.channels.stages.insert(id, over);
                 Ok(())
@@ -156,7 +163,7 @@ fn leave(stage: Stage) {
     match stage {
         Stage::Serving(serving) => end_aside(*serving),
         Stage::Starting(starting) => super::subsystem::give_up(&starting),
-        Stage::Open(_) | Stage::Over(_) => {}
+        Stage::Open(_) | Stage::Over(_) | Stage::Running(_) => {}
     }
 }
 

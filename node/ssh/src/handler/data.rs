@@ -43,6 +43,11 @@ impl Handler {
                 }
                 Ok(())
             }
+            Some(Stage::Running(running)) => tokio::select! {
+                biased;
+                is_taken = running.feed(data) => is_taken.then_some(()).ok_or(Ended::Cut("a command takes no input".into())),
+                reason = self.peer.connection.gate().closed() => Err(Ended::Cut(reason.to_string())),
+            },
             // Nobody asked for a subsystem on it.
             Some(Stage::Open(_)) => {
                 self.channels.stages.remove(&id);

@@ -1,4 +1,4 @@
-//! What we do not offer: shells, commands, terminals, forwarding. Global requests are refused by russh's defaults.
+//! What we do not offer: shells, other commands than our own, terminals, forwarding. Global requests are refused by russh's defaults.
 
 use std::sync::Arc;
 

@@ -91,7 +91,7 @@ fn empty(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     each_name(shared, &folder, guard, |name| clear(shared, &folder, name, guard))
 }
 
-fn each_name(
+pub(super) fn each_name(
     shared: &Shared,
     folder: &OwnedFd,
     guard: &GuardRef,

@@ -5,6 +5,7 @@ use crate::backend::{Durability, GuardRef, VfsError, VfsResult};
 use super::make_dir::access;
 use super::resolve::Access;
 use super::root::OpenRoot;
+use super::system::inode_name;
 
 impl OpenRoot {
     pub(super) fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
@@ -13,7 +14,8 @@ impl OpenRoot {
         }
         let from = self.spot(from, Access::Names, guard)?;
         let to = self.spot(to, access(durability), guard)?;
+        guard.may_move(inode_name(&from.stat(guard)?))?;
         from.keeper.link(guard, from.place(), to.place())?;
-        self.shared.settle_folder(&to.folder, durability, guard)
+        self.shared.settle_folder(&to.folder, durability, guard).map_err(VfsError::made)
     }
 }

@@ -147,10 +147,12 @@ mod tests {
     #[tokio::test]
     async fn a_job_is_done_although_nobody_waits_for_it() {
         let lane = Lane::new();
-        let (tell, told) = oneshot::channel();
-        let mut given_up = Box::pin(lane.run(move || tell.send(7)));
+        let ((go_on, held), (tell, told)) = (mpsc::channel(), oneshot::channel());
+        // The job runs on another thread. It is held until its caller has gone, or it could end before the first poll does.
+        let mut given_up = Box::pin(lane.run(move || held.recv().map(|number| tell.send(number))));
         assert!(futures::poll!(&mut given_up).is_pending());
         drop(given_up);
+        go_on.send(7).unwrap();
         assert_eq!(told.await, Ok(7));
     }
 }

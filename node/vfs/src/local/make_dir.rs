@@ -6,13 +6,16 @@ use crate::backend::{Durability, FileKind, GuardRef, VfsResult};
 
 use super::resolve::Access;
 use super::root::OpenRoot;
-use super::system::{MODE_BITS, UMASK, guarded, identity, look_at};
+use super::system::{guarded, identity, look_at};
 
 impl OpenRoot {
     pub(super) fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let spot = self.spot(path, access(durability), guard)?;
-        let mode = Mode::from_raw_mode(mode & MODE_BITS & !UMASK);
+        let mode = Mode::from_raw_mode(self.shared.new_mode(mode));
         guarded(guard, || rustix::fs::mkdirat(&spot.folder, &spot.name[..], mode))?;
+        if self.shared.umask.is_some() {
+            super::set_stat::widen_folder(&spot.open_path(guard)?, mode, guard)?;
+        }
         self.ownership.give_name(spot.keeper, spot.place(), FileKind::Directory, guard)?;
         match durability {
             Durability::Close => self.shared.sync_folder(&spot.folder, guard),

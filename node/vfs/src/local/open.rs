@@ -11,7 +11,7 @@ use super::attributes::fix_mode;
 use super::file::LocalFile;
 use super::resolve::{Access, HOPS};
 use super::root::OpenRoot;
-use super::system::{MODE_BITS, UMASK, inode_name, kind, stat_of};
+use super::system::{inode_name, kind, stat_of};
 
 impl OpenRoot {
     pub(super) fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
@@ -23,7 +23,7 @@ impl OpenRoot {
     /// `docs/protocol.md` 8.4: made at its name, written in place. Its name is synced with its first `sync`.
     fn make_exclusive(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let spot = self.spot(path, Access::Sync, guard)?;
-        let mode = how.mode & MODE_BITS & !UMASK;
+        let mode = self.shared.new_mode(how.mode);
         let flags = flags(how) | OFlags::CREATE | OFlags::EXCL;
         let file = spot.open(flags, Mode::from_raw_mode(mode), guard)?;
         // Never unlinked by its name: that may be another's file by now.

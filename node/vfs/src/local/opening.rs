@@ -46,8 +46,8 @@ impl Opening {
     }
 
     /// `None` while it does not answer.
-    pub fn opened(&self) -> Option<&Shared> {
-        self.0.peek()?.as_deref().ok()
+    pub fn opened(&self) -> Option<&Arc<Shared>> {
+        self.0.peek()?.as_ref().ok()
     }
 
     /// It failed, and whoever waits for this one hears so for ever.

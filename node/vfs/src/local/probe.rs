@@ -70,7 +70,6 @@ fn try_all(ours: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)>
         birth_time: stat.stx_mask & StatxFlags::BTIME.bits() != 0,
         case_folding: rustix::fs::statat(ours, a.to_ascii_uppercase(), AtFlags::SYMLINK_NOFOLLOW).is_ok(),
         symlinks,
-        random_writes: true,
     };
     Ok((capability, can_link))
 }

@@ -23,9 +23,11 @@ impl OpenRoot {
     /// The last name itself may still change before it is renamed, for no call renames a file and nothing else. Who may not move
     /// folders can bring only one to it that they made there meanwhile; one with rules inside is refused under either kind.
     pub(super) fn judge_move(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<FileKind> {
-        let kind = kind(&from.stat(guard)?);
+        let found = from.stat(guard)?;
+        let kind = kind(&found);
         self.judge(&from.folder, &from.name, Use::Move(kind), guard)?;
         self.judge(&to.folder, &to.name, Use::Move(kind), guard)?;
+        guard.may_move(identity(&found).inode)?;
         Ok(kind)
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 
 use crate::backend::{
-    Capability, Caught, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, Staged, VfsResult,
+    Caught, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, Staged, VfsResult,
 };
 
 use super::Shared;
@@ -62,10 +62,6 @@ impl LocalRoot {
 
 #[async_trait]
 impl Root for LocalRoot {
-    fn capability(&self) -> &Capability {
-        &self.0.shared.capability
-    }
-
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         let (root, path, guard) = taken(self, path, guard);
         self.prompt().run(move || root.stat(&path, follow, &guard)).await
@@ -77,6 +73,11 @@ impl Root for LocalRoot {
             None => self.prompt().run(move || root.set_stat(&path, wanted, &guard)).await,
             Some(_) => self.prompt().wait_for(move || root.set_stat(&path, wanted, &guard)).await,
         }
+    }
+
+    async fn set_link_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        let (root, path, guard) = taken(self, path, guard);
+        self.prompt().run(move || root.set_link_stat(&path, wanted, &guard)).await
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
@@ -121,6 +122,11 @@ impl Root for LocalRoot {
         let (root, path, guard) = taken(self, path, guard);
         let staged = self.prompt().run(move || root.stage(&path, mode, epoch, &guard)).await?;
         Ok(Arc::new(Upload(staged)))
+    }
+
+    async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+        let ((root, path, guard), file) = (taken(self, path, guard), file.to_owned());
+        Ok(Arc::new(Upload(self.prompt().wait_for(move || root.resume(&path, &file, epoch, &guard)).await?)))
     }
 
     async fn remove(

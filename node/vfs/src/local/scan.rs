@@ -5,6 +5,7 @@ use crate::backend::{GuardRef, Usage, UsageInUse, VfsResult};
 use super::Shared;
 use super::open_root::find_root;
 use super::ours::enter;
+use super::parts;
 use super::system::{guarded, identity, stat_of};
 use super::walk::{Counter, walk};
 
@@ -14,8 +15,9 @@ const REMEMBERED: usize = 1 << 18;
 /// `syncfs` first: an unsynced removal would come back after a power cut, uncounted.
 pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
-    let mut counter = Counter::default();
+    let mut counter = Counter::new(shared.counted, 0);
     walk_staging(shared, account, &mut counter, guard)?;
+    walk_parts(shared, account, &mut counter, guard)?;
     walk_tree(shared, path, &mut counter, guard)?;
     tracing::debug!(storage = shared.name, account, path, usage = ?counter.usage, "scanned");
     Ok(counter.usage)
@@ -24,10 +26,11 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
 /// Staging again at the end: what was caught before the walk came to its folder lies there.
 pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
-    let mut counter = Counter::remembering(REMEMBERED);
+    let mut counter = Counter::new(shared.counted, REMEMBERED);
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
     counter.count_apart(false);
+    walk_parts(shared, account, &mut counter, guard)?;
     walk_tree(shared, path, &mut counter, guard)?;
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
@@ -38,10 +41,16 @@ pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &Gua
 
 fn walk_staging(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
     let ours = shared.ours(guard)?;
+    let parts = parts::folder(shared, account, guard)?.map(|parts| stat_of(guard, parts)).transpose()?;
     match enter(shared.keeper, guard, &ours, &account.to_string())? {
-        Some(staging) => walk(shared.keeper, staging, None, counter, guard),
+        Some(staging) => walk(shared.keeper, staging, parts.as_ref().map(identity), counter, guard),
         None => Ok(()),
     }
+}
+
+/// Kept uploads count as stored files do.
+fn walk_parts(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
+    parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.keeper, parts, None, counter, guard))
 }
 
 fn walk_tree(shared: &Shared, path: &str, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {

@@ -12,6 +12,21 @@ use super::root::OpenRoot;
 use super::system::{MODE_BITS, descriptor_path, guarded, kind, stat_of};
 
 impl OpenRoot {
+    pub(super) fn set_link_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        if wanted.size.is_some() {
+            return Err(VfsError::Invalid("a size cannot be set without following links"));
+        }
+        if path.is_empty() {
+            return set_folder(&self.folder, wanted, guard);
+        }
+        let file = self.spot(path, Access::Names, guard)?.open_path(guard)?;
+        match kind(&stat_of(guard, &file)?) {
+            FileKind::Other => Err(VfsError::SpecialFile),
+            FileKind::Symlink if wanted.mode.is_some() => Err(VfsError::Unsupported("the mode of a symlink")),
+            _ => set_by_path(&file, wanted, guard),
+        }
+    }
+
     pub(super) fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         check_path(path)?;
         if path.is_empty() {
@@ -73,6 +88,16 @@ fn set_by_path(file: impl AsFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<
         guarded(guard, || rustix::fs::utimensat(CWD, &path, &timestamps(times), AtFlags::empty()))?;
     }
     Ok(())
+}
+
+/// Undoes what the process's umask took from a new folder. An inherited setgid bit stays.
+pub(super) fn widen_folder(folder: &OwnedFd, mode: Mode, guard: &GuardRef) -> VfsResult<()> {
+    let found = stat_of(guard, folder)?;
+    let has = Mode::from_raw_mode(found.stx_mode.into());
+    if kind(&found) != FileKind::Directory || has.contains(mode) {
+        return Ok(());
+    }
+    guarded(guard, || rustix::fs::chmodat(CWD, descriptor_path(folder), has | mode, AtFlags::empty()))
 }
 
 /// By an open file's descriptor.

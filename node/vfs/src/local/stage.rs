@@ -14,7 +14,7 @@ use super::resolve::{Access, UPLOAD_HOPS};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::staging::StagingFolder;
-use super::system::{MODE_BITS, UMASK, identity, inode_name, kind, stat_of};
+use super::system::{identity, inode_name, kind, stat_of};
 
 /// Where an upload is going to be: the folder stays the same if it is moved meanwhile, as with any open file.
 #[derive(Clone)]
@@ -43,7 +43,7 @@ impl OpenRoot {
         let target = self.target(path, guard)?;
         let staging = self.staging(epoch, guard)?;
         let name = staging.fresh_name('u');
-        let (file, stat) = create(&staging, &name, mode & MODE_BITS & !UMASK, &self.ownership, guard)?;
+        let (file, stat) = create(&staging, &name, self.shared.new_mode(mode), &self.ownership, guard)?;
         let own = identity(&stat);
         let staged = Arc::new(StagedFile::new(self.clone(), staging.clone(), name.clone(), own, file, target));
         staging.add(&name, &staged);

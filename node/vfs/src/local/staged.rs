@@ -230,6 +230,16 @@ impl Staged for Upload {
         (target.folder_inode, target.path)
     }
 
+    fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        let (target, keeper, guard) = (self.0.target(), self.0.staging.keeper, guard.clone());
+        let look = move || Ok(keeper.look(&guard, &target.folder, &target.name)?.as_ref().map(file_stat));
+        self.0.root.shared.prompt.run(look).await
+    }
+
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
         let (staged, guard) = self.0.myself(guard);
         let path = path.to_vec();

@@ -142,6 +142,7 @@ pub(super) fn file_stat(stat: &Statx) -> FileStat {
         gid: stat.stx_gid,
         atime: (stat.stx_atime.tv_sec, stat.stx_atime.tv_nsec),
         mtime: (stat.stx_mtime.tv_sec, stat.stx_mtime.tv_nsec),
+        ctime: (stat.stx_ctime.tv_sec, stat.stx_ctime.tv_nsec),
         links: u64::from(stat.stx_nlink),
         inode: inode_name(stat),
     }

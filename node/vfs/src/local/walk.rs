@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Dir, Mode, OFlags, Statx};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
+use crate::backend::{Counted, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::ours::folder_flags;
@@ -25,12 +25,13 @@ pub(super) struct Counter {
     /// Counted size of inodes that may turn up again.
     linked: HashMap<InodeName, u64>,
     remembered: usize,
+    counted: Counted,
 }
 
 impl Counter {
-    /// Counts so many inodes once although they turn up again.
-    pub fn remembering(inodes: usize) -> Self {
-        Counter { remembered: inodes, ..Counter::default() }
+    /// So many inodes are `remembered`, and counted once although they turn up again.
+    pub fn new(counted: Counted, remembered: usize) -> Self {
+        Counter { remembered, counted, ..Counter::default() }
     }
 
     pub fn count_apart(&mut self, apart: bool) {
@@ -39,7 +40,7 @@ impl Counter {
 
     fn add(&mut self, stat: &Statx) {
         let size = match kind(stat) {
-            FileKind::File => stat.stx_size,
+            FileKind::File => self.counted.0(stat.stx_size),
             FileKind::Symlink => 0,
             FileKind::Directory | FileKind::Other => return,
         };

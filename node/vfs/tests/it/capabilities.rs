@@ -15,17 +15,15 @@ async fn a_linux_file_system_has_everything() {
         birth_time: true,
         case_folding: false,
         symlinks: true,
-        random_writes: true,
     };
     assert_eq!(*fixture.storage.capability(), expected);
-    assert_eq!(fixture.root.capability(), fixture.storage.capability());
     assert_eq!(names_in(&fixture.folder.path().join(".flotilla")), ["marker"]);
 }
 
 #[tokio::test]
 async fn what_cannot_be_done_is_refused_where_it_is_missing() {
     let without = Without { exchange: true, no_replace: true, hard_links: true };
-    let fixture = Fixture::with(LocalOptions { without }).await;
+    let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     put(&*fixture.root, "a", b"a").await.unwrap();
     let close = flotilla_vfs::Durability::Close;
     assert_fails!(fixture.root.rename(b"a", b"b", close, &free()).await, VfsError::Unsupported(_));

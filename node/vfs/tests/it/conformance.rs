@@ -379,17 +379,17 @@ async fn a_local_storage_conforms() {
 #[tokio::test]
 async fn a_local_storage_without_rename_flags_conforms() {
     let without = Without { exchange: true, no_replace: true, hard_links: false };
-    conforms(&*Fixture::with(LocalOptions { without }).await.storage).await;
+    conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }
 
 #[tokio::test]
 async fn a_local_storage_without_exchange_conforms() {
     let without = Without { exchange: true, ..Without::default() };
-    conforms(&*Fixture::with(LocalOptions { without }).await.storage).await;
+    conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }
 
 #[tokio::test]
 async fn a_local_storage_without_hard_links_conforms() {
     let without = Without { hard_links: true, ..Without::default() };
-    conforms(&*Fixture::with(LocalOptions { without }).await.storage).await;
+    conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }

@@ -41,7 +41,7 @@ async fn a_stopped_measure_gives_no_credit_and_leaves_the_file_to_the_fence() {
         assert_eq!(guard.asked(), calls + 1);
     }
     assert_eq!(fixture.staged_names(EPOCH).len(), 3);
-    fixture.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
 }
 
 #[tokio::test]

@@ -50,14 +50,14 @@ async fn prepare(operation: Operation, root: &dyn Root, is_there: bool) {
 /// Cut at the n-th call, fenced, looked at, repeated. `false` when the operation has fewer calls.
 async fn cut_at(calls: usize, operation: Operation, is_there: bool, durability: Durability, without: Without) -> bool {
     let context = format!("{operation:?} there={is_there} {durability:?} {without:?} cut before call {calls}");
-    let fixture = Fixture::with(LocalOptions { without }).await;
+    let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     let root = &*fixture.root;
     prepare(operation, root, is_there).await;
     let guard = StopAfter::new(calls);
     let result = run(operation, root, 100, durability, &as_guard(&guard)).await;
     assert_eq!(result.is_err(), guard.has_stopped(), "{context}: {result:?}");
 
-    fixture.storage.fence(ACCOUNT, 100, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, 100, &free()).await.unwrap();
     assert!(!fixture.staging_folder(100).exists(), "{context}");
     let content = get(root, "f").await.ok();
     let source = get(root, "source").await.ok();

@@ -16,8 +16,8 @@ async fn a_fence_by_another_node_makes_a_late_publish_fail() {
     let over = stage(&*dead.root, "f", b"late").await.unwrap();
     let fresh = stage(&*dead.root, "g", b"late").await.unwrap();
     let caught = dead.root.remove(b"f", EPOCH, CLOSE, &free()).await.unwrap();
-    live.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
-    live.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+    live.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
+    live.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
     assert!(!dead.staging_folder(EPOCH).exists());
 
     assert_fails!(over.publish(CLOSE, &free()).await, VfsError::Fenced);
@@ -45,7 +45,7 @@ async fn a_node_closes_its_own_handles_before_it_fences_them() {
     let staged = stage(&*fixture.root, "f", b"x").await.unwrap();
     let published = stage(&*fixture.root, "g", b"in place").await.unwrap();
     published.publish(CLOSE, &free()).await.unwrap();
-    fixture.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
     assert_fails!(staged.write(0, Bytes::from_static(b"y"), &free()).await, VfsError::Fenced);
     assert_fails!(staged.publish(CLOSE, &free()).await, VfsError::Fenced);
     assert_fails!(staged.retarget(b"h", &free()).await, VfsError::Fenced);
@@ -59,8 +59,8 @@ async fn a_node_closes_its_own_handles_before_it_fences_them() {
 #[tokio::test]
 async fn an_epoch_or_account_that_never_staged_is_fenced_at_once() {
     let fixture = Fixture::new().await;
-    fixture.storage.fence(ACCOUNT, 55, &free()).await.unwrap();
-    fixture.storage.fence(99, 55, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, 55, &free()).await.unwrap();
+    fixture.storage.fence("", 99, 55, &free()).await.unwrap();
     assert_fails!(fixture.root.stage(b"f", 0o644, 55, &free()).await, VfsError::Fenced);
 }
 
@@ -70,8 +70,8 @@ async fn other_epochs_and_accounts_are_not_touched() {
     let mine = fixture.root.stage(b"f", 0o644, 1, &free()).await.unwrap();
     let other = fixture.storage.open_root("other", 8).await.unwrap();
     let others = other.stage(b"f", 0o644, 2, &free()).await.unwrap();
-    fixture.storage.fence(ACCOUNT, 2, &free()).await.unwrap();
-    fixture.storage.fence(8, 1, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, 2, &free()).await.unwrap();
+    fixture.storage.fence("", 8, 1, &free()).await.unwrap();
     mine.publish(CLOSE, &free()).await.unwrap();
     others.publish(CLOSE, &free()).await.unwrap();
 }
@@ -83,7 +83,7 @@ async fn a_directory_in_a_fenced_folder_is_kept_aside() {
     let stray = fixture.staging_folder(EPOCH).join("stray");
     std::fs::create_dir(&stray).unwrap();
     std::fs::write(stray.join("thesis"), "years of work").unwrap();
-    fixture.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
     assert!(!fixture.staging_folder(EPOCH).exists());
     let kept = fixture.folder.path().join(".flotilla/kept");
     let names = names_in(&kept);
@@ -112,7 +112,7 @@ async fn publishes_that_race_a_fence_succeed_whole_or_fail_fenced() {
         for _ in 0..round {
             tokio::task::yield_now().await;
         }
-        live.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+        live.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
         let mut acknowledged = Vec::new();
         for done in publishing {
             match done.await.unwrap() {
@@ -147,15 +147,15 @@ async fn empty_folders_of_ended_epochs_are_swept_and_no_others() {
     }
     std::fs::create_dir(account.join("2/a-folder")).unwrap();
     uploads[0].discard().await.unwrap();
-    let sweep = async || fixture.storage.sweep(ACCOUNT, Box::new(|epoch| epoch <= 2), &free()).await.unwrap();
+    let sweep = async || fixture.storage.sweep("", ACCOUNT, Box::new(|epoch| epoch <= 2), &free()).await.unwrap();
     assert_eq!(sweep().await, [2]);
     assert!(account.join("2/c-back").exists(), "the caller has to know first");
-    fixture.storage.fence(ACCOUNT, 2, &free()).await.unwrap();
+    fixture.storage.fence("", ACCOUNT, 2, &free()).await.unwrap();
     assert!(sweep().await.is_empty());
     let mut left: Vec<_> = std::fs::read_dir(&account).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     left.sort();
     assert_eq!(left, ["-5", "02", "3", "4x"]);
     assert_eq!(fixture.staged_names(3).len(), 1);
-    assert!(fixture.storage.sweep(99, Box::new(|_| true), &free()).await.unwrap().is_empty());
+    assert!(fixture.storage.sweep("", 99, Box::new(|_| true), &free()).await.unwrap().is_empty());
     assert_fails!(fixture.root.stage(b"g", 0o644, 1, &free()).await, VfsError::Fenced);
 }

@@ -15,7 +15,7 @@ const OTHER: u64 = 101;
 fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnce() + Send + 'static {
     move || {
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
-            storage.fence(ACCOUNT, LATE, &free()).await.unwrap();
+            storage.fence("", ACCOUNT, LATE, &free()).await.unwrap();
             let staged = root.stage(b"f", 0o644, OTHER, &free()).await.unwrap();
             staged.write(0, bytes::Bytes::from_static(b"acknowledged"), &free()).await.unwrap();
             settle(staged.publish(Durability::Close, &free()).await.unwrap()).await.unwrap();
@@ -30,8 +30,8 @@ enum Late {
 }
 
 async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) -> bool {
-    let frozen = Fixture::with(LocalOptions { without }).await;
-    let live = storage_at(frozen.folder.path(), LocalOptions { without }).await;
+    let frozen = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
+    let live = storage_at(frozen.folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
     let live_root = live.open_root("home", ACCOUNT).await.unwrap();
     if is_there {
         put(&*live_root, "f", b"old").await.unwrap();

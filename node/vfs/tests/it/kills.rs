@@ -48,7 +48,7 @@ async fn a_killed_process_leaves_whole_files_and_nothing_after_its_fence() {
         std::thread::sleep(Duration::from_millis(60 + 7 * round));
         child.kill().unwrap();
         child.wait().unwrap();
-        fixture.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+        fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
         assert!(!fixture.staging_folder(EPOCH).exists());
         for name in list(&*fixture.root, "").await.unwrap() {
             let content = get(&*fixture.root, &name).await.unwrap();

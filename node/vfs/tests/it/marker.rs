@@ -42,7 +42,7 @@ async fn without_a_marker_no_root_opens() {
     let storage = open(folder.path()).await.unwrap();
     assert_fails!(storage.open_root("home", ACCOUNT).await, VfsError::StorageRefused(_));
     assert_fails!(storage.scan("home", ACCOUNT, &free()).await, VfsError::StorageRefused(_));
-    assert_fails!(storage.fence(ACCOUNT, EPOCH, &free()).await, VfsError::StorageRefused(_));
+    assert_fails!(storage.fence("", ACCOUNT, EPOCH, &free()).await, VfsError::StorageRefused(_));
     assert_eq!(names_in(folder.path()), Vec::<String>::new());
 }
 

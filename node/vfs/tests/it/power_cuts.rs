@@ -174,7 +174,7 @@ async fn a_cut_at_any_call_of_a_replacing_upload_leaves_the_old_or_the_new_file_
                 break;
             }
             let after = After::mount(copy).await;
-            after.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+            after.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
             match after.content("f").await.expect("there is a file at the name") {
                 data if data == [1; 20_000] => old += 1,
                 data if data == [2; 30_000] => new += 1,
@@ -200,7 +200,7 @@ async fn what_was_credited_does_not_come_back() {
         assert_eq!(settle(caught).await.unwrap().unwrap().bytes, 10_000);
         let after = disk.cut().await;
         assert_eq!((after.content("g").await.unwrap(), after.content("h").await), (vec![3; 50], None));
-        after.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+        after.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
         assert_eq!(after.storage.scan("home", ACCOUNT, &free()).await.unwrap().bytes, 50);
     }
 }
@@ -216,7 +216,7 @@ async fn a_fence_and_a_scan_outlast_a_cut() {
     let stopped = disk.root.remove(b"f", EPOCH, NONE, &as_guard(&guard)).await.map(drop);
     assert!(matches!(stopped, Err(VfsError::Taken { .. })));
     assert!(get(&*disk.root, "f").await.is_err(), "it was captured");
-    disk.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+    disk.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
     let after = disk.cut().await;
     let staging = after.folder.path().join("disk/.flotilla").join(ACCOUNT.to_string());
     assert_eq!(names_in(&staging), Vec::<String>::new(), "the fence is durable");

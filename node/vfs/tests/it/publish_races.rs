@@ -94,7 +94,7 @@ async fn race(without: Without, mix: Mix) -> Outcome {
     let folder = TempDir::new().unwrap();
     let mut sessions = Vec::new();
     for node in 0..2 {
-        let storage = storage_at(folder.path(), LocalOptions { without }).await;
+        let storage = storage_at(folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
         let root = storage.open_root("home", ACCOUNT).await.unwrap();
         for number in 0..2 {
             sessions.push(tokio::spawn(session(root.clone(), 10 + node, node * 2 + number, mix)));
@@ -108,7 +108,7 @@ async fn race(without: Without, mix: Mix) -> Outcome {
         all.claims.extend(ledger.claims);
         all.uploads.extend(ledger.uploads);
     }
-    let storage = storage_at(folder.path(), LocalOptions { without }).await;
+    let storage = storage_at(folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
     let root = storage.open_root("home", ACCOUNT).await.unwrap();
     let usage = storage.scan("home", ACCOUNT, &free()).await.unwrap();
     let mut left = HashSet::new();

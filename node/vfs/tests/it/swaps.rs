@@ -204,7 +204,7 @@ async fn a_caught_folder_goes_back_although_the_session_is_cut() {
                 assert!(is_in_root(&fixture), "{context}");
                 assert_eq!(fixture.staged_names(EPOCH), Vec::<String>::new(), "{context}");
             } else {
-                fixture.storage.fence(ACCOUNT, EPOCH, &free()).await.unwrap();
+                fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
                 assert!(is_in_root(&fixture) || is_kept_aside(&fixture), "{context}");
             }
         }

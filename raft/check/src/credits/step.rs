@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use flotilla_book::{Errand, Event};
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Amount, CreditedInode, State};
 
 use super::{Credits, Disk, FIRST_SIZE, Operation, Phase, S, Step, Storage, Variant, What};
-use crate::quota::{Carried, E, Process, bytes, given, limits, row};
+use crate::quota::{Process, bytes, limits, row};
 
 pub const NAME: u8 = 1;
 const SECOND_NAME: u8 = 2;
@@ -58,7 +59,7 @@ pub fn possible(model: &Credits, s: &S, steps: &mut Vec<Step>) {
                 matches!(one.phase, Phase::Waiting | Phase::Asking | Phase::Staged { .. } | Phase::Linked { .. });
             one.process == operation.process && open
         });
-        let asking = s.processes[operation.process].book.is_asking();
+        let asking = s.processes[operation.process].has(Errand::Grant);
         let begins = operation.phase == Phase::Waiting;
         let goes = !matches!(operation.phase, Phase::Over | Phase::Asking);
         if goes && !(begins && (earlier || asking)) {
@@ -82,7 +83,7 @@ pub fn possible(model: &Credits, s: &S, steps: &mut Vec<Step>) {
         if has_news(model, s, process) {
             steps.push(Step::CatchUp(at));
         }
-        if s.tells > 0 && !process.book.is_dirty() && !process.book.is_carrying() {
+        if s.tells > 0 && !process.book.is_dirty() && !process.has(Errand::Parcel) {
             steps.push(Step::Tell(at));
         }
     }
@@ -99,7 +100,8 @@ pub fn take(model: &Credits, before: &S, step: Step) -> S {
         Step::CatchUp(at) => s.processes[at].catch_up(&model.logs, &before.log),
         Step::Tell(at) => {
             s.tells -= 1;
-            s.processes[at].book.tell();
+            // Storing nothing makes an empty settlement due.
+            s.processes[at].store(0);
         }
         Step::Arrive { process, flight, again } => {
             let one = &mut s.processes[process].flights[flight];
@@ -116,19 +118,12 @@ pub fn take(model: &Credits, before: &S, step: Step) -> S {
 }
 
 fn hear(model: &Credits, s: &mut S, at: usize, flight: usize) {
-    let process = &mut s.processes[at];
-    let Some((carried, reply, _)) = process.hear(&model.logs, &s.log, flight) else { return };
-    match carried {
-        Carried::Grant { upload, ask } => {
-            let Some((index, limits, amount)) = given(&reply) else { unreachable!("there is room for all") };
-            process.book.granted(ask, limits, amount, index);
-            stage(s, upload, ask.number);
-        }
-        other => process.parcel_heard(other, reply.is_ok()),
+    s.processes[at].hear(&model.logs, &s.log, flight);
+    if let Some((number, is_given)) = s.processes[at].decided.pop() {
+        assert!(is_given, "there is room for all");
+        let asker = s.operations.iter().position(|one| one.process == at && one.phase == Phase::Asking);
+        stage(s, asker.expect("its asker"), number);
     }
-    let applied = s.processes[at].applied;
-    let log: Vec<E> = s.log[..applied].to_vec();
-    s.processes[at].catch_up(&model.logs, &log);
 }
 
 fn stage(s: &mut S, at: usize, number: u64) {
@@ -162,12 +157,12 @@ fn go(model: &Credits, s: &mut S, at: usize) {
         }
         Phase::Linked { number, file, caught, token } => {
             s.disk.rename_over(process, name, file);
-            charge(s, process, number);
+            s.processes[process].store(number);
             s.operations[at].phase = Phase::Caught { caught, token };
         }
         Phase::Caught { caught, token } => {
             let index = state.applied_index();
-            let token = token.unwrap_or_else(|| s.processes[process].book.measuring(index));
+            let token = token.unwrap_or_else(|| s.processes[process].measuring(index));
             s.operations[at].phase = Phase::Measuring { caught, token, index };
         }
         Phase::Measuring { caught, token, index } => measure(model, s, at, (caught, token, index)),
@@ -178,16 +173,12 @@ fn go(model: &Credits, s: &mut S, at: usize) {
 /// Before the capture.
 fn begin_measuring(model: &Credits, s: &mut S, process: usize) -> Option<u64> {
     let index = view(model, s, process).applied_index();
-    let book = &mut s.processes[process].book;
-    match model.variant {
-        Variant::TellsAfterTheCapture => None,
-        Variant::MeasuresInSecret => {
-            let token = book.measuring(index);
-            book.measured(token, None);
-            Some(token)
-        }
-        _ => Some(book.measuring(index)),
+    let process = &mut s.processes[process];
+    let token = (model.variant != Variant::TellsAfterTheCapture).then(|| process.measuring(index))?;
+    if model.variant == Variant::MeasuresInSecret {
+        process.measured(token, None);
     }
+    Some(token)
 }
 
 /// What was caught, or nothing.
@@ -195,7 +186,7 @@ fn caught(s: &mut S, process: usize, caught: Option<u64>, token: Option<u64>) ->
     match (caught, token) {
         (Some(caught), token) => Phase::Caught { caught, token },
         (None, Some(token)) => {
-            s.processes[process].book.measured(token, None);
+            s.processes[process].measured(token, None);
             Phase::Over
         }
         (None, None) => Phase::Over,
@@ -212,11 +203,11 @@ fn start(model: &Credits, s: &mut S, at: usize, state: &State, name: u8) {
         }
         What::Replace(_, size) => {
             let one = &mut s.processes[process];
-            let number = one.book.begin();
-            if one.book.raise_to(number, limits(state), bytes(size)) {
+            let number = one.begin_upload();
+            if one.raise_to(number, limits(state), bytes(size)) {
                 stage(s, at, number);
             } else {
-                one.ask(state, at, number, bytes(size));
+                one.ask(state, number, bytes(size));
                 s.operations[at].phase = Phase::Asking;
             }
         }
@@ -227,17 +218,11 @@ fn publish(model: &Credits, s: &mut S, at: usize, name: u8, (number, file, token
     let process = s.operations[at].process;
     if model.storage == Storage::Exchanges || s.disk.at(name).is_none() {
         let found = s.disk.exchange(process, name, file);
-        charge(s, process, number);
+        s.processes[process].store(number);
         s.operations[at].phase = caught(s, process, found, token);
     } else if let Some(caught) = s.disk.link_into_staging(process, name) {
         s.operations[at].phase = Phase::Linked { number, file, caught, token };
     }
-}
-
-fn charge(s: &mut S, process: usize, number: u64) {
-    let book = &mut s.processes[process].book;
-    book.publish(number);
-    book.end(number);
 }
 
 /// `stat`, unlink, credit if no other link was left (`CaughtFile::measure`).
@@ -254,9 +239,9 @@ fn measure(model: &Credits, s: &mut S, at: usize, (caught, token, index): (u64, 
     let (inode, birth) = (file.inode, file.birth);
     let birth_ns = if model.variant == Variant::NamesWithoutBirth { 1 } else { birth };
     let item = CreditItem { amount: Amount::new(size, 1), inode: CreditedInode { inode, birth_ns }, measured: index };
-    s.processes[process].book.measured(token, is_last.then_some(item));
+    s.processes[process].measured(token, is_last.then_some(item));
     if !is_last {
-        s.processes[process].book.mark();
+        s.processes[process].on(Event::Mark);
     }
     s.operations[at].phase = Phase::Over;
 }

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use flotilla_model::command::{AccountCommand, SettleDead, WaitOver};
-use flotilla_model::{Amount, Epoch, Limits, NodeId, State};
-use flotilla_session::ledger::steps::Steps;
+use flotilla_book::{Errand, Event};
+use flotilla_model::command::{AccountCommand, SettleDead};
+use flotilla_model::reply::AccountDone;
+use flotilla_model::{Amount, Done, Epoch, FirstGrant, Limits, NodeId, State};
 
 use super::{Escrow, Phase, S, Step, Upload, Variant};
-use crate::quota::{ACCOUNT, Carried, E, Process, bytes, given, limits, row, waits};
+use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
 
-/// Numbers that only variants and words about waits use.
+/// Numbers that only variants use.
 const ASIDE: u64 = 500;
 
 pub fn begin(model: &Escrow) -> S {
@@ -17,7 +18,7 @@ pub fn begin(model: &Escrow) -> S {
     let mut processes: Vec<Process> = [1, 2].map(|node| Process::begin(state, node)).to_vec();
     let uploads = model.uploads.iter().map(|(node, size, step)| {
         let process = *node as usize - 1;
-        let number = processes[process].book.begin();
+        let number = processes[process].begin_upload();
         Upload { process, number, size: *size, step: *step, written: 0, phase: Phase::Running }
     });
     let uploads = uploads.collect();
@@ -36,13 +37,15 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
         }
         match upload.phase {
             Phase::Running if upload.written == upload.size => steps.push(Step::Publish(at)),
-            Phase::Waits(_) if s.left.ends_of_waits > 0 => steps.push(Step::EndWait(at)),
+            Phase::Asking if s.left.ends_of_waits > 0 && process.book.is_waiting(upload.number) => {
+                steps.push(Step::EndWait(at))
+            }
             Phase::Refused => steps.push(Step::Discard(at)),
             _ => {}
         }
-        // One grant of a book is on its way at a time, and one ask of an upload.
-        let may_ask = upload.phase == Phase::Running && !process.book.is_asking();
-        let writes = matches!(upload.phase, Phase::Running | Phase::Asking | Phase::Waits(_));
+        // An upload has one ask at a time.
+        let may_ask = upload.phase == Phase::Running;
+        let writes = matches!(upload.phase, Phase::Running | Phase::Asking);
         let ends = ends(upload).filter(|end| writes && (may_ask || fits(model, s, at, *end)));
         steps.extend(ends.map(|end| Step::Write { upload: at, end }));
     }
@@ -67,8 +70,8 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
         if process.may_settle() {
             steps.push(Step::Settle(at));
         }
-        if process.may_answer() && model.variant != Variant::NeverAnswers {
-            steps.push(Step::Answer(at));
+        if process.is_changed_by(Event::Look(&view(model, s, at))) {
+            steps.push(Step::Look(at));
         }
         if has_news(model, s, process) {
             steps.push(Step::CatchUp(at));
@@ -89,12 +92,12 @@ fn has_news(model: &Escrow, s: &S, process: &Process) -> bool {
 fn fits(model: &Escrow, s: &S, at: usize, end: i64) -> bool {
     let upload = &s.uploads[at];
     let limits = limits(&view(model, s, upload.process));
-    charges(model, &mut s.processes[upload.process].book.clone(), upload.number, limits, bytes(end))
+    charges(model, &mut s.processes[upload.process].clone(), upload.number, limits, bytes(end))
 }
 
-fn charges(model: &Escrow, book: &mut Steps, number: u64, limits: Limits, total: Amount) -> bool {
-    let found = model.variant == Variant::UsesWhatAnAskFound && (total - book.held(number)).at_least_zero().is_zero();
-    found || book.raise_to(number, limits, total)
+fn charges(model: &Escrow, process: &mut Process, number: u64, limits: Limits, total: Amount) -> bool {
+    let found = model.variant == Variant::UsesWhatAnAskFound && total.fits(process.book.held(number));
+    found || process.raise_to(number, limits, total)
 }
 
 /// Where the writes end that would make it longer.
@@ -114,100 +117,93 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
             let state = view(model, &s, at);
             s.processes[at].settle(&state);
         }
-        Step::Answer(at) => answer(model, &mut s, at),
-        Step::CatchUp(at) => catch_up(model, &mut s, at),
+        Step::Look(at) => s.processes[at].on(Event::Look(&view(model, before, at))),
+        Step::CatchUp(at) => s.processes[at].catch_up(&model.logs, &s.log),
         Step::Arrive { process, flight, again } => arrive(model, &mut s, process, flight, again),
-        Step::Hear { process, flight } => hear(model, &mut s, process, flight),
+        Step::Hear { process, flight } => s.processes[process].hear(&model.logs, &s.log, flight),
         Step::LeaseDies(at) => {
             s.left.deaths -= 1;
             s.processes[at].lease_dead = true;
         }
         Step::Expire(at) => expire(model, &mut s, at),
     }
+    for (at, process) in s.processes.iter_mut().enumerate() {
+        let is_new = |entry: &E| before.processes[at].flights.iter().all(|flight| flight.entry != *entry);
+        for flight in (0..process.flights.len()).rev() {
+            if model.variant != Variant::Product && is_new(&process.flights[flight].entry) {
+                tamper(model, process, flight);
+            }
+        }
+        for (number, is_given) in process.decided.drain(..) {
+            let upload = s.uploads.iter_mut().find(|upload| (upload.process, upload.number) == (at, number));
+            upload.expect("its asker").phase = if is_given { Phase::Running } else { Phase::Refused };
+        }
+    }
     s
+}
+
+/// What variants do with a command that the book has just sent.
+fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
+    match (model.variant, process.flights[flight].command().cloned()) {
+        (Variant::NeverAnswers, Some(AccountCommand::Answer(_))) => _ = process.flights.remove(flight),
+        (Variant::KeepsWhatItReturns, Some(AccountCommand::Answer(answer))) => {
+            for (limits, amount) in answer.settlement.returned {
+                process.on(Event::FirstGrant(FirstGrant { limits, amount }, answer.begun));
+            }
+        }
+        (Variant::SpendsWhatItAskedFor, Some(AccountCommand::Grant(grant))) => {
+            process.flights[flight].errand = Errand::Word;
+            let given = AccountDone::Granted { index: 0, limits: limits(&model.logs.base().state), amount: grant.need };
+            process.on(Event::Heard(Errand::Grant, Some(&Ok(Done::Account(given)))));
+        }
+        _ => {}
+    }
 }
 
 fn write(model: &Escrow, s: &mut S, at: usize, end: i64) {
     let state = view(model, s, s.uploads[at].process);
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];
-    let charged = charges(model, &mut process.book, upload.number, limits(&state), bytes(end));
+    let charged = charges(model, process, upload.number, limits(&state), bytes(end));
     if charged || model.variant == Variant::WritesFirst {
         upload.written = end;
     }
     if charged {
         return;
     }
-    let ask = process.ask(&state, at, upload.number, bytes(end));
-    if model.variant == Variant::SpendsWhatItAskedFor {
-        return process.book.granted(ask, limits(&state), ask.want - ask.part, state.applied_index());
-    }
+    process.ask(&state, upload.number, bytes(end));
     upload.phase = Phase::Asking;
 }
 
 fn publish(model: &Escrow, s: &mut S, at: usize) {
     let upload = &mut s.uploads[at];
-    let book = &mut s.processes[upload.process].book;
+    let process = &mut s.processes[upload.process];
     s.published += std::mem::take(&mut upload.written);
     if model.variant == Variant::PublishesForFree {
-        book.give_back(upload.number);
+        process.on(Event::Lower { upload: upload.number, total: Amount::ZERO });
     }
-    book.publish(upload.number);
-    book.end(upload.number);
+    process.store(upload.number);
     upload.phase = Phase::Published;
 }
 
 /// The file first, its room then.
 fn discard(model: &Escrow, s: &mut S, at: usize) {
     let upload = &mut s.uploads[at];
-    let book = &mut s.processes[upload.process].book;
-    if model.variant == Variant::GivesBackBeforeUnlink && book.held(upload.number).is_positive() {
-        return book.give_back(upload.number);
+    let process = &mut s.processes[upload.process];
+    if model.variant == Variant::GivesBackBeforeUnlink && process.book.held(upload.number).is_positive() {
+        return process.on(Event::Lower { upload: upload.number, total: Amount::ZERO });
     }
     upload.written = 0;
     upload.phase = Phase::Discarded;
     if model.variant != Variant::KeepsFailedRoom {
-        book.give_back(upload.number);
-        book.end(upload.number);
+        process.on(Event::End(upload.number));
     }
 }
 
 fn end_wait(s: &mut S, at: usize) {
     s.left.ends_of_waits -= 1;
-    let Phase::Waits(ask) = s.uploads[at].phase else { return };
-    let process = &s.processes[s.uploads[at].process];
-    let word = WaitOver { account: ACCOUNT, number: ask.ask, time_over: true, buffer_full: false, gone: false };
-    let (node, epoch, number) = (process.node, process.epoch, ask.ask + ASIDE);
-    s.log.push(E::Numbered { node, epoch, number, command: AccountCommand::WaitOver(word) });
-}
-
-fn answer(model: &Escrow, s: &mut S, at: usize) {
-    let state = view(model, s, at);
-    if model.variant == Variant::KeepsWhatItReturns {
-        // A copy answers: the book itself goes on with all it had.
-        let mut copy = s.processes[at].clone();
-        copy.answer(&state);
-        s.processes[at].next_number = copy.next_number;
-        s.processes[at].owes_answer = false;
-        return s.log.extend(copy.flights.pop().map(|flight| flight.entry));
-    }
-    s.processes[at].answer(&state);
-}
-
-fn catch_up(model: &Escrow, s: &mut S, at: usize) {
-    s.processes[at].catch_up(&model.logs, &s.log);
-    take_outcomes(s, at);
-}
-
-fn take_outcomes(s: &mut S, process: usize) {
-    for upload in s.uploads.iter_mut().filter(|upload| upload.process == process) {
-        let Phase::Waits(ask) = upload.phase else { continue };
-        match s.processes[process].book.outcome(ask) {
-            Some(true) => upload.phase = Phase::Running,
-            Some(false) => upload.phase = Phase::Refused,
-            None => {}
-        }
-    }
+    let Upload { process, number, .. } = s.uploads[at];
+    s.processes[process].on(Event::Impatient { upload: number, time_over: true, buffer_full: false });
 }
 
 fn arrive(model: &Escrow, s: &mut S, process: usize, flight: usize, again: bool) {
@@ -225,36 +221,6 @@ fn arrive(model: &Escrow, s: &mut S, process: usize, flight: usize, again: bool)
     if !again {
         one.arrived = Some(s.log.len());
     }
-}
-
-fn hear(model: &Escrow, s: &mut S, at: usize, flight: usize) {
-    let process = &mut s.processes[at];
-    let Some((carried, reply, _)) = process.hear(&model.logs, &s.log, flight) else { return };
-    match carried {
-        Carried::Grant { .. } if model.variant == Variant::SpendsWhatItAskedFor => {}
-        Carried::Grant { upload, ask } => {
-            let upload = &mut s.uploads[upload];
-            match given(&reply) {
-                Some((index, limits, amount)) => {
-                    process.book.granted(ask, limits, amount, index);
-                    upload.phase = Phase::Running;
-                }
-                None if waits(&reply) => {
-                    process.book.waits();
-                    upload.phase = Phase::Waits(ask);
-                }
-                None => {
-                    process.book.gave_up(ask);
-                    upload.phase = Phase::Refused;
-                }
-            }
-        }
-        other => process.parcel_heard(other, reply.is_ok()),
-    }
-    let applied = s.processes[at].applied;
-    let log: Vec<E> = s.log[..applied].to_vec();
-    s.processes[at].catch_up(&model.logs, &log);
-    take_outcomes(s, at);
 }
 
 fn expire(model: &Escrow, s: &mut S, at: usize) {

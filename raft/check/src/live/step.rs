@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use flotilla_model::command::{AccountCommand, AccountSettlement, Fenced, ScanBegin, ScanWalked};
+use flotilla_book::{Action, Book, Errand, Event};
+use flotilla_model::command::{AccountCommand, AccountSettlement, Fenced, ScanBegin, ScanWalked, Settle};
 use flotilla_model::reply::{AccountDone, AccountRefusal};
 use flotilla_model::{Amount, Done, Epoch, LiveScan, NodeId, State, Walked};
 
 use super::{FOUND, Fate, File, Known, Live, Operation, Phase, Place, S, Scanner, Step, Variant, Walk, What};
-use crate::quota::{ACCOUNT, Carried, E, Process, row};
+use crate::quota::{ACCOUNT, E, Process, row};
 use crate::world::FIRST_EPOCH;
 
 mod operation;
@@ -25,7 +26,6 @@ pub fn begin(model: &Live) -> S {
     S {
         log: Vec::new(),
         processes: (1..=2).take(model.nodes()).map(|node| Process::begin(state, node)).collect(),
-        words: [None; 2],
         fate: Fate::Runs,
         operations: model.operations.iter().map(operation).collect(),
         files: [File { place: Place::Folder(1), size: FOUND }, File { place: Place::Nowhere, size: 0 }],
@@ -86,10 +86,10 @@ pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
         if process.may_settle() {
             steps.push(Step::Settle(at));
         }
-        if s.words[at].is_some() && !process.book.is_carrying() {
-            steps.push(Step::Say(at));
+        if process.awaits_writes.is_some() {
+            steps.push(Step::StopAwaitingWrites(at));
         }
-        if row(&view(model, s, at)) != row(&state) || process.book.clone().begin_word(&state).is_some() {
+        if row(&view(model, s, at)) != row(&state) || process.is_changed_by(Event::Look(&state)) {
             steps.push(Step::CatchUp(at));
         }
     }
@@ -157,12 +157,11 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
             let state = view(model, &s, at);
             s.processes[at].settle(&state);
         }
-        Step::CatchUp(at) => {
-            s.processes[at].catch_up(&model.logs, &before.log);
-            let word = s.processes[at].book.begin_word(&end(model, before));
-            s.words[at] = s.words[at].or(word);
+        Step::CatchUp(at) => s.processes[at].catch_up(&model.logs, &before.log),
+        Step::StopAwaitingWrites(at) => {
+            let scan = s.processes[at].awaits_writes.take().expect("it waits");
+            s.processes[at].on(Event::WritesAwaited(scan));
         }
-        Step::Say(at) => say(model, &mut s, at),
         Step::Arrive { process, flight, again } => {
             let one = &mut s.processes[process].flights[flight];
             s.log.push(one.entry.clone());
@@ -172,12 +171,7 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
                 one.arrived = Some(s.log.len());
             }
         }
-        Step::Hear { process, flight } => {
-            let heard = s.processes[process].hear(&model.logs, &before.log, flight);
-            if let Some((carried, reply, _)) = heard {
-                s.processes[process].parcel_heard(carried, reply.is_ok());
-            }
-        }
+        Step::Hear { process, flight } => s.processes[process].hear(&model.logs, &before.log, flight),
         Step::Begin { again } => {
             s.scans -= 1;
             let begin = ScanBegin { account: ACCOUNT, node: SCANNER, epoch: SCANNER_EPOCH, force: false, live: true };
@@ -202,7 +196,10 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
             let fenced = Fenced { account: ACCOUNT, node: FIRST, epoch: EPOCH };
             s.log.push(E::Plain(AccountCommand::Fenced(fenced)));
         }
-        Step::SettleDead => settle_dead(&mut s),
+        Step::SettleDead => settle_dead(model, &mut s),
+    }
+    for (process, before) in s.processes.iter_mut().zip(&before.processes) {
+        tamper(model.variant, process, before);
     }
     look_at_scan(model, &mut s);
     s
@@ -226,34 +223,31 @@ fn plain(s: &mut S, command: AccountCommand, again: bool) {
     }
 }
 
-fn say(model: &Live, s: &mut S, at: usize) {
-    let Some(word) = s.words[at].take() else { return };
-    let applied = view(model, s, at).applied_index();
-    let process = &mut s.processes[at];
-    let before = process.book.clone();
-    let (packed, mut said) = process.book.word(word, applied);
-    let mut packed = Some(packed);
-    if word.1 && model.variant == Variant::NoDoubtOfHeldRoom {
-        process.book = before.clone();
-        packed = Some(process.book.settle(applied));
-    }
-    match model.variant {
-        Variant::EmptyReport if word.1 => {
-            if let Some(packed) = packed.take() {
-                process.book.settled(packed, false);
-            }
-            let since = said.settlement.since;
-            said.settlement = AccountSettlement { account: ACCOUNT, since, ..AccountSettlement::default() };
+/// What variants do with a parcel that the book has just sent.
+fn tamper(variant: Variant, process: &mut Process, before: &Process) {
+    let is_new = |entry: &E| variant != Variant::Product && before.flights.iter().all(|old| old.entry != *entry);
+    let Some(flight) = process.flights.last_mut().filter(|flight| is_new(&flight.entry)) else { return };
+    match (variant, flight.command()) {
+        (Variant::NoDoubtOfHeldRoom, Some(AccountCommand::Settle(settle))) => settle.accounts[0].mark = false,
+        (Variant::EmptyReport, Some(AccountCommand::ScanReport(said))) => {
+            let empty = AccountSettlement { account: ACCOUNT, since: said.settlement.since, ..Default::default() };
+            let accounts = vec![std::mem::replace(&mut said.settlement, empty)];
+            flight.errand = Errand::Word;
+            process.send(Errand::Parcel, AccountCommand::Settle(Settle { accounts }));
         }
-        Variant::SilentMoving | Variant::SilentOldWriting | Variant::SilentHeld if word.1 => {
-            let only_what_is_over = before.clone().settle(applied).settle();
-            said.settlement.disturbed = only_what_is_over.accounts[0].disturbed;
-        }
+        (
+            Variant::SilentMoving | Variant::SilentOldWriting | Variant::SilentHeld,
+            Some(AccountCommand::ScanReport(said)),
+        ) => said.settlement.disturbed = was_disturbed(before.book.clone()),
         _ => {}
     }
-    let command = if word.1 { AccountCommand::ScanReport(said) } else { AccountCommand::ScanConfirm(said) };
-    let number = process.number();
-    process.send(number, command, Carried::Scan { word, packed });
+}
+
+/// What a plain settlement would say, which tells only of what is over.
+fn was_disturbed(mut book: Book) -> bool {
+    book.on(Event::Heard(Errand::Parcel, Some(&Ok(Done::Nothing))));
+    book.on(Event::Mark);
+    book.on(Event::Settle(0)).iter().any(|action| matches!(action, Action::Settle(told) if told.disturbed))
 }
 
 fn walk(model: &Live, s: &mut S) {
@@ -289,24 +283,18 @@ fn walked(model: &Live, s: &mut S, again: bool) {
 }
 
 /// The first node thaws: nothing of its epoch is called any more, what was not published is unlinked, then it says all in one.
-fn settle_dead(s: &mut S) {
-    for flight in std::mem::take(&mut s.processes[0].flights) {
-        s.processes[0].parcel_heard(flight.carried, false);
-        if flight.arrived.is_none() && s.repeats > 0 {
-            // It may arrive still, and is stale.
-            s.repeats -= 1;
-            s.plain.push(flight.entry);
-        }
-    }
+fn settle_dead(model: &Live, s: &mut S) {
+    let state = end(model, s);
     for at in 0..s.operations.len() {
         if let Operation { node: 0, phase: Phase::Begun(mark), .. } = s.operations[at] {
-            operation::never_called(s, at, mark);
+            operation::never_called(s, &state, at, mark);
         }
     }
-    s.words[0] = None;
     s.fate = Fate::Settled;
-    let book = &mut s.processes[0].book;
-    book.leave();
-    let command = book.settle_dead();
-    s.log.push(E::Plain(AccountCommand::SettleDead(command)));
+    let (stale, last) = s.processes[0].thaw(&state);
+    for entry in stale.into_iter().take(s.repeats.into()) {
+        s.repeats -= 1;
+        s.plain.push(entry);
+    }
+    s.log.extend(last.map(AccountCommand::SettleDead).map(E::Plain));
 }

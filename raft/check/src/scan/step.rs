@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use flotilla_book::{Errand, Event};
 use flotilla_model::command::{AccountCommand, CreditItem, Fenced, ScanBegin, ScanCommit, SettleDead};
 use flotilla_model::reply::AccountDone;
 use flotilla_model::{Amount, CreditedInode, Done, Epoch, NodeId, State};
 
 use super::{FOUND, Fate, Guest, Job, REMOVED, ROOM, Removal, S, Scan, Scanner, Step, Variant};
-use crate::quota::{ACCOUNT, Carried, E, Process, bytes, given, limits, row};
+use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
 use crate::world::FIRST_EPOCH;
 
 const FIRST: NodeId = NodeId(1);
@@ -56,7 +57,7 @@ fn unfenced(state: &State) -> bool {
 pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     let runs = s.fate == Fate::Runs;
     let goes = |job: Job| match job {
-        Job::Idle => runs && !s.first.book.is_asking(),
+        Job::Idle => runs && !s.first.has(Errand::Grant),
         Job::Charged(_) => runs,
         Job::Checked(_) => matches!(s.fate, Fate::Runs | Fate::LeaseDead),
         Job::Asking | Job::Over => false,
@@ -129,7 +130,7 @@ fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
         Scanner::Walked { begun, .. } if begun > 0 => steps.push(Step::Commit),
         _ => {}
     }
-    let asking = s.second.as_ref().is_some_and(|process| process.book.is_asking());
+    let asking = s.second.as_ref().is_some_and(|process| process.has(Errand::Grant));
     match s.guest {
         Guest::Away => steps.push(Step::Guest),
         // Before the first change behind an epoch's end that epoch is fenced.
@@ -200,6 +201,7 @@ pub fn take(model: &Scan, before: &S, step: Step) -> S {
         }
         Step::GuestHears { flight } => guest_hears(model, &mut s, flight),
     }
+    take_decision(&mut s);
     s
 }
 
@@ -208,11 +210,11 @@ fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
     match job {
         Job::Idle => {
             let state = Arc::clone(&model.logs.at(&s.log[..s.first.applied]).state);
-            let number = s.first.book.begin();
-            if s.first.book.raise_to(number, limits(&state), bytes(size)) {
+            let number = s.first.begin_upload();
+            if s.first.raise_to(number, limits(&state), bytes(size)) {
                 return charged(s, number, which);
             }
-            s.first.ask(&state, which, number, bytes(size));
+            s.first.ask(&state, number, bytes(size));
             Job::Asking
         }
         Job::Charged(number) => Job::Checked(number),
@@ -224,11 +226,9 @@ fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
                 s.named += size;
             }
             if which == 1 || !s.fenced {
-                s.first.book.publish(number);
-            } else {
-                s.first.book.give_back(number);
+                s.first.on(Event::Publish(number));
             }
-            s.first.book.end(number);
+            s.first.on(Event::End(number));
             Job::Over
         }
         Job::Asking | Job::Over => job,
@@ -246,12 +246,12 @@ fn remove(model: &Scan, s: &mut S) {
     s.removal = match s.removal {
         Removal::Idle => {
             let index = model.logs.at(&s.log[..s.first.applied]).state.applied_index();
-            Removal::Checked { token: s.first.book.measuring(index) }
+            Removal::Checked { token: s.first.measuring(index) }
         }
         Removal::Checked { token } if s.fenced => {
             // There is no folder to move it into.
             s.removed_late = true;
-            s.first.book.measured(token, None);
+            s.first.measured(token, None);
             Removal::Over
         }
         Removal::Checked { token } => {
@@ -264,9 +264,9 @@ fn remove(model: &Scan, s: &mut S) {
         }
         Removal::Measured { token, .. } if s.caught == 0 => {
             // A fence was quicker: nothing to be measured.
-            s.first.book.measured(token, None);
+            s.first.measured(token, None);
             if model.variant != Variant::NoMarkForTheUnmeasured {
-                s.first.book.mark();
+                s.first.on(Event::Mark);
             }
             Removal::Over
         }
@@ -274,7 +274,7 @@ fn remove(model: &Scan, s: &mut S) {
             s.caught -= REMOVED;
             let inode = CreditedInode { inode: 7, birth_ns: 1 };
             let item = CreditItem { amount: Amount::new(REMOVED, 1), inode, measured: index };
-            s.first.book.measured(token, Some(item));
+            s.first.measured(token, Some(item));
             Removal::Over
         }
         Removal::Over => Removal::Over,
@@ -282,18 +282,11 @@ fn remove(model: &Scan, s: &mut S) {
 }
 
 fn hear(model: &Scan, s: &mut S, flight: usize) {
-    let Some((carried, reply, _)) = s.first.hear(&model.logs, &s.log, flight) else { return };
-    match carried {
-        Carried::Grant { upload, ask } => {
-            let Some((index, limits, amount)) = given(&reply) else {
-                // Its epoch is over: nothing was written.
-                return s.first.book.gave_up(ask);
-            };
-            s.first.book.granted(ask, limits, amount, index);
-            let job = charged(s, ask.number, upload);
-            if upload == 0 { s.upload = job } else { s.in_place = job }
-        }
-        other => s.first.parcel_heard(other, reply.is_ok()),
+    s.first.hear(&model.logs, &s.log, flight);
+    match s.first.decided.pop() {
+        Some((number, true)) if s.upload == Job::Asking => s.upload = charged(s, number, 0),
+        Some((number, true)) => s.in_place = charged(s, number, 1),
+        _ => {}
     }
 }
 
@@ -312,28 +305,11 @@ fn expire(model: &Scan, s: &mut S) {
 
 /// It thaws: nothing of its epoch is called any more, what was not published is unlinked, then it says all in one.
 fn settle_dead(model: &Scan, s: &mut S) {
-    for flight in std::mem::take(&mut s.first.flights) {
-        match flight.carried {
-            Carried::Grant { ask, .. } => s.first.book.gave_up(ask),
-            other => s.first.parcel_heard(other, false),
-        }
-        if flight.arrived.is_none() {
-            // It may arrive still, and is stale.
-            s.plain.push(flight.entry);
-        }
-    }
-    for job in [&mut s.upload, &mut s.in_place] {
-        if let Job::Charged(number) = *job {
-            s.first.book.give_back(number);
-            s.first.book.end(number);
-        }
-        *job = Job::Over;
-    }
-    s.staged = 0;
-    s.removal = Removal::Over;
-    s.first.book.leave();
-    s.fate = Fate::Settled;
-    let mut command = s.first.book.settle_dead();
+    let (stale, last) = s.first.thaw(&end(model, s));
+    s.plain.extend(stale);
+    (s.upload, s.in_place, s.removal) = (Job::Over, Job::Over, Removal::Over);
+    (s.staged, s.fate) = (0, Fate::Settled);
+    let Some(mut command) = last else { return };
     if model.variant == Variant::SettlesDeadTwice
         && let Some(holder) = row(&end(model, s)).holders.get(&(FIRST, EPOCH))
     {
@@ -392,19 +368,18 @@ fn guest(model: &Scan, s: &mut S) {
         Guest::Here(Job::Idle) => {
             let state = view(model, s);
             let process = s.second.as_mut().expect("a guest");
-            let number = process.book.begin();
-            let raised = process.book.raise_to(number, limits(&state), bytes(GROWN));
+            let number = process.begin_upload();
+            let raised = process.raise_to(number, limits(&state), bytes(GROWN));
             if !raised {
-                process.ask(&state, 0, number, bytes(GROWN));
+                process.ask(&state, number, bytes(GROWN));
             }
             s.guest = Guest::Here(if raised { Job::Charged(number) } else { Job::Asking });
         }
         Guest::Here(Job::Charged(number)) => {
             let process = s.second.as_mut().expect("a guest");
             s.named += GROWN;
-            process.book.publish(number);
-            process.book.end(number);
-            process.book.leave();
+            process.store(number);
+            process.on(Event::Leave);
             s.guest = Guest::Here(Job::Over);
         }
         Guest::Here(Job::Over) => {
@@ -423,23 +398,20 @@ fn guest(model: &Scan, s: &mut S) {
 
 fn guest_hears(model: &Scan, s: &mut S, flight: usize) {
     let process = s.second.as_mut().expect("a guest");
-    let Some((carried, reply, _)) = process.hear(&model.logs, &s.log, flight) else { return };
-    match carried {
-        Carried::Grant { ask, .. } => match given(&reply) {
-            Some((index, limits, amount)) => {
-                process.book.granted(ask, limits, amount, index);
-                s.guest = Guest::Here(Job::Charged(ask.number));
-            }
-            // Not before a scan: it gives up.
-            None => {
-                process.book.gave_up(ask);
-                process.book.end(ask.number);
-                process.book.leave();
-                s.guest = Guest::Here(Job::Over);
-            }
-        },
-        Carried::Close => (s.guest, s.second) = (Guest::Gone, None),
-        other => process.parcel_heard(other, reply.is_ok()),
+    let is_close = matches!(process.flights[flight].entry, E::Close { .. });
+    process.hear(&model.logs, &s.log, flight);
+    if is_close {
+        (s.guest, s.second) = (Guest::Gone, None);
     }
     s.applied = s.log.len();
+}
+
+fn take_decision(s: &mut S) {
+    let Some(process) = &mut s.second else { return };
+    let Some((number, is_given)) = process.decided.pop() else { return };
+    s.guest = Guest::Here(if is_given { Job::Charged(number) } else { Job::Over });
+    if !is_given {
+        process.on(Event::End(number));
+        process.on(Event::Leave);
+    }
 }

@@ -4,5 +4,6 @@ mod credits;
 mod escrow;
 mod lease;
 mod live;
+mod objects;
 mod scan;
 mod slots;

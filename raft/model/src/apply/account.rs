@@ -10,6 +10,9 @@ mod decide;
 mod fenced;
 mod grant;
 mod inspected;
+mod loan;
+mod moved;
+mod noted;
 mod presence;
 mod scan;
 mod scan_live;
@@ -19,13 +22,15 @@ mod settle_dead;
 mod sheet;
 mod wait_over;
 
+pub(super) use moved::{check_left_alone, hand_over};
 pub(crate) use presence::MAX_ENDED;
 pub(super) use presence::{may_open, session_closed, session_opened, session_swept, user_changed};
 use sheet::{Sender, edit};
 
 use super::Scope;
-use crate::command::AccountCommand;
-use crate::{CommandId, Reply};
+use crate::command::{AccountCommand, UploadCommand};
+use crate::reply::AccountRefusal;
+use crate::{CommandId, Refusal, Reply, Session, SessionId};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountCommand) -> Reply {
     match command {
@@ -44,5 +49,16 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountComma
         AccountCommand::ScanReport(command) => scan_live::report(scope, Sender::of(id)?, command),
         AccountCommand::ScanGiveUp(command) => scan_live::give_up(scope, command),
         AccountCommand::WantScan { account, force } => scan::want(scope, *account, *force),
+        AccountCommand::Upload { session, command } => upload(scope, Sender::of(id)?, *session, command),
+        AccountCommand::ExpireUploads(account) => edit(scope, *account, noted::expire),
     }
+}
+
+fn upload(scope: &mut Scope<'_>, Sender { node, epoch, .. }: Sender, number: u64, command: &UploadCommand) -> Reply {
+    let session = scope.get::<Session>(&SessionId { node, epoch, number });
+    let session = session.ok_or(Refusal::Account(AccountRefusal::NoSession))?;
+    edit(scope, session.account, |sheet| match command {
+        UploadCommand::Note { file, step } => noted::apply(sheet, &session, file, step),
+        UploadCommand::Loan { file, step } => loan::apply(sheet, &session, *file, *step),
+    })
 }

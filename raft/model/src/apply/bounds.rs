@@ -14,6 +14,7 @@ impl Command {
             Command::UpdateUser(command) => validate::patch(&command.patch),
             Command::ChangeOfRole(command) => of_user(&command.change),
             Command::ChangeOfRoleSeen(command) => of_user(&command.change.change),
+            Command::WithFilesystem(command) => of_user(&command.change).and(validate::sealed(&command.sealed)),
             Command::PutAdmin(command) => command.spec.bounds(),
             Command::PutGroup(command) => command.spec.bounds(),
             Command::PutFolder(command) => command.spec.bounds(),

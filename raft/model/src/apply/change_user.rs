@@ -35,6 +35,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
     }
     let changes = change::changes(Some(&was.fields()), Some(&spec.fields()));
     let mut after = changed(scope, before, spec);
+    if after.home != before.home {
+        root::forget_filesystem(scope, before);
+    }
     let mut nodes = cut(scope, before, &mut after);
     scope.put(after.clone());
     nodes.extend(account::user_changed(scope, Some(before), Some(&after)));
@@ -78,7 +81,7 @@ fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeI
     }
 }
 
-fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason) {
+pub(super) fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason) {
     cut::report_all(scope, &after.username, reason);
     after.sessions_cut_through = scope.index;
     after.cut_reason = Some(reason);

@@ -1,6 +1,6 @@
 //! Deletes a user. The sessions are cut by the row's absence; the account keeps what is stored.
 
-use super::{Scope, account, change_user, cut, root};
+use super::{Scope, account, change_user, cut, moves, root};
 use crate::command::DeleteUser;
 use crate::event::Fact;
 use crate::{CutReason, Done, Effect, Reply, User, change};
@@ -11,6 +11,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     cut::report_all(scope, &username, CutReason::UserDeleted);
     scope.remove::<User>(&username);
     root::left(scope, &user);
+    root::forget_filesystem(scope, &user);
+    moves::user_deleted(scope, &username);
     let mut nodes: std::collections::BTreeSet<_> = scope.state.nodes_of_user(&username).into_iter().collect();
     nodes.extend(account::user_changed(scope, Some(&user), None));
     let changes = change::changes(Some(&user.spec().fields()), None);

@@ -5,10 +5,7 @@ use std::sync::Arc;
 use super::{Scope, account, validate};
 use crate::command::OpenSession;
 use crate::event::Fact;
-use crate::{CommandId, Done, Effect, Refusal, Reply, Session, SessionId, SlotHolder, State, User, Username};
-
-/// Sessions that a refusal names.
-const MAX_HOLDERS: usize = 16;
+use crate::{CommandId, Done, Effect, Refusal, Reply, Session, SessionId, State, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession) -> Reply {
     let CommandId::Node { node, epoch, number, .. } = id else {
@@ -43,6 +40,9 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     if user.expired(scope.wall) {
         return Err(Refusal::UserExpired { username: username.clone() });
     }
+    if scope.state.move_of(username).is_some_and(|row| scope.state.move_locks(row)) {
+        return Err(crate::MoveRefusal::Locked.into());
+    }
     has_room(scope.state, &user)?;
     account::may_open(scope.state, user.account, session.node, session.epoch)?;
     Ok(user)
@@ -67,24 +67,12 @@ pub(super) fn has_room(state: &State, user: &User) -> Result<(), Refusal> {
     if in_use < user.max_sessions {
         return Ok(());
     }
-    let holders = holders(state, &user.username);
     Err(Refusal::SessionLimitReached {
         username: user.username.clone(),
         max_sessions: user.max_sessions,
         in_use,
-        holders,
+        holders: state.slot_holders(&user.username),
     })
-}
-
-fn holders(state: &State, username: &Username) -> Vec<SlotHolder> {
-    let holder = |session: &Arc<Session>| SlotHolder {
-        session: session.id,
-        remote: session.remote.clone(),
-        opened_at: session.opened_at,
-        opened_wall: session.opened_wall,
-        slots: session.slots,
-    };
-    state.oldest_sessions(username, MAX_HOLDERS).iter().map(holder).collect()
 }
 
 fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User) {

@@ -1,4 +1,4 @@
-//! Seals secrets anew under another cluster key: all or none.
+//! Seals secrets anew under another cluster key: all of the cluster's own, or a batch of users'.
 
 use super::{Scope, validate};
 use crate::command::ResealSecrets;
@@ -11,7 +11,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &ResealSecrets) -> Reply {
     if command.secrets.len() > MOST {
         return Err(validate::invalid("secrets", "more than 256"));
     }
-    if command.secrets.len() != scope.state.secrets.len() {
+    let of_users = command.secrets.iter().filter(|(name, ..)| name.starts_with(SealedSecret::OF_USERS)).count();
+    if of_users == 0 && command.secrets.len() != scope.state.secrets().count() {
         return Err(validate::invalid("secrets", "some are missing: read them again"));
     }
     for (name, expected, sealed) in &command.secrets {

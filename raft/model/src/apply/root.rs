@@ -3,7 +3,7 @@
 
 use imbl::OrdMap;
 
-use super::{Scope, raise_feature_level};
+use super::{Scope, moves, raise_feature_level};
 use crate::command::IMPORTS;
 use crate::history::LeftHome;
 use crate::index::AccountUsers;
@@ -11,6 +11,7 @@ use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, Us
 
 /// Refuses a home that would overlap. `before` is the user's present row: what only that user brings about does not count.
 pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+    moves::check_home(state, before, spec)?;
     let members = |account: &AccountId| others(state, before, *account);
     let same = state.indices.accounts_by_root.get(&spec.home).map(members).unwrap_or_default();
     let limited = spec.is_limited() || same.limited > 0;
@@ -26,6 +27,16 @@ pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Re
         None => Ok(()),
         Some((other, _)) => Err(Refusal::RootOverlaps { root: spec.home.to_string(), other: other.to_string() }),
     }
+}
+
+/// A home through which another user reaches into `home` to change it, or lives in it.
+pub(super) fn shared_with(state: &State, user: &User, home: &Root) -> Option<Root> {
+    let same = state.indices.accounts_by_root.get(home).map(|account| (home.clone(), *account));
+    let reaches = |(other, account): &(Root, AccountId)| {
+        let others = others(state, Some(user), *account);
+        if other.contains(home) { others.writing > 0 } else { others.users > 0 }
+    };
+    same.into_iter().chain(overlapping(state, home)).find(reaches).map(|(other, _)| other)
 }
 
 /// Users of an account besides the one that is being changed.
@@ -140,6 +151,13 @@ pub(super) fn left(scope: &mut Scope<'_>, user: &User) {
     }
 }
 
+/// The keys of a user's own storage go when the user leaves that home.
+pub(super) fn forget_filesystem(scope: &mut Scope<'_>, user: &User) {
+    if let Some(secret) = scope.state.filesystem(&user.username).cloned() {
+        scope.remove::<crate::SealedSecret>(&secret.name);
+    }
+}
+
 /// Whether somebody without the role lives there.
 fn is_shared(state: &State, role: &Name, account: AccountId) -> bool {
     let all = state.indices.account_users.get(&account).map_or(0, |count| count.users);
@@ -151,9 +169,13 @@ pub(super) fn account(scope: &mut Scope<'_>, root: &Root) -> AccountId {
     if let Some(account) = scope.state.indices.accounts_by_root.get(root) {
         return *account;
     }
-    let id = AccountId(scope.index.max(scope.state.meta.last_account.0 + 1));
-    scope.state.meta.last_account = id;
+    let id = next_account(scope);
     scope.put(Account::new(id, root.clone(), scope.index));
     scope.effect(Effect::Account(id));
     id
+}
+
+pub(super) fn next_account(scope: &mut Scope<'_>) -> AccountId {
+    scope.state.meta.last_account = AccountId(scope.index.max(scope.state.meta.last_account.0 + 1));
+    scope.state.meta.last_account
 }

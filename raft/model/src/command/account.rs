@@ -30,6 +30,13 @@ pub enum AccountCommand {
         /// Do not wait for processes of dead epochs that may still write: what such a one writes in place meanwhile is not counted.
         force: bool,
     },
+    /// Of the sender's session with this number.
+    Upload {
+        session: u64,
+        command: super::UploadCommand,
+    },
+    /// Forgets the account's kept uploads whose time is over. The scan that follows removes their files.
+    ExpireUploads(AccountId),
 }
 
 /// Asks for room (4.2). With a `need` it becomes a waiter if that does not fit; without, what can be had ahead is given.

@@ -1,6 +1,6 @@
 //! What applying a command costs at most, in rows, judged from the command alone: what a proposer splits entries by.
 
-use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS};
+use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MOST_NODES, MOST_SECRETS};
 
 /// Rows that one command may touch, whatever it is.
@@ -9,8 +9,8 @@ pub const COMMAND_ROWS: u64 = 2_000;
 pub const ENTRY_ROWS: u64 = 20_000;
 /// An event, with those that it pushes out of the window.
 const EVENT: u64 = 5;
-/// An account's row with its index, and the events of its mark and its end.
-const ACCOUNT: u64 = 2 + 2 * EVENT;
+/// An account's row with its index and its uploads, and the events of its mark and its end.
+const ACCOUNT: u64 = 3 + 2 * EVENT;
 /// A secret's row and its event.
 const SECRET: u64 = 1 + EVENT;
 /// Answers that a node's command clears away, its own, its node's row.
@@ -50,6 +50,8 @@ impl Command {
             | Command::ReplaceUser(_)
             | Command::DeleteUser(_)
             | Command::AdvanceRun(_)
+            | Command::WithFilesystem(_)
+            | Command::Move(MoveCommand { step: MoveStep::Run(RunnerStep::Lock | RunnerStep::Switch(_)), .. })
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
@@ -64,6 +66,7 @@ impl Command {
             | Command::PutRole(_)
             | Command::DeleteRole(_) => FEW + KEPT,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,
+            Command::Files(super::FilesCommand::Tell { events, .. }) => FEW + EVENT * events.len() as u64,
             // Looks at every node.
             Command::AdmitNode(_) => FEW + MOST_NODES as u64,
             _ => FEW,

@@ -18,6 +18,8 @@ impl Command {
             Command::DeleteUser(delete) => of_name(delete.username.as_str()),
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
+            Command::WithFilesystem(_) => Some((super::FILESYSTEMS, "a user's own storage")),
+            Command::Move(_) => Some((super::MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))
             }

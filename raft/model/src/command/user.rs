@@ -42,6 +42,35 @@ pub enum UserChange {
     Delete(DeleteUser),
 }
 
+impl UserChange {
+    pub fn username(&self) -> &Username {
+        match self {
+            UserChange::Create(CreateUser { username, .. })
+            | UserChange::Update(UpdateUser { username, .. })
+            | UserChange::Replace(ReplaceUser { username, .. })
+            | UserChange::Delete(DeleteUser { username, .. }) => username,
+        }
+    }
+}
+
+impl From<UserChange> for super::Command {
+    fn from(change: UserChange) -> Self {
+        match change {
+            UserChange::Create(create) => Self::CreateUser(create),
+            UserChange::Update(update) => Self::UpdateUser(update),
+            UserChange::Replace(replace) => Self::ReplaceUser(replace),
+            UserChange::Delete(delete) => Self::DeleteUser(delete),
+        }
+    }
+}
+
+/// A change that also stores the settings and secrets of the user's own storage: both, or neither.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WithFilesystem {
+    pub change: UserChange,
+    pub sealed: Vec<u8>,
+}
+
 /// A change by an admin with a role: of that role's users alone, in homes that are the role's own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeOfRole {

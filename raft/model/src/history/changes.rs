@@ -59,6 +59,7 @@ impl Fact {
             | RecordUpdated { .. }
             | StorageAdopted { .. }
             | Import { .. }
+            | Move { .. }
             | Noted(_) => true,
             // Every admin may end their own login, as often as they log in.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_made_name(name),
@@ -69,6 +70,8 @@ impl Fact {
             | SessionRefused { .. }
             | SessionClosed { .. }
             | AdminLoggedIn { .. }
+            | File(_)
+            | FileEventsLost { .. }
             | AccountScanned { .. }
             | ScanGivenUp { .. }
             | AccountMarked { .. }

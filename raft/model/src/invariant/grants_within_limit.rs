@@ -17,7 +17,7 @@ fn within(state: &State, row: &Account) -> Result<(), Violation> {
     let limits = state.users_of_account(row.id).map(|user| user.limits());
     let largest =
         limits.fold(Amount::ZERO, |largest, limits| largest.max_each(Amount::new(limits.bytes, limits.files)));
-    let taken = row.taken();
+    let taken = state.committed(row);
     let fits = (!bytes || taken.bytes <= largest.bytes) && (!files || taken.files <= largest.files);
     holds("grants_within_limit", fits, || format!("account {}: {taken:?} taken of {largest:?}", row.id))
 }

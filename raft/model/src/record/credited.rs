@@ -19,6 +19,11 @@ impl CreditedInode {
     pub fn by_handle(inode: u64, handle: u64) -> Self {
         CreditedInode { inode, birth_ns: handle.cast_signed() | i64::MIN }
     }
+
+    /// Whether both may name one file. Only two known births tell files of one number apart here.
+    pub fn may_be(self, other: CreditedInode) -> bool {
+        self.inode == other.inode && (self.birth_ns == other.birth_ns || self.birth_ns.min(other.birth_ns) <= 0)
+    }
 }
 
 /// Whether a file has had its credit.

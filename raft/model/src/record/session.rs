@@ -16,6 +16,7 @@ pub enum CutReason {
     Killed,
     /// Its node's lease ended, or the node registered again.
     EpochEnded,
+    FilesMoving,
 }
 
 /// A session as the log holds it. It is live while its epoch is its node's current one.

@@ -53,6 +53,26 @@ pub struct SealedSecret {
     pub revision: LogIndex,
 }
 
+impl SealedSecret {
+    /// Sorts behind the names of the cluster's own secrets.
+    pub(crate) const OF_USERS: &str = "~";
+
+    pub fn name_for(username: &crate::Username) -> String {
+        format!("{}{username}", SealedSecret::OF_USERS)
+    }
+
+    /// No user's name holds a slash.
+    pub(crate) fn name_for_move(username: &crate::Username) -> String {
+        format!("{}/move", SealedSecret::name_for(username))
+    }
+
+    /// The name that its seal is bound to. A user's two have the same, since apply swaps them and cannot seal.
+    pub fn sealed_as(&self) -> &str {
+        let of_move = self.name.strip_suffix("/move").filter(|_| self.name.starts_with(SealedSecret::OF_USERS));
+        of_move.unwrap_or(&self.name)
+    }
+}
+
 impl std::fmt::Debug for SealedSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SealedSecret").field("name", &self.name).field("bytes", &self.sealed.len()).finish()

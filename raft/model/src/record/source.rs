@@ -95,6 +95,17 @@ pub struct Before {
     pub standing: Standing,
 }
 
+impl Before {
+    /// What somebody had made by hand before the source took the user over.
+    pub(crate) fn made_by_hand(&self) -> Option<&Before> {
+        match &self.standing {
+            Standing::MadeByHand => Some(self),
+            Standing::TakenOver(first) => Some(first),
+            _ => None,
+        }
+    }
+}
+
 /// What a name is to a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
@@ -105,13 +116,15 @@ pub enum Standing {
     DeletedByHand,
     MadeByHand,
     OfSource(Name),
+    /// Only in a `Before`: it was `InStep`, and this is what somebody had made by hand before an earlier run took it over.
+    TakenOver(Box<Before>),
 }
 
 impl Standing {
     /// Why an import leaves the user alone.
     pub fn conflict(&self) -> Option<String> {
         match self {
-            Standing::Free | Standing::InStep => None,
+            Standing::Free | Standing::InStep | Standing::TakenOver(_) => None,
             Standing::EditedByHand => Some("edited here since the last import".into()),
             Standing::DeletedByHand => Some("deleted here since the last import".into()),
             Standing::MadeByHand => Some("a user of this name was made here".into()),

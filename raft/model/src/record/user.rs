@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AccountId, LogIndex, MemberOf, Name, Root, Username};
+use super::change::{self, Fields, Shown};
+use super::user_fields::fields;
+use crate::{AccountId, LogIndex, MemberOf, Name, RecordKind, Root, Username, WallTime};
 
 /// SFTPGo's `status`: 0 disabled, 1 enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,52 +129,69 @@ pub struct User {
     pub updated_at: u64,
 }
 
-/// What a caller says of a user: creation and full replacement. Server-made fields are absent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserSpec {
-    pub status: Status,
-    pub expiration_date: u64,
-    pub password_hash: Option<String>,
-    pub public_keys: Vec<String>,
-    pub home: Root,
-    pub uid: u32,
-    pub gid: u32,
-    pub max_sessions: u32,
-    pub quota_size: u64,
-    pub quota_files: u64,
-    pub permissions: BTreeMap<String, Vec<Permission>>,
-    pub upload_bandwidth: u64,
-    pub download_bandwidth: u64,
-    pub filters: Filters,
-    pub email: String,
-    pub description: String,
-    pub additional_info: String,
-    pub groups: Vec<MemberOf>,
-    pub role: Option<Name>,
+// What a caller may say, in stored order, with the names that the history uses.
+fields! {
+    status: Status = "status",
+    expiration_date: u64 = "expiration_date",
+    password_hash: Option<String> = "password",
+    public_keys: Vec<String> = "public_keys",
+    home: Root = "home_dir",
+    uid: u32 = "uid",
+    gid: u32 = "gid",
+    max_sessions: u32 = "max_sessions",
+    quota_size: u64 = "quota_size",
+    quota_files: u64 = "quota_files",
+    permissions: BTreeMap<String, Vec<Permission>> = "permissions",
+    upload_bandwidth: u64 = "upload_bandwidth",
+    download_bandwidth: u64 = "download_bandwidth",
+    filters: Filters = "filters",
+    email: String = "email",
+    description: String = "description",
+    additional_info: String = "additional_info",
+    groups: Vec<MemberOf> = "groups",
+    role: Option<Name> = "role",
 }
 
-/// A partial change: absent fields stay. Merged in apply, so that two changes of different fields do not undo each other.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserPatch {
-    pub status: Option<Status>,
-    pub expiration_date: Option<u64>,
-    /// `Some(None)` removes the password.
-    pub password_hash: Option<Option<String>>,
-    pub public_keys: Option<Vec<String>>,
-    pub home: Option<Root>,
-    pub uid: Option<u32>,
-    pub gid: Option<u32>,
-    pub max_sessions: Option<u32>,
-    pub quota_size: Option<u64>,
-    pub quota_files: Option<u64>,
-    pub permissions: Option<BTreeMap<String, Vec<Permission>>>,
-    pub upload_bandwidth: Option<u64>,
-    pub download_bandwidth: Option<u64>,
-    pub filters: Option<Filters>,
-    pub email: Option<String>,
-    pub description: Option<String>,
-    pub additional_info: Option<String>,
-    pub groups: Option<Vec<MemberOf>>,
-    /// `Some(None)`: no role.
-    pub role: Option<Option<Name>>,
+impl UserSpec {
+    /// An enabled user with all permissions, no limits and no credentials.
+    pub fn new(home: Root) -> Self {
+        UserSpec {
+            status: Status::Enabled,
+            expiration_date: 0,
+            password_hash: None,
+            public_keys: Vec::new(),
+            home,
+            uid: 0,
+            gid: 0,
+            max_sessions: 0,
+            quota_size: 0,
+            quota_files: 0,
+            permissions: [("/".to_owned(), vec![Permission::Any])].into(),
+            upload_bandwidth: 0,
+            download_bandwidth: 0,
+            filters: Filters::default(),
+            email: String::new(),
+            description: String::new(),
+            additional_info: String::new(),
+            groups: Vec::new(),
+            role: None,
+        }
+    }
+
+    /// Whether the user is held to a quota.
+    pub fn is_limited(&self) -> bool {
+        self.quota_size != 0 || self.quota_files != 0
+    }
+}
+
+impl User {
+    pub(crate) fn names_records(&self) -> bool {
+        self.role.is_some() || !self.groups.is_empty()
+    }
+
+    /// Groups and role that the user names.
+    pub(crate) fn references(&self) -> Vec<(RecordKind, Name)> {
+        let groups = self.groups.iter().map(|one| (RecordKind::Group, one.group.clone()));
+        groups.chain(self.role.iter().map(|role| (RecordKind::Role, role.clone()))).collect()
+    }
 }

@@ -1,11 +1,42 @@
-//! A user's fields as callers name them: taking a row apart, merging a patch, naming what changed.
-
-use super::change::{self, Fields, Shown};
-use crate::{AccountId, LogIndex, Name, RecordKind, User, UserPatch, UserSpec, Username, WallTime};
+//! All that follows from the list of a user's fields in `user.rs`.
 
 macro_rules! fields {
-    ($($field:ident: $name:literal),+ $(,)?) => {
+    ($($field:ident: $type:ty = $name:literal),+ $(,)?) => {
+        /// What a caller says of a user: creation and full replacement. Server-made fields are absent.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        pub struct UserSpec {
+            $(pub $field: $type),+
+        }
+
+        /// A partial change: absent fields stay. Merged in apply, so that two changes of different fields do not undo each other.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        pub struct UserPatch {
+            $(pub $field: Option<$type>),+
+        }
+
+        impl From<UserSpec> for UserPatch {
+            fn from(spec: UserSpec) -> Self {
+                UserPatch { $($field: Some(spec.$field)),+ }
+            }
+        }
+
         impl User {
+            /// A user as created at an index.
+            pub fn create(username: Username, spec: UserSpec, account: AccountId, index: LogIndex, wall: WallTime) -> Self {
+                User {
+                    username,
+                    incarnation: index,
+                    revision: index,
+                    credential_revision: index,
+                    sessions_cut_through: 0,
+                    cut_reason: None,
+                    account,
+                    created_at: wall.0,
+                    updated_at: wall.0,
+                    $($field: spec.$field),+
+                }
+            }
+
             /// What a caller may say of this user.
             pub fn spec(&self) -> UserSpec {
                 UserSpec { $($field: self.$field.clone()),+ }
@@ -15,7 +46,6 @@ macro_rules! fields {
             pub(crate) fn with(&self, spec: UserSpec, account: AccountId) -> User {
                 User { account, $($field: spec.$field),+, ..self.clone() }
             }
-
         }
 
         impl UserSpec {
@@ -42,77 +72,4 @@ macro_rules! fields {
     };
 }
 
-fields! {
-    status: "status",
-    expiration_date: "expiration_date",
-    password_hash: "password",
-    public_keys: "public_keys",
-    home: "home_dir",
-    uid: "uid",
-    gid: "gid",
-    max_sessions: "max_sessions",
-    quota_size: "quota_size",
-    quota_files: "quota_files",
-    permissions: "permissions",
-    upload_bandwidth: "upload_bandwidth",
-    download_bandwidth: "download_bandwidth",
-    filters: "filters",
-    email: "email",
-    description: "description",
-    additional_info: "additional_info",
-    groups: "groups",
-    role: "role",
-}
-
-impl UserSpec {
-    /// Whether the user is held to a quota.
-    pub fn is_limited(&self) -> bool {
-        self.quota_size != 0 || self.quota_files != 0
-    }
-}
-
-impl User {
-    pub(crate) fn names_records(&self) -> bool {
-        self.role.is_some() || !self.groups.is_empty()
-    }
-
-    /// Groups and role that the user names.
-    pub(crate) fn references(&self) -> Vec<(RecordKind, Name)> {
-        let groups = self.groups.iter().map(|one| (RecordKind::Group, one.group.clone()));
-        groups.chain(self.role.iter().map(|role| (RecordKind::Role, role.clone()))).collect()
-    }
-
-    /// A user as created at an index.
-    pub fn create(username: Username, spec: UserSpec, account: AccountId, index: LogIndex, wall: WallTime) -> Self {
-        User {
-            username,
-            incarnation: index,
-            revision: index,
-            credential_revision: index,
-            sessions_cut_through: 0,
-            cut_reason: None,
-            status: spec.status,
-            expiration_date: spec.expiration_date,
-            password_hash: spec.password_hash,
-            public_keys: spec.public_keys,
-            home: spec.home,
-            account,
-            uid: spec.uid,
-            gid: spec.gid,
-            max_sessions: spec.max_sessions,
-            quota_size: spec.quota_size,
-            quota_files: spec.quota_files,
-            permissions: spec.permissions,
-            upload_bandwidth: spec.upload_bandwidth,
-            download_bandwidth: spec.download_bandwidth,
-            filters: spec.filters,
-            email: spec.email,
-            description: spec.description,
-            additional_info: spec.additional_info,
-            groups: spec.groups,
-            role: spec.role,
-            created_at: wall.0,
-            updated_at: wall.0,
-        }
-    }
-}
+pub(super) use fields;

@@ -205,3 +205,24 @@ fn what_an_older_member_could_not_read_or_verify_waits_for_the_level() {
     assert_eq!(create("ann", user("ann").spec), Some(IMPORTS));
     assert_eq!(create("ann", UserSpec { role: Some(kept("far east")), ..spec("a") }), Some(IMPORTS));
 }
+
+#[test]
+fn a_user_that_was_taken_over_is_put_back_after_any_number_of_runs() {
+    let mut world = world();
+    world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
+    world.create("hand", spec("hand"));
+    let by_hand = world.specs();
+    let with = |comment: &str| ImportedUser {
+        spec: UserSpec { description: comment.into(), ..user("hand").spec },
+        ..user("hand")
+    };
+    world.import(&[], vec![with("first")]);
+    world.import(&[], vec![with("second")]);
+    let second = world.specs();
+    world.import(&[], vec![with("third")]);
+    world.undo(false);
+    assert_eq!(world.specs(), second);
+    world.import(&[], vec![with("fourth")]);
+    world.undo(true);
+    assert_eq!(world.specs(), by_hand);
+}

@@ -11,6 +11,7 @@ mod history;
 mod imports;
 mod live_scans;
 mod membership;
+mod moves;
 mod once;
 mod random_run;
 mod records;

@@ -200,3 +200,23 @@ fn secrets_are_sealed_anew_all_or_none() {
 fn put(name: &str, sealed: u8) -> Command {
     Command::PutSecret(PutSecret { name: name.into(), expected_revision: None, sealed: vec![sealed] })
 }
+
+#[test]
+fn a_users_filesystem_changes_only_with_its_record_and_goes_with_its_home() {
+    let mut world = World::new(1);
+    let with = |change, sealed| Command::WithFilesystem(WithFilesystem { change, sealed: vec![sealed] });
+    let create = || UserChange::Create(CreateUser { username: name("ann"), spec: spec("ann") });
+    let stored = |world: &World| world.state.filesystem(&name("ann")).map(|secret| secret.sealed[0]);
+    let Ok(Done::Revision(first)) = world.run(with(create(), 1)) else { panic!("not created") };
+    let update = UpdateUser { username: name("ann"), expected_revision: Some(first), patch: UserPatch::default() };
+    world.run(with(UserChange::Update(update.clone()), 2)).unwrap();
+    for refused in [create(), UserChange::Update(update)] {
+        world.run(with(refused, 3)).unwrap_err();
+    }
+    assert_eq!((stored(&world), world.state.secrets().count()), (Some(2), 0));
+    world.run(Command::DeleteUser(DeleteUser { username: name("ann"), expected_revision: None })).unwrap();
+    assert_eq!(stored(&world), None);
+    world.run(with(create(), 4)).unwrap();
+    world.update("ann", UserPatch { home: Some(root("other")), ..UserPatch::default() }).unwrap();
+    assert_eq!(stored(&world), None);
+}

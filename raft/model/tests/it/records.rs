@@ -64,7 +64,7 @@ fn a_record_is_created_once_and_replaced_on_its_revision() {
     let row = world.state.kept::<RoleSpec>(&kept("ops")).unwrap();
     assert_eq!((row.incarnation, row.revision, row.spec.description.as_str()), (made, actual, "one"));
     delete::<RoleSpec>(&mut world, "ops", Some(actual)).unwrap();
-    assert_eq!(world.state.kept_count::<RoleSpec>(), 0);
+    assert_eq!(world.state.kept_after::<RoleSpec>(None).count(), 0);
 }
 
 #[test]

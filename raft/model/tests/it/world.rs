@@ -63,25 +63,9 @@ pub fn root(path: &str) -> Root {
 /// An enabled user at home in `home` with a password and all permissions.
 pub fn spec(home: &str) -> UserSpec {
     UserSpec {
-        status: Status::Enabled,
-        expiration_date: 0,
         password_hash: Some("$argon2id$1".into()),
         public_keys: vec!["ssh-ed25519 AAAA one".into()],
-        home: root(home),
-        uid: 0,
-        gid: 0,
-        max_sessions: 0,
-        quota_size: 0,
-        quota_files: 0,
-        permissions: BTreeMap::from([("/".into(), vec![Permission::Any])]),
-        upload_bandwidth: 0,
-        download_bandwidth: 0,
-        filters: Filters::default(),
-        email: String::new(),
-        description: String::new(),
-        additional_info: String::new(),
-        groups: Vec::new(),
-        role: None,
+        ..UserSpec::new(root(home))
     }
 }
 

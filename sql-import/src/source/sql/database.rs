@@ -151,12 +151,15 @@ impl Database {
                     "CHAR" => {
                         row.try_get_unchecked(at).map(|text: Option<&str>| Some(text?.trim_end_matches(' ').into()))
                     }
+                    "NUMERIC" => row.try_get_unchecked(at).map(|text: Option<&str>| text.map(decimal)),
                     _ => row.try_get_unchecked(at).map(|text: Option<&str>| text.map(Into::into)),
                 })
             }
             Driver::MySql(connection) => {
                 cells(query.fetch(connection), |row, at| match row.column(at).type_info().name() {
                     "BIT" => row.try_get_unchecked(at).map(|bits: Option<u64>| Some(bits?.to_string().into())),
+                    "DECIMAL" => row.try_get_unchecked(at).map(|text: Option<&str>| text.map(decimal)),
+                    "BINARY" => row.try_get_unchecked(at).map(|bytes: Option<Vec<u8>>| bytes.map(unpadded)),
                     _ => row.try_get_unchecked(at),
                 })
             }
@@ -168,6 +171,18 @@ impl Database {
         Ok(in_time(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
             .await??)
     }
+}
+
+/// A database's point always begins a fraction. Three places behind it would read as thousands too, so they get a fourth.
+fn decimal(text: &str) -> Vec<u8> {
+    let has_three_places = text.split_once('.').is_some_and(|(_, places)| places.len() == 3);
+    [text, if has_three_places { "0" } else { "" }].concat().into()
+}
+
+/// `binary(n)` pads a text with NULs. A raw digest may end with some too, but it is no text.
+fn unpadded(bytes: Vec<u8>) -> Vec<u8> {
+    let text = str::from_utf8(&bytes).ok().map(|text| text.trim_end_matches('\0'));
+    text.filter(|text| !text.contains(char::is_control)).map(Vec::from).unwrap_or(bytes)
 }
 
 type Cell = sqlx::Result<Option<Vec<u8>>>;

@@ -3,21 +3,36 @@
 use bytes::Bytes;
 use flotilla_session::{Failure, Files, OpenFile, SetStat};
 
-use super::{LISTING_REPLY_BYTES, Outcome, Target};
+use super::{LISTING_REPLY_BYTES, Outcome, Target, extension};
 use crate::{
+    codec::Check,
     codec::reply::{self, DATA_HEAD},
     engine::conflict::Access,
 };
 
 #[derive(Debug)]
 pub(in crate::engine) enum HandleWork {
-    Read { offset: u64, length: usize },
-    Write { offset: u64, data: Bytes },
+    Read {
+        offset: u64,
+        length: usize,
+    },
+    Write {
+        offset: u64,
+        data: Bytes,
+    },
     Stat,
     SetStat(SetStat),
     Sync,
     Space,
     ReadDir,
+    Check(Check),
+    /// Into this handle's file.
+    Copy {
+        from: Target,
+        offset: u64,
+        length: u64,
+        at: u64,
+    },
     Close,
 }
 
@@ -36,6 +51,7 @@ impl HandleWork {
         match self {
             Self::Read { length, .. } => DATA_HEAD + length,
             Self::ReadDir => LISTING_REPLY_BYTES,
+            Self::Check(_) => extension::MAX_SUMS,
             _ => 0,
         }
     }
@@ -45,7 +61,9 @@ impl HandleWork {
         match self {
             Self::Close | Self::Stat | Self::SetStat(_) | Self::Space => true,
             Self::ReadDir => matches!(target, Target::Directory(_)),
-            Self::Read { .. } | Self::Write { .. } | Self::Sync => matches!(target, Target::File { .. }),
+            Self::Read { .. } | Self::Write { .. } | Self::Sync | Self::Check(_) | Self::Copy { .. } => {
+                matches!(target, Target::File { .. })
+            }
         }
     }
 
@@ -74,7 +92,13 @@ impl HandleWork {
             Self::SetStat(wanted) => Outcome::of(file.set_stat(wanted).await, done),
             Self::Sync => Outcome::of(file.sync().await, done),
             Self::Close => Outcome::Closed(file.close().await),
-            Self::Space | Self::ReadDir => Outcome::Failed(Failure::Unsupported("a directory's request on a file")),
+            Self::Check(asked) => Outcome::of(extension::check(id, file, asked).await, |reply| reply),
+            Self::Copy { from: Target::File { file: from, .. }, offset, length, at } => {
+                Outcome::of(extension::copy(id, &*from, (offset, length), file, at).await, |reply| reply)
+            }
+            Self::Space | Self::ReadDir | Self::Copy { .. } => {
+                Outcome::Failed(Failure::Unsupported("a directory's request on a file"))
+            }
         }
     }
 }

@@ -5,8 +5,11 @@ use std::sync::Arc;
 use flotilla_session::{Files, OpenFlags, SetStat};
 use tokio::sync::Mutex;
 
-use super::{Listing, Outcome, Target};
-use crate::{codec::reply, engine::conflict::canonical};
+use super::{Listing, Outcome, Target, extension};
+use crate::{
+    codec::{Check, reply},
+    engine::conflict::canonical,
+};
 
 /// A NAME reply tells one name twice, of `PATH_MAX` at most.
 const NAME_REPLY_BYTES: usize = 2 * 4096 + 32;
@@ -27,6 +30,12 @@ pub(in crate::engine) enum PathWork {
     ReadLink { path: Vec<u8> },
     Symlink { target: Vec<u8>, link: Vec<u8> },
     Space { path: Vec<u8> },
+    SpaceAvailable { path: Vec<u8> },
+    HardLink { from: Vec<u8>, to: Vec<u8> },
+    LinkSetStat { path: Vec<u8>, wanted: SetStat },
+    Expand { path: Vec<u8> },
+    Names { users: Vec<u8>, groups: Vec<u8> },
+    Check { path: Vec<u8>, check: Check },
 }
 
 impl PathWork {
@@ -43,8 +52,15 @@ impl PathWork {
             | Self::RemoveDir { path }
             | Self::RealPath { path }
             | Self::ReadLink { path }
-            | Self::Space { path } => (path, None),
-            Self::Rename { from, to } | Self::PosixRename { from, to } => (from, Some(to)),
+            | Self::Space { path }
+            | Self::SpaceAvailable { path }
+            | Self::LinkSetStat { path, .. }
+            | Self::Expand { path }
+            | Self::Check { path, .. } => (path, None),
+            Self::Names { users, groups } => (users, Some(groups)),
+            Self::Rename { from, to } | Self::PosixRename { from, to } | Self::HardLink { from, to } => {
+                (from, Some(to))
+            }
             Self::Symlink { target, link } => (link, Some(target)),
         }
     }
@@ -53,7 +69,7 @@ impl PathWork {
     pub fn touches(&self) -> Vec<Vec<u8>> {
         match self {
             // Names no file, and clients ask it all the time.
-            Self::RealPath { .. } => Vec::new(),
+            Self::RealPath { .. } | Self::Expand { .. } | Self::Names { .. } => Vec::new(),
             Self::Symlink { link, .. } => vec![canonical(link)],
             other => {
                 let (one, two) = other.paths();
@@ -65,7 +81,10 @@ impl PathWork {
     /// Room its reply needs; handles, attributes and the like need none.
     pub fn reply_bytes(&self) -> usize {
         match self {
-            Self::RealPath { .. } | Self::ReadLink { .. } => NAME_REPLY_BYTES,
+            Self::RealPath { .. } | Self::ReadLink { .. } | Self::Expand { .. } | Self::Names { .. } => {
+                NAME_REPLY_BYTES
+            }
+            Self::Check { .. } => extension::MAX_SUMS,
             _ => 0,
         }
     }
@@ -91,6 +110,18 @@ impl PathWork {
             Self::ReadLink { path } => Outcome::of(files.read_link(&path).await, |name| reply::one_name(id, &name)),
             Self::Symlink { target, link } => Outcome::of(files.symlink(&target, &link).await, done),
             Self::Space { path } => Outcome::of(files.space(&path).await, |left| reply::space(id, &left)),
+            Self::SpaceAvailable { path } => {
+                Outcome::of(files.space(&path).await, |left| reply::space_available(id, &left))
+            }
+            Self::HardLink { from, to } => Outcome::of(files.hard_link(&from, &to).await, done),
+            Self::LinkSetStat { path, wanted } => Outcome::of(files.set_link_stat(&path, wanted).await, done),
+            Self::Expand { path } => {
+                Outcome::of(extension::expand(files, &path).await, |name| reply::one_name(id, &name))
+            }
+            Self::Names { users, groups } => Outcome::Reply(extension::names(id, files, &users, &groups).await),
+            Self::Check { path, check } => {
+                Outcome::of(extension::check_name(id, files, &path, check).await, |reply| reply)
+            }
         }
     }
 }

@@ -94,6 +94,7 @@ fn unknown_directory() -> FileStat {
         gid: 0,
         atime: (0, 0),
         mtime: (0, 0),
+        ctime: (0, 0),
         links: 1,
         inode: Default::default(),
     }

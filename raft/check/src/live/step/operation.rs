@@ -1,7 +1,8 @@
 //! One step of a client's operation: in the book, on the disk, in the book again.
 
+use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
-use flotilla_model::{Amount, CreditedInode};
+use flotilla_model::{Amount, CreditedInode, State};
 
 use super::super::{File, Live, Mark, Operation, Phase, Place, S, UPLOADED, Variant, What};
 use super::view;
@@ -21,7 +22,8 @@ pub fn go(model: &Live, s: &mut S, at: usize) {
             s.files[0] = GONE;
             let known = s.known[node];
             let at = if model.variant == Variant::StaleCredit { u64::MAX } else { known.at };
-            s.processes[node].book.release(token, known.charged as u64, at);
+            s.processes[node].on(Event::Release { token, charged: known.charged as u64, known_at: at });
+            s.processes[node].measured(token, None);
             Phase::Over
         }
         Phase::Over => Phase::Over,
@@ -38,11 +40,11 @@ fn begin(model: &Live, s: &mut S, node: usize, what: What) -> Phase {
             mark.number = Some(charge(model, s, node, Amount::new(UPLOADED, 1)));
             s.files[1] = File { place: Place::Staging(node), size: UPLOADED };
         }
-        What::Rename if model.variant != Variant::SilentRename => s.processes[node].book.begin_move(),
+        What::Rename if model.variant != Variant::SilentRename => s.processes[node].on(Event::BeginMove),
         What::Rename => {}
         What::Remove | What::RemoveOpen => {
             let index = view(model, s, node).applied_index();
-            mark.number = Some(s.processes[node].book.measuring(index));
+            mark.number = Some(s.processes[node].measuring(index));
         }
         What::Grow(to) | What::Shrink(to) => mark = write(model, s, node, to),
     }
@@ -51,10 +53,11 @@ fn begin(model: &Live, s: &mut S, node: usize, what: What) -> Phase {
 
 /// What the file is charged for is looked up anew since a scan; growth beyond it is charged (`Session::charge_growth`).
 fn write(model: &Live, s: &mut S, node: usize, to: i64) -> Mark {
-    let silent = model.variant == Variant::SilentOldWrite;
-    let book = &mut s.processes[node].book;
-    let last = book.last_scan();
-    let mut mark = Mark { scan: if silent { last } else { book.begin_write() }, ..Mark::default() };
+    let last = s.processes[node].book.last_scan();
+    if model.variant != Variant::SilentOldWrite {
+        s.processes[node].on(Event::BeginWrite);
+    }
+    let mut mark = Mark { scan: last, ..Mark::default() };
     if s.known[node].at < last && model.variant != Variant::KeepsCharged {
         (s.known[node].charged, s.known[node].at) = (s.files[0].size, last);
     }
@@ -65,16 +68,16 @@ fn write(model: &Live, s: &mut S, node: usize, to: i64) -> Mark {
     }
     mark.shrinks = more < 0;
     if mark.shrinks && model.variant != Variant::SilentShrink {
-        s.processes[node].book.begin_move();
+        s.processes[node].on(Event::BeginMove);
     }
     mark
 }
 
 fn charge(model: &Live, s: &mut S, node: usize, amount: Amount) -> u64 {
     let limits = limits(&view(model, s, node));
-    let book = &mut s.processes[node].book;
-    let number = book.begin();
-    assert!(book.raise_to(number, limits, amount), "there is room for all");
+    let process = &mut s.processes[node];
+    let number = process.begin_upload();
+    assert!(process.raise_to(number, limits, amount), "there is room for all");
     number
 }
 
@@ -97,29 +100,28 @@ fn call(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
 fn done(model: &Live, s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
     let state = view(model, s, node);
     let variant = model.variant;
-    let book = &mut s.processes[node].book;
+    let process = &mut s.processes[node];
     match what {
         What::Rename if variant == Variant::SilentRename => {}
-        What::Rename => book.end_move(&state, false),
+        What::Rename => process.on(Event::EndMove { shrinks: false, state: &state }),
         What::Remove | What::RemoveOpen => {
             let token = mark.number.expect("it is being measured");
             if variant != Variant::NamelessOnceHeld {
-                book.measure_now(token);
+                process.on(Event::Unlink(token));
             }
             return Phase::Measuring { token, index: state.applied_index() };
         }
         What::Upload | What::Grow(_) | What::Shrink(_) => {
             if let Some(number) = mark.number {
-                book.publish(number);
-                book.end(number);
+                process.store(number);
             }
             if mark.shrinks && variant == Variant::SilentShrink {
-                book.mark();
+                process.on(Event::Mark);
             } else if mark.shrinks {
-                book.end_move(&state, true);
+                process.on(Event::EndMove { shrinks: true, state: &state });
             }
             if what != What::Upload && variant != Variant::SilentOldWrite {
-                book.end_write(mark.scan);
+                process.on(Event::EndWrite(mark.scan));
             }
         }
     }
@@ -129,8 +131,8 @@ fn done(model: &Live, s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
 fn measure(s: &mut S, node: usize, what: What, (token, index): (u64, u64)) -> Phase {
     if s.files[0].place != Place::Staging(node) {
         // A fence was quicker: nothing to be measured.
-        s.processes[node].book.measured(token, None);
-        s.processes[node].book.mark();
+        s.processes[node].measured(token, None);
+        s.processes[node].on(Event::Mark);
         return Phase::Over;
     }
     let size = s.files[0].size;
@@ -141,37 +143,39 @@ fn measure(s: &mut S, node: usize, what: What, (token, index): (u64, u64)) -> Ph
 fn credit(model: &Live, s: &mut S, node: usize, what: What, (token, index, size): (u64, u64, i64)) -> Phase {
     let inode = CreditedInode { inode: 7, birth_ns: 1 };
     let item = CreditItem { amount: Amount::new(size, 1), inode, measured: index };
-    let book = &mut s.processes[node].book;
+    let process = &mut s.processes[node];
     if what == What::RemoveOpen {
         if model.variant == Variant::NamelessOnceHeld {
-            book.measure_now(token);
+            process.on(Event::Unlink(token));
         }
-        book.hold(token, item);
+        process.on(Event::Hold { token, item });
         return Phase::Held { token };
     }
-    book.measured(token, Some(item));
+    process.measured(token, Some(item));
     Phase::Over
 }
 
 /// It fails, or its thread never came to the call.
 fn give_up(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
-    let book = &mut s.processes[node].book;
+    let process = &mut s.processes[node];
     match (what, mark.number) {
-        (What::Remove | What::RemoveOpen, Some(token)) => book.measured(token, None),
-        (_, Some(number)) => {
-            book.give_back(number);
-            book.end(number);
-        }
+        (What::Remove | What::RemoveOpen, Some(token)) => process.measured(token, None),
+        (_, Some(number)) => process.on(Event::End(number)),
         (_, None) => {}
     }
     Phase::Over
 }
 
 /// The process thaws behind its lease: the last check refuses.
-pub fn never_called(s: &mut S, at: usize, mark: Mark) {
+pub fn never_called(s: &mut S, state: &State, at: usize, mark: Mark) {
     let Operation { node, what, .. } = s.operations[at];
-    if what == What::Upload {
-        s.files[1] = GONE;
+    if what == What::Rename || mark.shrinks {
+        s.processes[node].on(Event::EndMove { shrinks: mark.shrinks, state });
+    }
+    match what {
+        What::Upload => s.files[1] = GONE,
+        What::Grow(_) | What::Shrink(_) => s.processes[node].on(Event::EndWrite(mark.scan)),
+        What::Rename | What::Remove | What::RemoveOpen => {}
     }
     s.operations[at].phase = give_up(s, node, what, mark);
 }

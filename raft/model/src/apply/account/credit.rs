@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::scan_live;
 use super::sheet::Sheet;
+use super::{loan, scan_live};
 use crate::Credited;
 use crate::command::CreditItem;
 
@@ -12,6 +12,7 @@ const MAX_NAMES: usize = 4096;
 
 pub(super) fn credit_all(sheet: &mut Sheet<'_>, credits: &[CreditItem]) {
     for item in credits {
+        loan::repay(sheet, item.inode);
         credit(sheet, item);
     }
 }

@@ -86,7 +86,7 @@ impl Sheet<'_> {
             let Some(waiter) = self.row.waiters.get(&id) else { continue };
             let need = waiter.need;
             let Some(limits) = self.limits_of(&waiter.username, waiter.incarnation) else { continue };
-            if !fits(need, limits.room(self.row.taken())) || !self.row.holders.contains_key(&(id.node, id.epoch)) {
+            if !fits(need, self.room(limits)) || !self.row.holders.contains_key(&(id.node, id.epoch)) {
                 continue;
             }
             self.give(id.node, id.epoch, limits, need);
@@ -122,7 +122,7 @@ impl Sheet<'_> {
         if !self.row.inspected || self.is_uncertain() {
             return true;
         }
-        let room = limits.room(self.row.taken());
+        let room = self.room(limits);
         if fits(waiter.need, room) {
             // Others must first take grants only: wait for them, or for the end of the wait.
             return waiter.time_over;

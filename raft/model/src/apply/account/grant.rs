@@ -24,10 +24,10 @@ fn grant(sheet: &mut Sheet<'_>, sender: Sender, command: &Grant) -> Result<Accou
     }
     sheet.holder(sender)?;
     let limits = sheet.limits_of(&command.username, command.incarnation).ok_or(AccountRefusal::UserGone)?;
-    if sheet.row.has_waiting() || !sheet.takes_grants() || !fits(command.need, limits.room(sheet.row.taken())) {
+    if sheet.row.has_waiting() || !sheet.takes_grants() || !fits(command.need, sheet.room(limits)) {
         return if command.need.is_zero() { Ok(nothing(sheet, limits)) } else { wait(sheet, sender, command) };
     }
-    let left = limits.room(sheet.row.taken()) - command.need;
+    let left = sheet.room(limits) - command.need;
     let amount = command.need + ahead(sheet, sender, command.ahead, limits, left);
     sheet.give(sender.node, sender.epoch, limits, amount);
     Ok(AccountDone::Granted { index: sheet.index, limits, amount })
@@ -39,7 +39,7 @@ pub(super) fn first(sheet: &mut Sheet<'_>, sender: Sender, session: &Session, wa
         return None;
     }
     let limits = sheet.limits_of(&session.username, session.incarnation)?;
-    let left = limits.room(sheet.row.taken());
+    let left = sheet.room(limits);
     let amount = ahead(sheet, sender, wanted, limits, left);
     sheet.give(sender.node, sender.epoch, limits, amount);
     amount.is_positive().then_some(FirstGrant { limits, amount })

@@ -143,7 +143,11 @@ pub(super) fn advance(sheet: &mut Sheet<'_>) {
     }
 }
 
-fn commit(sheet: &mut Sheet<'_>, live: LiveScan, walked: Walked) {
+fn commit(sheet: &mut Sheet<'_>, mut live: LiveScan, walked: Walked) {
+    // A lent file that was removed or made shorter would count for less than was lent on it.
+    let is_lent = |loan: &crate::Loan| matches!(loan.stage, crate::LoanStage::Lent(_));
+    let mut lent = sheet.uploads.loans.iter().filter(|loan| is_lent(loan));
+    live.disturbed |= lent.any(|loan| !live.ended.contains(&(loan.borrower.node, loan.borrower.epoch)));
     if live.disturbed {
         sheet.row.scan_tries += 1;
         if sheet.row.scan_tries < MAX_TRIES {

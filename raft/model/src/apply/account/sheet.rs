@@ -3,8 +3,8 @@
 use crate::event::Fact;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{
-    Account, AccountId, CommandId, Done, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal, Reply, State,
-    Username, WallTime,
+    Account, AccountId, Amount, CommandId, Done, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal, Reply,
+    State, Uploads, Username, WallTime,
 };
 
 use super::{Scope, scan_live};
@@ -29,6 +29,7 @@ impl Sender {
 /// The row, and the state around it as it was.
 pub(super) struct Sheet<'a> {
     pub row: Account,
+    pub uploads: Uploads,
     pub index: LogIndex,
     pub wall: WallTime,
     pub facts: Vec<Fact>,
@@ -44,10 +45,17 @@ pub(super) fn edit(
 ) -> Reply {
     let row = scope.get::<Account>(&account).ok_or(Refusal::Account(AccountRefusal::NotFound))?;
     let (index, wall) = (scope.index, scope.wall);
-    let mut sheet = Sheet { row: Account::clone(&row), index, wall, facts: Vec::new(), state: &*scope.state };
+    let before = scope.get::<Uploads>(&account);
+    let uploads = before.as_deref().cloned().unwrap_or(Uploads { account, ..Uploads::default() });
+    let lent = uploads.lent(&row);
+    let mut sheet = Sheet { row: Account::clone(&row), uploads, index, wall, facts: Vec::new(), state: &*scope.state };
     let done = rule(&mut sheet).map_err(Refusal::Account)?;
     scan_live::advance(&mut sheet);
-    let Sheet { row: mut changed, facts, .. } = sheet;
+    let Sheet { row: mut changed, mut uploads, facts, .. } = sheet;
+    uploads.loans.retain(|loan| loan.is_backed(&changed));
+    if !lent.fits(uploads.lent(&changed)) {
+        changed.excused = index;
+    }
     let is_removed = changed.holders.is_empty() && scope.state.users_of_account(account).next().is_none();
     let removed = is_removed.then(|| Fact::AccountRemoved { account, root: changed.root.to_string() });
     if is_removed {
@@ -58,18 +66,31 @@ pub(super) fn edit(
         scope.put(changed);
         scope.effect(Effect::Account(account));
     }
+    let uploads = Some(uploads).filter(|now| !is_removed && now.noted.len() + now.loans.len() > 0);
+    if uploads.as_ref() != before.as_deref() {
+        match uploads {
+            Some(uploads) => scope.put(uploads),
+            None => _ = scope.remove::<Uploads>(&account),
+        }
+        scope.effect(Effect::Account(account));
+    }
     for fact in facts.into_iter().chain(removed) {
         scope.event(fact);
     }
     Ok(Done::Account(done))
 }
 
-impl Sheet<'_> {
+impl<'a> Sheet<'a> {
+    /// What is free under these limits.
+    pub fn room(&self, limits: Limits) -> Amount {
+        limits.room(self.row.taken() - self.uploads.lent(&self.row))
+    }
+
     pub fn alive(&self, node: NodeId, epoch: Epoch) -> bool {
         self.state.epoch_alive(node, epoch)
     }
 
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &'a State {
         self.state
     }
 

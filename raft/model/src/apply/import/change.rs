@@ -2,8 +2,8 @@
 
 use super::judge::spec_to_store;
 use crate::apply::{Scope, change_user, validate};
-use crate::command::ImportedUser;
-use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, Status, UserSpec, Username};
+use crate::command::{ImportedUser, KEEPS_TAKEN_OVER};
+use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, State, Status, User, UserSpec, Username};
 
 pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {
     let username = &wanted.username;
@@ -20,6 +20,7 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
     let done = change_user::apply(scope, &user, spec)?;
     let (created, password) =
         scope.state.origin(username).map_or((0, None), |origin| (origin.created, origin.password));
+    let standing = taken_over(scope.state, &user, &standing, kept_password).unwrap_or(standing);
     let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..user.spec() };
     scope.put(Origin {
         username: username.clone(),
@@ -33,6 +34,16 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
     source.counts.changed += 1;
     scope.put(source);
     Ok(done)
+}
+
+/// Carries on what an earlier run has replaced, with the password that this run is the first to replace.
+fn taken_over(state: &State, user: &User, standing: &Standing, keeps_password: bool) -> Option<Standing> {
+    let origin = state.origin(&user.username).filter(|_| *standing == Standing::InStep)?;
+    let mut first = origin.before.as_ref()?.made_by_hand()?.clone();
+    if first.kept_password && !keeps_password {
+        (first.spec.password_hash, first.kept_password) = (user.password_hash.clone(), false);
+    }
+    (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| Standing::TakenOver(Box::new(first)))
 }
 
 pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {

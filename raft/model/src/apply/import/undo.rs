@@ -49,8 +49,8 @@ fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
         before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, &user),
-        Some(before) if !all || before.standing == Standing::MadeByHand => put_back(scope, origin, &user, before),
-        _ => None,
+        Some(before) => put_back(scope, origin, &user, if all { before.made_by_hand()? } else { before }),
+        None => None,
     });
     if all {
         scope.remove::<Origin>(&origin.username);
@@ -81,9 +81,12 @@ fn put_back(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &Before
     }
     let done = change_user::apply(scope, user, spec).ok()?;
     let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
-    match before.standing {
+    match &before.standing {
         Standing::MadeByHand => _ = scope.remove::<Origin>(&user.username),
         Standing::InStep => scope.put(as_before(scope.state.user(&user.username)?.revision)),
+        Standing::TakenOver(first) => {
+            scope.put(Origin { before: Some(first.clone()), ..as_before(scope.state.user(&user.username)?.revision) });
+        }
         _ => scope.put(as_before(0)),
     }
     Some(done)

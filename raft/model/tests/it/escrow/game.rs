@@ -8,6 +8,7 @@ mod rest;
 mod uploads;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -84,7 +85,6 @@ pub struct Seen {
     pub commands: u64,
     pub published: u64,
     pub replaced: u64,
-    pub waited: u64,
     pub waits_granted: u64,
     pub refused: u64,
     pub confirmed: u64,
@@ -106,7 +106,6 @@ impl Seen {
         self.commands += other.commands;
         self.published += other.published;
         self.replaced += other.replaced;
-        self.waited += other.waited;
         self.waits_granted += other.waits_granted;
         self.refused += other.refused;
         self.confirmed += other.confirmed;
@@ -140,11 +139,7 @@ impl Game {
                 uncounted: false,
             })))
             .unwrap();
-        let process = |node| {
-            let (node, epoch) = (NodeId(node), world.epoch(node));
-            Some(Process::new(node, epoch, account, world.state.clone()))
-        };
-        let current = (1..=NODES).map(process).collect();
+        let current = (1..=NODES).map(|node| Some(Process::new(NodeId(node), world.epoch(node)))).collect();
         Game {
             rules,
             world,
@@ -176,15 +171,16 @@ impl Game {
         self.world.state.user(&name("demo")).unwrap().limits()
     }
 
-    fn row(&self) -> Account {
-        Account::clone(self.world.state.account(self.account).unwrap())
+    fn row(&self) -> Arc<Account> {
+        Arc::clone(self.world.state.account(self.account).unwrap())
     }
 
     fn run(&mut self, id: CommandId, command: Command) -> Reply {
         self.seen.commands += 1;
         let grant = matches!(&command, Command::Account(AccountCommand::Grant(_)));
         let before = self.row().taken();
-        let live = self.row().scan.is_some_and(|scan| scan.live.is_some_and(|live| live.walked.is_some()));
+        let live =
+            self.row().scan.as_ref().is_some_and(|scan| scan.live.as_ref().is_some_and(|live| live.walked.is_some()));
         let reply = self.world.run_as(id, command);
         let sending = self.sending.take();
         if live {
@@ -296,6 +292,8 @@ impl Game {
             }
         } else if process.session.is_none() {
             self.open(&mut process);
+        } else if process.left.is_some() {
+            self.rest_one(&mut process);
         } else {
             match if self.rules.scans_only { self.focus(process.uploads.len()) } else { self.roll(24) } {
                 0..=3 => self.write(&mut process),

@@ -1,5 +1,6 @@
 //! Epochs that end: crashes, freezes, registrations, fences, late settlements.
 
+use flotilla_book::{Action, Event};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
@@ -40,7 +41,7 @@ impl Game {
             RegisterNode { node: id, store: 1, nonce: 1, start, replaces: row.last_epoch, version: "test".into() };
         self.seen.commands += 1;
         self.world.run(Command::RegisterNode(command)).unwrap();
-        Some(Process::new(id, self.world.epoch(id.0), self.account, self.world.state.clone()))
+        Some(Process::new(id, self.world.epoch(id.0)))
     }
 
     pub(super) fn fence_or_settle_dead(&mut self) {
@@ -63,7 +64,10 @@ impl Game {
         for process in self.ended.iter_mut().filter(|process| (process.node, process.epoch) == (node, epoch)) {
             // The folder is gone: neither staged nor caught files of it are on the disk.
             process.uploads.iter_mut().for_each(|upload| upload.written = 0);
-            process.caught.clear();
+            while let Some(file) = process.caught.pop() {
+                process.note(Event::Mark);
+                process.note(Event::EndCapture(file.token));
+            }
         }
         self.admin(AccountCommand::Fenced(Fenced { account: self.account, node, epoch })).unwrap();
     }
@@ -74,28 +78,28 @@ impl Game {
         while let Some(flight) = process.flights.pop() {
             let reply = self.run(process.id(flight.number), flight.command.clone());
             assert!(matches!(reply, Err(Refusal::StaleEpoch { .. }) | Ok(Done::Nothing)), "{reply:?}");
+            process.note(Event::Heard(flight.errand, None));
         }
         self.end_in_place(&mut process);
-        process.uploads.clear();
+        while let Some(upload) = process.uploads.pop() {
+            process.note(Event::End(upload.number));
+        }
         // What it caught it measures late; a credit that comes after a scan changes nothing.
         while !process.caught.is_empty() {
             self.measure(&mut process);
         }
-        if process.session.is_none() && process.total.is_zero() && process.credits.is_empty() {
+        if process.book.is_none() {
             return;
         }
-        let command = SettleDead {
-            account: self.account,
-            node: process.node,
-            epoch: process.epoch,
-            since: process.since,
-            total: process.total,
-            credits: process.credits.clone(),
-            mark: process.shrunk,
+        if process.left.is_none() {
+            process.note(Event::Leave);
+        }
+        let Some(Action::Send(_, command)) = process.note(Event::Look(&self.world.state)).pop() else {
+            return assert!(process.book().is_over(&self.world.state), "seed {}: {:#?}", self.seed, process.book);
         };
         self.seen.late += 1;
         for _ in 0..1 + self.roll(2) {
-            self.admin(AccountCommand::SettleDead(command.clone())).unwrap();
+            self.admin(command.clone()).unwrap();
         }
     }
 }

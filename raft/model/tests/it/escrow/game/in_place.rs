@@ -1,14 +1,12 @@
 //! Files that are renamed, written and shortened in place, and removed while they are open. Each has a step in which it is on the disk
 //! and not over yet.
 
-use std::collections::BTreeMap;
-
+use flotilla_book::{Action, Event};
 use flotilla_model::*;
 
 use super::super::process::*;
 use super::Game;
 use super::live::Broken;
-use crate::world::*;
 
 impl Game {
     pub(super) fn in_place(&mut self, process: &mut Process) {
@@ -37,7 +35,8 @@ impl Game {
     fn open_file(&mut self, process: &mut Process) {
         let Some((inode, size)) = self.any_file() else { return };
         if process.open.len() < 3 {
-            process.open.entry(inode).or_insert(OpenFile { charged: size, stale: false });
+            let known_at = process.book().last_scan();
+            process.open.entry(inode).or_insert(OpenFile { charged: size, known_at });
         }
     }
 
@@ -67,27 +66,21 @@ impl Game {
             return;
         }
         let to = size + 1 + self.roll(4) as i64;
+        let scan = process.book().last_scan();
         let file = process.open.get_mut(&inode).unwrap();
-        if std::mem::take(&mut file.stale) {
+        if std::mem::replace(&mut file.known_at, scan) < scan && !self.breaks(Broken::KeepsCharged) {
             file.charged = size;
         }
-        let more = (to - file.charged).max(0);
-        let limits = process.view.user(&name("demo")).unwrap().limits();
-        let number = process.next_upload;
-        process.next_upload += 1;
-        let stage = UploadStage::Running;
-        let charge = Upload { number, size: 0, written: 0, chunk: 0, held: BTreeMap::new(), order: None, stage };
-        process.uploads.push(charge);
-        let at = process.uploads.len() - 1;
-        let charged = more == 0 || process.spend(at, limits, Amount::new(more, 0));
-        let charge = process.uploads.pop().unwrap();
-        if charged {
-            let file = process.open.get_mut(&inode).unwrap();
-            file.charged = file.charged.max(to);
-            process.writing.push(Writing { inode, to, charge, begun_before: process.scan_confirmed });
+        let (more, charge) = ((to - file.charged).max(0), process.begin_upload());
+        if process.raise(charge, Amount::new(more, 0)).contains(&Action::Charged) {
+            process.open.get_mut(&inode).unwrap().charged += more;
+            if !self.breaks(Broken::SilentOldWrite) {
+                process.note(Event::BeginWrite);
+            }
+            process.writing.push(Writing { inode, to, charge, scan });
             self.seen.grown += 1;
         } else {
-            process.free(&charge);
+            process.note(Event::End(charge));
         }
     }
 
@@ -96,12 +89,16 @@ impl Game {
         match self.size_of(process, writing.inode) {
             Some(size) => *size = (*size).max(writing.to),
             // Somebody removed it meanwhile: what was charged is stored nowhere.
-            None => process.shrunk = true,
+            None => {
+                process.shrunk = true;
+                process.note(Event::Mark);
+            }
         }
-        if writing.begun_before < process.scan_confirmed && self.rules.broken != Some(Broken::SilentOldWrite) {
-            process.moved = true;
+        process.store(writing.charge);
+        if !self.breaks(Broken::SilentOldWrite) {
+            process.moved |= writing.scan < process.book().last_scan();
+            process.note(Event::EndWrite(writing.scan));
         }
-        process.publish(&writing.charge);
     }
 
     fn shorten(&mut self, process: &mut Process) {
@@ -109,22 +106,29 @@ impl Game {
         let cut = self.roll(8) as i64;
         let Some(size) = self.size_of(process, inode) else { return };
         *size = (*size).min(cut);
-        process.shrinking += 1;
+        self.begin_move(process, true);
         self.seen.shrunk += 1;
     }
 
     fn rename(&mut self, process: &mut Process) {
         let Some((inode, _)) = self.any_file() else { return };
         self.folders.entry(inode).and_modify(|folder| *folder = 1 - *folder);
-        process.moving += 1;
+        self.begin_move(process, false);
         self.seen.renamed += 1;
     }
 
+    fn begin_move(&mut self, process: &mut Process, shrinks: bool) {
+        if !self.breaks(if shrinks { Broken::SilentShrink } else { Broken::SilentRename }) {
+            process.note(Event::BeginMove);
+            process.moving.push(shrinks);
+        }
+    }
+
     fn end_moves(&mut self, process: &mut Process) {
-        let renamed = std::mem::take(&mut process.moving) > 0;
-        let shrunk = std::mem::take(&mut process.shrinking) > 0;
-        process.moved |= renamed && self.rules.broken != Some(Broken::SilentRename);
-        process.shrunk |= shrunk && self.rules.broken != Some(Broken::SilentShrink);
+        while let Some(shrinks) = process.moving.pop() {
+            (process.moved, process.shrunk) = (true, process.shrunk || shrinks);
+            process.note(Event::EndMove { shrinks, state: &process.view.clone() });
+        }
     }
 
     fn close_file(&mut self, process: &mut Process) {
@@ -134,16 +138,10 @@ impl Game {
         }
         let file = process.open.remove(&inode).unwrap();
         let Some(at) = process.held.iter().position(|held| held.inode == inode) else { return };
-        let held = process.held.swap_remove(at);
-        let mut size = held.size.min(held.found);
-        // All that it was charged for since it was measured.
-        if !file.stale || self.rules.broken == Some(Broken::StaleCredit) {
-            size = size.max(file.charged);
-        }
-        if held.measured >= process.row().scan_committed {
-            let measured = held.measured.max(process.view.applied_index());
-            process.credits.push(credit_of(inode, size, measured));
-        }
+        let token = process.held.swap_remove(at).token;
+        let known_at = if self.breaks(Broken::StaleCredit) { LogIndex::MAX } else { file.known_at };
+        process.note(Event::Release { token, charged: file.charged as u64, known_at });
+        process.note(Event::EndCapture(token));
     }
 
     /// Everything in place comes to its end.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_book::Errand;
 use flotilla_model::command::*;
 use flotilla_model::event::Fact;
 use flotilla_model::*;
@@ -44,9 +45,9 @@ pub const BROKEN: [(Broken, u64); 11] = [
     (Broken::SilentOldWrite, 8_000),
     (Broken::SilentMoving, 7_000),
     (Broken::SilentOldWriting, 7_100),
-    (Broken::KeepsCharged, 7_700),
+    (Broken::KeepsCharged, 8_450),
     (Broken::SilentHeld, 7_000),
-    (Broken::StaleCredit, 7_700),
+    (Broken::StaleCredit, 8_500),
 ];
 
 #[derive(Default)]
@@ -67,14 +68,14 @@ impl Walk {
 }
 
 impl Game {
-    fn breaks(&self, broken: Broken) -> bool {
+    pub(super) fn breaks(&self, broken: Broken) -> bool {
         self.rules.broken == Some(broken)
     }
 
     /// One part of the walk, or its begin or end.
     pub(super) fn live_step(&mut self) {
         let Some(mut walk) = self.walk.take() else { return self.begin_live() };
-        let scan = self.row().scan.filter(|scan| scan.begun == walk.begun);
+        let scan = self.row().scan.clone().filter(|scan| scan.begun == walk.begun);
         let Some(live) = scan.and_then(|scan| scan.live) else { return };
         walk.waited += 1;
         if walk.waited > 300 {
@@ -105,7 +106,7 @@ impl Game {
             return;
         }
         let any = NodeId(1 + self.roll(NODES));
-        let node = row.scan.map_or(any, |scan| scan.node);
+        let node = row.scan.as_ref().map_or(any, |scan| scan.node);
         let epoch = self.world.epoch(node.0);
         let begin = ScanBegin { account: self.account, node, epoch, force: false, live: true };
         if let Ok(Done::Account(AccountDone::ScanBegun { begun })) = self.admin(AccountCommand::ScanBegin(begin)) {
@@ -137,50 +138,24 @@ impl Game {
         }
     }
 
-    /// Confirms and reports; whether it has said something now.
-    pub(super) fn take_part_in_scan(&mut self, process: &mut Process, row: &Account) -> bool {
-        let live = row.scan.as_ref().and_then(|scan| Some((scan.begun, scan.live.as_ref()?)));
-        let Some((begun, live)) = live else { return false };
-        if process.is_carrying() || !live.awaited.contains(&(process.node, process.epoch)) {
-            return false;
+    /// What is sent for a book's report.
+    pub(super) fn report(&mut self, process: &mut Process, mut word: ScanWord) -> AccountCommand {
+        if self.breaks(Broken::EmptyReport) {
+            let empty = AccountSettlement { account: self.account, since: word.settlement.since, ..Default::default() };
+            let accounts = vec![std::mem::replace(&mut word.settlement, empty)];
+            process.send(Errand::Word, Command::Account(AccountCommand::ScanReport(word)));
+            return AccountCommand::Settle(Settle { accounts });
         }
-        if live.walked.is_none() {
-            if process.scan_confirmed == begun {
-                return false;
-            }
-            process.scan_confirmed = begun;
-            process.moved = false;
-            let stale = !self.breaks(Broken::KeepsCharged);
-            process.open.values_mut().for_each(|file| file.stale |= stale);
-            let settlement = process.pack(false);
-            self.send_word(process, begun, settlement, AccountCommand::ScanConfirm);
-        } else {
-            if process.scan_reported == begun {
-                return false;
-            }
-            process.scan_reported = begun;
-            let empty = self.breaks(Broken::EmptyReport);
-            let (account, since) = (self.account, process.since);
-            let nothing = AccountSettlement { account, since, ..AccountSettlement::default() };
-            let mut settlement = if empty { nothing } else { process.pack(false) };
-            let old = process.writing.iter().any(|writing| writing.begun_before < begun);
-            settlement.disturbed |= (process.moving + process.shrinking > 0 && !self.breaks(Broken::SilentMoving))
-                || (old && !self.breaks(Broken::SilentOldWriting))
-                || (!process.held.is_empty() && !self.breaks(Broken::SilentHeld));
-            self.send_word(process, begun, settlement, AccountCommand::ScanReport);
+        let under_way = [
+            (Broken::SilentMoving, !process.moving.is_empty()),
+            (Broken::SilentOldWriting, process.writing.iter().any(|writing| writing.scan < word.begun)),
+            (Broken::SilentHeld, !process.held.is_empty()),
+        ];
+        if under_way.iter().any(|(silent, _)| self.breaks(*silent)) {
+            word.settlement.disturbed =
+                process.moved || under_way.iter().any(|(silent, is)| *is && !self.breaks(*silent));
         }
-        true
-    }
-
-    fn send_word(
-        &mut self,
-        process: &mut Process,
-        begun: LogIndex,
-        settlement: AccountSettlement,
-        verb: fn(ScanWord) -> AccountCommand,
-    ) {
-        let carried = Carried::Parcel { parcel: settlement.clone(), answer: None, confirm: None };
-        process.send(Command::Account(verb(ScanWord { begun, settlement })), carried);
+        AccountCommand::ScanReport(word)
     }
 
     /// What became of a scan that had been walked.
@@ -248,10 +223,11 @@ impl Game {
         for round in 0..6_000 {
             for node in 0..NODES as usize {
                 let mut process = self.current[node].take().unwrap();
-                if process.session.is_none() && round < 2 {
+                if process.session.is_none() {
                     self.open(&mut process);
+                } else {
+                    self.rest_but_stay(&mut process);
                 }
-                self.rest_but_stay(&mut process);
                 self.current[node] = Some(process);
                 self.check();
             }

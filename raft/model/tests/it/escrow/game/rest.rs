@@ -84,12 +84,7 @@ impl Game {
         self.end_in_place(process);
         self.deliver(process);
         self.observe(process);
-        let done = |upload: &Upload| upload.stage == UploadStage::Running;
-        if let Some(at) = process.uploads.iter().position(done) {
-            let upload = process.uploads.swap_remove(at);
-            process.free(&upload);
-        }
-        self.discard(process);
+        self.discard_one(process, |stage| !matches!(stage, UploadStage::Asks(_)));
         self.measure(process);
         self.settle(process);
     }

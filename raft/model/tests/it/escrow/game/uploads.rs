@@ -1,7 +1,6 @@
 //! What a running process does: sessions, uploads, caught files, words about waits.
 
-use std::collections::BTreeMap;
-
+use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
@@ -11,17 +10,18 @@ use crate::world::*;
 
 impl Game {
     pub(super) fn open(&mut self, process: &mut Process) {
-        let (number, command) = (process.next_number, self.world.open_command("demo"));
-        process.next_number += 1;
-        let id = process.id(number);
-        if let Ok(Done::Opened { session }) = self.run(id, command) {
-            process.session = Some(session);
+        // The book of the last session may still have answered a recall.
+        if !process.flights.is_empty() {
+            return self.deliver(process);
+        }
+        process.commands += 1;
+        let command = self.world.open_command("demo");
+        if let Ok(Done::Opened { session }) = self.run(process.id(process.commands), command) {
             process.view = self.world.state.clone();
-            let row = process.row();
-            let holder = &row.holders[&(process.node, process.epoch)];
-            (process.since, process.confirmed, process.limited) = (holder.since, holder.confirmed, row.is_limited());
-            process.total = Amount::ZERO;
-            (process.scan_confirmed, process.scan_reported) = (0, 0);
+            let incarnation = process.view.user(&name("demo")).unwrap().incarnation;
+            process.session = Some((session, Spender { username: name("demo"), incarnation }));
+            (process.book, process.left) = (Book::open(&self.row(), process.node, process.epoch), None);
+            process.note(Event::Enter);
         }
     }
 
@@ -30,17 +30,8 @@ impl Game {
             return;
         }
         let size = 1 + self.roll(16) as i64;
-        let number = process.next_upload;
-        process.next_upload += 1;
-        process.uploads.push(Upload {
-            number,
-            size,
-            written: 0,
-            chunk: 0,
-            held: BTreeMap::new(),
-            order: None,
-            stage: UploadStage::Running,
-        });
+        let number = process.begin_upload();
+        process.uploads.push(Upload { number, size, written: 0, stage: UploadStage::Running });
     }
 
     pub(super) fn write(&mut self, process: &mut Process) {
@@ -57,36 +48,22 @@ impl Game {
         }
         let chunk = (1 + self.roll(5) as i64).min(upload.size - upload.written);
         let want = Amount::new(chunk, i64::from(process.uploads[at].written == 0));
-        let limits = process.view.user(&name("demo")).unwrap().limits();
-        process.uploads[at].chunk = chunk;
-        if process.spend(at, limits, want) {
-            process.uploads[at].written += chunk;
-        } else if !process.is_asking() {
-            self.ask(process, at, want);
+        let (upload, spender) = (upload.number, &process.spender().clone());
+        let actions = process.raise(upload, want);
+        if !actions.contains(&Action::Charged) {
+            process.uploads[at].stage = UploadStage::Asks(chunk);
+            return self
+                .tell(process, Event::Ask { upload, want: Want::More(want), spender, state: &process.view.clone() });
         }
-    }
-
-    pub(super) fn ask(&mut self, process: &mut Process, at: usize, need: Amount) {
-        let ahead = Amount::new(self.roll(12) as i64, self.roll(3) as i64);
-        let upload = &process.uploads[at];
-        let (number, holds) = (upload.number, upload.room());
-        let grant = Grant {
-            account: self.account,
-            username: name("demo"),
-            incarnation: self.world.state.user(&name("demo")).unwrap().incarnation,
-            need,
-            ahead,
-            holds,
-            order: upload.order.filter(|_| holds.is_positive()),
-        };
-        let command = Command::Account(AccountCommand::Grant(grant));
-        let ask = process.send(command, Carried::Grant { upload: number, need });
-        process.uploads[at].stage = UploadStage::Asked(ask);
+        process.uploads[at].written += chunk;
+        if let Some(&Action::RunsLow(limits)) = actions.get(1) {
+            self.tell(process, Event::AskAhead { spender, limits });
+        }
     }
 
     pub(super) fn publish(&mut self, process: &mut Process, at: usize) {
         let upload = process.uploads.swap_remove(at);
-        process.publish(&upload);
+        process.store(upload.number);
         self.seen.published += 1;
         if self.roll(3) == 0 {
             self.catch(process);
@@ -108,7 +85,9 @@ impl Game {
         let at = self.roll(self.files.len() as u64) as usize;
         let inode = *self.files.keys().nth(at).unwrap();
         let size = self.files.remove(&inode).unwrap();
-        process.caught.push(Caught { inode, size, measured: 0, found: size });
+        process.begun += 1;
+        process.note(Event::Capture { token: process.begun, applied: process.view.applied_index() });
+        process.caught.push(Caught { token: process.begun, inode, size });
         self.seen.replaced += 1;
     }
 
@@ -119,35 +98,38 @@ impl Game {
     }
 
     pub(super) fn measure(&mut self, process: &mut Process) {
-        if let Some(mut file) = process.caught.pop() {
-            (file.measured, file.found) = (process.view.applied_index(), file.size);
-            if process.open.contains_key(&file.inode) {
-                process.held.push(file);
-            } else {
-                process.credits.push(credit_of(file.inode, file.size, file.measured));
-            }
+        let Some(file @ Caught { token, inode, size }) = process.caught.pop() else { return };
+        let (amount, measured) = (Amount::new(size, 1), process.view.applied_index());
+        let item = CreditItem { amount, inode: CreditedInode { inode, birth_ns: 1 }, measured };
+        process.note(Event::Unlink(token));
+        if process.open.contains_key(&inode) {
+            process.held.push(file);
+            process.note(Event::Hold { token, item });
+        } else {
+            process.note(Event::Credit(item));
+            process.note(Event::EndCapture(token));
         }
     }
 
+    /// Now and then a client gives up, also while its upload asks.
     pub(super) fn discard(&mut self, process: &mut Process) {
-        let failed = |upload: &Upload| matches!(upload.stage, UploadStage::Failed(_));
         let given_up = self.roll(20) == 0;
-        let quits = |upload: &Upload| failed(upload) || (given_up && upload.stage == UploadStage::Running);
-        if let Some(at) = process.uploads.iter().position(quits) {
+        self.discard_one(process, |stage| given_up || stage == UploadStage::Refused);
+    }
+
+    pub(super) fn discard_one(&mut self, process: &mut Process, quits: impl Fn(UploadStage) -> bool) {
+        if let Some(at) = process.uploads.iter().position(|upload| quits(upload.stage)) {
             let upload = process.uploads.swap_remove(at);
-            process.free(&upload);
+            self.tell(process, Event::End(upload.number));
         }
     }
 
     pub(super) fn wait_is_over(&mut self, process: &mut Process) {
         let time_over = self.roll(2) == 0;
-        let waits = process.uploads.iter().find_map(|upload| match upload.stage {
-            UploadStage::Waits(number) => Some(number),
-            _ => None,
-        });
-        if let Some(number) = waits {
-            let word = WaitOver { account: self.account, number, time_over, buffer_full: !time_over, gone: false };
-            process.send(Command::Account(AccountCommand::WaitOver(word)), Carried::Word);
+        let waits =
+            process.uploads.iter().map(|upload| upload.number).find(|upload| process.book().is_waiting(*upload));
+        if let Some(upload) = waits {
+            self.tell(process, Event::Impatient { upload, time_over, buffer_full: !time_over });
         }
     }
 
@@ -157,17 +139,15 @@ impl Game {
             && process.flights.is_empty()
             && process.open.is_empty()
             && process.writing.is_empty()
-            && process.moving + process.shrinking == 0;
-        if !quiet {
-            return;
-        }
-        if process.is_dirty() || process.unspent().is_positive() {
-            let parcel = process.pack(true);
-            let settle = Settle { accounts: vec![parcel.clone()] };
-            let carried = Carried::Parcel { parcel, answer: None, confirm: None };
-            process.send(Command::Account(AccountCommand::Settle(settle)), carried);
-        } else if let Some(session) = process.session {
-            process.send(close_command(session), Carried::Close);
+            && process.moving.is_empty();
+        let Some(&(session, _)) = process.session.as_ref().filter(|_| quiet) else { return };
+        match process.left {
+            Some(changes) if process.book().may_close(changes) => process.send(Errand::Word, close_command(session)),
+            Some(_) => {}
+            None => {
+                process.note(Event::Leave);
+                process.left = Some(process.book().unsettled().changes());
+            }
         }
     }
 }

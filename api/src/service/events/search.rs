@@ -1,0 +1,41 @@
+//! Which events a reader wants: of a user, at a path, in a time.
+
+use flotilla_model::Event;
+use flotilla_model::event::Fact;
+
+use super::told::Told;
+
+/// An empty text or a 0 asks for nothing.
+#[derive(Clone, Debug, Default)]
+pub struct Search {
+    pub username: String,
+    /// A file, or a folder with all below it.
+    pub path: String,
+    /// Milliseconds since 1970; the second is not included.
+    pub from_time: u64,
+    pub until_time: u64,
+}
+
+impl Search {
+    pub(super) fn finds(&self, event: &Event) -> bool {
+        let is_in_time = event.wall.0 >= self.from_time && (self.until_time == 0 || event.wall.0 < self.until_time);
+        is_in_time
+            && (self.path.is_empty() || self.is_at_path(&event.fact))
+            && (self.username.is_empty() || self.is_of_user(&event.fact))
+    }
+
+    fn is_at_path(&self, fact: &Fact) -> bool {
+        let Fact::File(file) = fact else { return false };
+        let is_below = |path: &[u8]| {
+            let mut names = path.split(|byte| *byte == b'/').skip(1);
+            self.path.split('/').filter(|name| !name.is_empty()).all(|name| names.next() == Some(name.as_bytes()))
+        };
+        is_below(&file.path) || is_below(&file.target)
+    }
+
+    fn is_of_user(&self, fact: &Fact) -> bool {
+        let told = Told::of(fact);
+        let is_object = told.object_type == "user" && told.object_name == self.username;
+        is_object || told.details.iter().any(|(name, value)| *name == "username" && *value == self.username)
+    }
+}

@@ -1,0 +1,107 @@
+//! A user's own storage. Only the node knows the kinds of stores, so it is JSON here, and sealed in the log.
+
+use std::sync::Arc;
+
+use flotilla_model::command::ResealSecrets;
+use flotilla_model::{Command, Root, SealedSecret, State, Username};
+use serde_json::Value;
+
+use super::{Caller, Service, asked};
+use crate::error::{ApiError, Code};
+
+/// Each has at most 16 KiB.
+const RESEALED_AT_ONCE: usize = 32;
+
+/// Errors begin with the field that is wrong, and a colon.
+pub trait Filesystems: Send + Sync + 'static {
+    /// The user's home, and what to store unless that stays as it is. Secrets that are not said are taken from `before`.
+    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String>;
+    /// Without its secrets.
+    fn show(&self, secret: &SealedSecret) -> Result<Value, String>;
+    /// Under today's cluster key.
+    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, String>;
+}
+
+/// What a caller says of a user, with a changed `filesystem` beside it.
+#[derive(Clone, Debug)]
+pub struct Described<T> {
+    pub record: T,
+    pub sealed: Option<Vec<u8>>,
+}
+
+impl<T> From<T> for Described<T> {
+    fn from(record: T) -> Self {
+        Described { record, sealed: None }
+    }
+}
+
+pub(super) fn is_local(filesystem: &Value) -> bool {
+    filesystem["provider"].is_null() || filesystem["provider"] == 0
+}
+
+impl Service {
+    pub fn with_filesystems(self, filesystems: Arc<dyn Filesystems>) -> Service {
+        Service { filesystems: Some(filesystems), ..self }
+    }
+
+    fn filesystems(&self) -> Result<&dyn Filesystems, ApiError> {
+        self.filesystems
+            .as_deref()
+            .ok_or_else(|| ApiError::field("filesystem.provider", "only 0 (local) is served here"))
+    }
+
+    pub(super) async fn home_of(
+        &self,
+        username: &Username,
+        filesystem: &Value,
+        home_dir: &str,
+    ) -> Result<Described<Root>, ApiError> {
+        if is_local(filesystem) {
+            // Passed over, it would leave files in the clear that are believed to be encrypted.
+            let passphrase = &filesystem["cryptconfig"]["passphrase"];
+            if passphrase.as_str().or(passphrase["payload"].as_str()).is_some_and(|text| !text.is_empty()) {
+                let why = "with provider 0, choose a home on a storage that has a passphrase_file";
+                return Err(ApiError::field("filesystem.cryptconfig.passphrase", why));
+            }
+            return self.local_home(username, home_dir).map(Described::from);
+        }
+        asked::with_password();
+        let state = self.state(false).await?;
+        let before = state.filesystem(username).map(Arc::as_ref);
+        self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before).map_err(|why| {
+            let (field, why) = why.split_once(": ").unwrap_or(("provider", &why));
+            ApiError::field(format!("filesystem.{field}"), why)
+        })
+    }
+
+    fn local_home(&self, username: &Username, home_dir: &str) -> Result<Root, ApiError> {
+        let state = self.local_state();
+        // A user whom Swift has let in has no path. A record that is sent back as it was shown keeps that home.
+        let present = state.user(username).filter(|_| state.filesystem(username).is_none());
+        match present.filter(|user| user.home.to_string() == home_dir) {
+            Some(user) => Ok(user.home.clone()),
+            None if home_dir.is_empty() => self.default_root(username.as_str()),
+            None => self.root_of(home_dir),
+        }
+    }
+
+    pub(crate) fn filesystem_shown(&self, state: &State, username: &Username) -> Option<Value> {
+        self.filesystems.as_ref()?.show(state.filesystem(username)?).ok()
+    }
+
+    pub(super) async fn reseal_filesystems(&self, caller: &Caller) -> Result<(), ApiError> {
+        let names: Vec<String> = self.local_state().filesystems().map(|secret| secret.name.clone()).collect();
+        for batch in names.chunks(RESEALED_AT_ONCE) {
+            let (state, filesystems) = (self.local_state(), self.filesystems()?);
+            let anew =
+                |secret: &Arc<SealedSecret>| Ok((secret.name.clone(), secret.revision, filesystems.reseal(secret)?));
+            let secrets: Result<Vec<_>, String> =
+                batch.iter().filter_map(|name| state.secret(name)).map(anew).collect();
+            let secrets = secrets.map_err(|why| ApiError::new(Code::Internal, why))?;
+            if !secrets.is_empty() {
+                self.change(caller, None, Command::ResealSecrets(ResealSecrets { secrets })).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! Moves of users' files. The log holds them, and the nodes carry them out.
+
+use std::sync::Arc;
+
+use flotilla_auth::name;
+use flotilla_model::command::{MoveCommand, MoveStep};
+use flotilla_model::{Command, Move, MoveOptions, MoveStage, RequestId, State, Username};
+use flotilla_proto::admin::v1;
+use serde_json::Value;
+
+use super::filesystem::{Described, is_local};
+use super::progress::Progress;
+use super::{Caller, Changed, Service};
+use crate::access::Verb;
+use crate::error::ApiError;
+
+const GRACE_SECONDS: u32 = 600;
+
+/// What a caller says of a new move.
+pub struct MoveInput {
+    pub username: String,
+    pub home_dir: String,
+    /// Unless it is local, it takes the place of `home_dir`.
+    pub filesystem: Value,
+    pub bandwidth: u64,
+    pub grace_seconds: Option<u32>,
+    pub keep_files: bool,
+}
+
+/// What an administrator does to a move that is open.
+pub enum Steering {
+    Pause,
+    Resume { bandwidth: Option<u64> },
+    Cancel { keep_files: bool },
+}
+
+impl Service {
+    pub async fn start_move(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        input: MoveInput,
+    ) -> Result<Changed, ApiError> {
+        caller.may(Verb::StartMove)?;
+        let username = name::username(&input.username)?;
+        if input.home_dir.is_empty() == is_local(&input.filesystem) {
+            return Err(ApiError::field("home_dir", "give either it or a filesystem as the new home"));
+        }
+        let Described { record: to, sealed } = self.home_of(&username, &input.filesystem, &input.home_dir).await?;
+        let grace_seconds = input.grace_seconds.unwrap_or(GRACE_SECONDS);
+        let options = MoveOptions { bandwidth: input.bandwidth, grace_seconds, keeps_files: input.keep_files };
+        let begin = |state: &State| {
+            self.check_reached(state, &username)?;
+            Ok(Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Begin { to, sealed, options } }))
+        };
+        self.change_on(caller, id, begin).await
+    }
+
+    /// Nodes have the keys of a user whom Swift lets in only during its logins.
+    fn check_reached(&self, state: &State, username: &Username) -> Result<(), ApiError> {
+        let configured = state.user(username).filter(|_| state.filesystem(username).is_none());
+        match configured.filter(|user| self.storages.iter().all(|(name, _)| *name != user.home.storage)) {
+            Some(user) => {
+                Err(ApiError::field("username", format_args!("its home {} is on no storage of this node", user.home)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub async fn steer_move(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        username: &str,
+        steering: Steering,
+    ) -> Result<Changed, ApiError> {
+        let (verb, step) = match steering {
+            Steering::Pause => (Verb::PauseMove, MoveStep::Pause),
+            Steering::Resume { bandwidth } => (Verb::ResumeMove, MoveStep::Resume { bandwidth }),
+            Steering::Cancel { keep_files } => (Verb::CancelMove, MoveStep::Cancel { keeps_files: keep_files }),
+        };
+        caller.may(verb)?;
+        self.change(caller, id, Command::Move(MoveCommand { username: name::username(username)?, step })).await
+    }
+
+    pub async fn moves(&self, caller: &Caller) -> Result<(Arc<State>, Vec<v1::Move>), ApiError> {
+        caller.may(Verb::ListMoves)?;
+        let state = self.state(false).await?;
+        let shown = state.moves().map(|row| self.shown_move(&state, row)).collect();
+        Ok((state, shown))
+    }
+
+    pub async fn move_of(&self, caller: &Caller, username: &str) -> Result<(Arc<State>, v1::Move), ApiError> {
+        caller.may(Verb::GetMove)?;
+        let (username, state) = (name::username(username)?, self.state(false).await?);
+        let shown = self.shown_move(&state, found(&state, &username)?);
+        Ok((state, shown))
+    }
+
+    pub(super) fn move_progress(&self, username: &Username) -> Result<Progress, ApiError> {
+        let state = self.local_state();
+        let row = found(&state, username)?;
+        let v1::Move { stage, copied_size: done, total_size: total, waits_for, error, .. } =
+            self.shown_move(&state, row);
+        let waits_for = if waits_for.is_empty() && !error.is_empty() {
+            format!("another attempt after: {error}")
+        } else {
+            waits_for
+        };
+        Ok(Progress { stage, done, total, unit: "bytes", waits_for, ended: row.is_paused || !row.is_open() })
+    }
+
+    fn shown_move(&self, state: &State, row: &Move) -> v1::Move {
+        let stage = match row.stage {
+            MoveStage::Switching if state.move_locks(row) => "switching",
+            MoveStage::Copying if !row.owns_target => "checking",
+            MoveStage::Copying | MoveStage::Switching => "copying",
+            MoveStage::Removing => "removing",
+            MoveStage::Undoing => "undoing",
+            MoveStage::Done => "done",
+            MoveStage::Cancelled => "cancelled",
+        };
+        let (progress, count) = (&row.progress, |count: i64| count.max(0).cast_unsigned());
+        v1::Move {
+            username: row.username.to_string(),
+            from: self.home_dir(&row.from),
+            to: self.home_dir(&row.to),
+            stage: stage.into(),
+            paused: row.is_paused,
+            error: row.error.clone(),
+            waits_for: progress.waits_for.clone(),
+            node: state.living_runner(row).map_or(0, |runner| runner.node.0),
+            copied_size: count(progress.done.bytes),
+            copied_files: count(progress.done.files),
+            total_size: count(progress.total.bytes),
+            total_files: count(progress.total.files),
+            bandwidth: row.options.bandwidth,
+            grace_seconds: row.options.grace_seconds,
+            keep_files: row.options.keeps_files,
+            started_at: row.begun.0,
+        }
+    }
+}
+
+fn found<'a>(state: &'a State, username: &Username) -> Result<&'a Move, ApiError> {
+    let missing = || ApiError::not_found(format!("no move of the files of {username} is known")).judged_by(state);
+    state.move_of(username).map(Arc::as_ref).ok_or_else(missing)
+}

@@ -1,0 +1,75 @@
+//! The one place that starts, signals and awaits the product's processes: for labs, fleets and fault runs.
+
+mod dev;
+mod ports;
+mod process;
+mod site;
+
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use tokio::process::Command;
+
+pub use self::dev::Dev;
+pub use self::ports::{Ports, port};
+pub use self::process::Process;
+pub use self::site::{ALL_TURNS, Site};
+
+/// How long a start, an end or a command may take on a machine that does much else.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The product's binary beside the test's own, or `FLOTILLA_BIN`.
+pub fn binary() -> Result<PathBuf> {
+    if let Some(path) = std::env::var_os("FLOTILLA_BIN") {
+        return Ok(path.into());
+    }
+    let own = std::env::current_exe()?;
+    let found = own.ancestors().skip(1).take(3).map(|folder| folder.join("flotilla")).find(|path| path.is_file());
+    found.context("no `flotilla` beside the test binary: run `cargo build -p flotilla` first")
+}
+
+/// What a command gave.
+#[derive(Debug)]
+pub struct Output {
+    pub code: i32,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+impl Output {
+    /// Data of a command that must have succeeded.
+    pub fn ok(self) -> Result<String> {
+        ensure!(self.code == 0, "exit code {}: {}{}", self.code, self.stdout, self.stderr);
+        Ok(self.stdout)
+    }
+    /// Words of a command that must have failed.
+    pub fn refused(self) -> Result<String> {
+        ensure!(self.code != 0, "it should have been refused: {}{}", self.stdout, self.stderr);
+        Ok(self.stderr)
+    }
+}
+
+/// Runs a command to its end.
+pub async fn run(command: &mut Command) -> Result<Output> {
+    let output = tokio::time::timeout(PATIENCE, command.stdin(Stdio::null()).kill_on_drop(true).output()).await;
+    let output = output.with_context(|| format!("{:?} took over {PATIENCE:?}", command.as_std()))??;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    Ok(Output { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) })
+}
+
+/// Polls a condition of outside processes every 20 ms.
+pub async fn until(limit: Duration, what: &str, mut check: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    let end = tokio::time::Instant::now() + limit;
+    let mut every = tokio::time::interval(Duration::from_millis(20));
+    loop {
+        every.tick().await;
+        match tokio::time::timeout_at(end, check()).await {
+            Ok(Ok(true)) => return Ok(()),
+            Ok(Ok(false)) if tokio::time::Instant::now() < end => {}
+            Ok(Err(error)) => return Err(error.context(what.to_owned())),
+            _ => bail!("waited {limit:?} in vain: {what}"),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Uploads that are cut, and go on through any node behind the length that it shows.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use rand::RngExt;
+use russh_sftp::client::error::Error;
+use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::{APART, Client, STEP, World, ssh};
+use crate::content::content;
+
+/// Longer than an upload must last to be kept.
+const HELD: Duration = Duration::from_millis(1_500);
+const SESSIONS: usize = 6;
+
+/// All sessions of one file are one `put` in the history.
+pub(super) async fn one_client(world: &World, user: &'static str) {
+    let mut client = Client::new(world, user, 4_200);
+    while !world.stopping() {
+        client.next_content += 1;
+        let (id, size) = (client.next_content, client.random.random_range(1_000..ssh::CHUNK));
+        let path = format!("/resumed-{id}");
+        let asked = json!({"user": user, "path": path, "content": id, "size": size});
+        let (open, whole) = (world.recorder.invoke(client.process, "W4.put", asked), content(id, size));
+        match send(&mut client, &path, &whole).await {
+            Some(from) => open.ok(json!({"resumed_at": from})),
+            None => open.info("given up".to_owned()),
+        };
+        if let Some(session) = client.session().await {
+            client.read(&session, &path).await;
+            client.remove(&session, &path).await;
+        }
+    }
+}
+
+/// Where the last session went on, if the file is stored.
+async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize> {
+    for turn in 0..SESSIONS {
+        let is_last = turn > 0 && client.random.random_ratio(2, 3);
+        match timeout(STEP, go_on(client, path, whole, is_last)).await {
+            Ok(Ok(from)) if is_last => return Some(from),
+            _ if client.world.stopping() => break,
+            _ => _ = client.world.pause(Duration::from_millis(200)).await,
+        }
+    }
+    None
+}
+
+async fn go_on(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
+    let session = client.session().await.context("no session")?;
+    let from = match session.raw.stat(path).await {
+        Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile => 0,
+        shown => shown?.attrs.len() as usize,
+    };
+    let anew = if from == 0 { OpenFlags::TRUNCATE } else { OpenFlags::empty() };
+    let handle =
+        session.raw.open(path, OpenFlags::WRITE | OpenFlags::CREATE | anew, FileAttributes::empty()).await?.handle;
+    let to = if is_last { whole.len() } else { client.random.random_range(from..=whole.len()) };
+    session.raw.write(&handle, from as u64, whole[from..to].to_vec()).await?;
+    match is_last {
+        true => _ = session.raw.close(handle).await?,
+        false => _ = client.world.pause(HELD).await,
+    }
+    Ok(from)
+}
+
+/// Removes what is listed and has no name on the storage. It would make way for the upload that is to be refused at the end.
+pub(super) async fn remove_kept(world: &World, user: &str) -> Result<()> {
+    let session = crate::workload::login_after_recovery(world, 1, user).await?;
+    for folder in ["", APART] {
+        let Ok(listing) = session.raw.opendir(format!("{folder}/")).await else { continue };
+        while let Ok(names) = session.raw.readdir(&listing.handle).await {
+            for path in names.files.iter().map(|file| format!("{folder}/{}", file.filename)) {
+                if !world.fleet.files().join(format!("{user}{path}")).exists() {
+                    ssh::remove(&session, &path, STEP).await;
+                }
+            }
+        }
+    }
+    session.leave().await;
+    Ok(())
+}

@@ -1,0 +1,103 @@
+"""Figures of stores, encryption and moves, each beside a peer in the same run. Only `make bench-stores` runs this."""
+import os
+import re
+import statistics
+import time
+from pathlib import Path
+
+import pytest
+
+from cluster import MIB, User
+from processes import run
+from servers import ok
+
+SETS = {"large": (1, 1024 * MIB), "small": (2000, 1024)}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def files(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(tmp_path_factory.mktemp("bench"))
+        for folder, (count, size) in SETS.items():
+            os.mkdir(folder)
+            for number in range(count):
+                Path(folder, str(number)).write_bytes(os.urandom(size))
+        yield
+
+
+def timed(work, *arguments):
+    """What an earlier step has left to write is not charged to this one."""
+    os.sync()
+    began = time.monotonic()
+    work(*arguments)
+    return time.monotonic() - began
+
+
+def tell(what, peer, pairs):
+    ours, theirs = map(statistics.median, zip(*pairs))
+    ratios = sorted(theirs / ours for ours, theirs in pairs)
+    print(f"{what}: {ours:.2f} s, {peer} {theirs:.2f} s, ratio {theirs / ours:.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f}; over 1: we are faster)")
+
+
+def rclone(*words):
+    run("rclone", *words)
+
+
+def bucket_of(s3):
+    return f":s3,provider=SeaweedFS,endpoint='{s3.url}',access_key_id={s3.key},secret_access_key={s3.secret}:bucket/"
+
+
+@pytest.mark.parametrize("folder, rounds", [("small", 7), ("large", 3)])
+def test_s3_beside_rclone(s3, cluster, user_on, folder, rounds):
+    """Both move one file at a time."""
+    name, up, down = user_on(s3, direct=True, quota_size=1 << 40).name, [], []
+    rclone("copy", "small/0", bucket_of(s3))  # a new SeaweedFS takes over 10 s for its first write
+    for copy in [f"{folder}{number}" for number in range(rounds)]:
+        there = bucket_of(s3) + copy
+        up.append((timed(cluster.sftp, name, f"put -r {folder} {copy}"), timed(rclone, "copy", "--transfers=1", folder, there)))
+        down.append((timed(cluster.sftp, name, f"get -r {copy} ours"), timed(rclone, "copy", "--transfers=1", there, "theirs")))
+        run("diff", "-r", folder, "ours")
+        run("rm", "-r", "ours", "theirs")
+    tell(folder + " up", "rclone", up)
+    tell(folder + " down", "rclone", down)
+
+
+@pytest.mark.parametrize("together", [1, 4])
+@pytest.mark.parametrize("command", ["put large/0 {}", "get 0 /dev/null"])
+def test_memory(s3, cluster_with, aside, command, together):
+    cluster = cluster_with("", 1)
+    user, status = User(cluster, s3, direct=True), Path(f"/proc/{cluster.pids[0]}/status")
+
+    def memory(field):
+        return int(re.search(field + r":\s*(\d+)", status.read_text())[1]) >> 10
+    cluster.sftp(user.name, "put small/0 first")
+    if command.startswith("get"):
+        rclone("copy", "large", bucket_of(s3) + user.place)
+    (status.parent / "clear_refs").write_text("5")  # sets the peak back
+    before = memory("VmRSS")
+    for done in [aside(cluster.sftp, user.name, command.format(number)) for number in range(together)]:
+        done.result()
+    print(f"{command[:3]}, {together} at once: {(memory('VmHWM') - before) // together} MiB each")
+    rclone("purge", bucket_of(s3) + user.place)
+
+
+def test_an_encrypted_folder_beside_a_plain_one(cluster, user_on):
+    names = [user_on(store).name for store in [cluster.vault, cluster.files]]
+    for command in ["put large/0", "get 0 /dev/null"]:
+        tell("encrypted " + command[:3], "plain", [[timed(cluster.sftp, name, command) for name in names] for _ in range(3)])
+
+
+@pytest.mark.parametrize("folder", SETS)
+def test_a_move_to_s3_beside_rclone(s3, cluster, user_on, folder):
+    """rclone too reads its copies back."""
+    user, there = user_on(cluster.files), bucket_of(s3) + s3.place()
+    cluster.sftp(user.name, f"put -r {folder}")
+
+    def ours():
+        ok(cluster.rest("POST", "moves", {"username": user.name, "keep_files": True} | user.live_on(s3, direct=True)))
+        cluster.cli("move", "show", user.name, "--wait")
+
+    def theirs():
+        rclone("copy", folder, there)
+        rclone("check", "--download", folder, there)
+    tell("move " + folder, "rclone", [(timed(ours), timed(theirs))])

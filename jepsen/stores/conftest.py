@@ -1,0 +1,66 @@
+"""Servers start when a test first needs them."""
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+pytest.register_assert_rewrite("cluster")
+import servers
+from cluster import Cluster, User
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "long: a fault run, which `make test-long` has in the gate's place")
+
+
+def shared(kind):
+    @pytest.fixture(scope="session")
+    def server(tmp_path_factory):
+        yield from kind(tmp_path_factory.mktemp(kind.__name__)).serve()
+    return server
+
+
+s3, swift, tahoe, cluster = map(shared, [servers.Seaweed, servers.Swift, servers.Tahoe, Cluster])
+
+
+@pytest.fixture(scope="session")
+def swift_as_s3(swift):
+    return servers.SwiftAsS3(swift)
+
+
+@pytest.fixture(params=["s3", "swift_as_s3", "swift", "tahoe"])
+def store(request):
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def vault(cluster):
+    """An encrypted folder."""
+    return cluster.vault
+
+
+@pytest.fixture(params=["vault", "s3", "swift", "tahoe"])
+def anywhere(request):
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def user_on(cluster):
+    made = []
+    yield lambda *arguments, **fields: made.append(User(cluster, *arguments, **fields)) or made[-1]
+    for user in made:
+        user.leave()
+        assert user.proxy.rules == [], "a fault was never made"
+
+
+@pytest.fixture
+def cluster_with(tmp_path_factory):
+    with contextlib.ExitStack() as stack:
+        yield lambda *how: stack.enter_context(contextlib.contextmanager(Cluster(tmp_path_factory.mktemp("own")).serve)(*how))
+
+
+@pytest.fixture
+def aside():
+    pool = ThreadPoolExecutor(32)
+    yield pool.submit
+    pool.shutdown(wait=False)

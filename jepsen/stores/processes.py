@@ -1,0 +1,69 @@
+"""Processes on loopback that end with their owner."""
+import contextlib
+import itertools
+import os
+import signal
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+TOOLS = Path(os.environ["TOOLS"])
+# Below the ports that the kernel gives to connections.
+PORTS = itertools.count(29000)
+
+
+def free_port():
+    for port in PORTS:
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            return port
+
+
+def soon(check, seconds=90):
+    """Calls it until it raises nothing and does not say False."""
+    end = time.monotonic() + seconds
+    while True:
+        try:
+            result = check()
+            assert result is not False
+            return result
+        except Exception:
+            if time.monotonic() > end:
+                raise
+        time.sleep(0.1)
+
+
+def run(*line, **options):
+    done = subprocess.run([str(word) for word in line], capture_output=True, text=True, **options)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+class Processes:
+    def __init__(self, folder):
+        self.folder, self.running = folder, {}
+
+    def spawn(self, name, *line, **environment):
+        with open(self.folder / f"{name}.log", "a") as log:
+            self.running[name] = subprocess.Popen(
+                [str(word) for word in line], stdin=subprocess.PIPE, stdout=log, stderr=log,
+                cwd=self.folder, env=os.environ | environment, start_new_session=True)
+
+    def kill(self, name):
+        process = self.running.pop(name)
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+    def stop(self):
+        for name in list(self.running):
+            self.kill(name)
+
+    def serve(self, *arguments):
+        """As a fixture."""
+        try:
+            self.start(*arguments)
+            yield self
+        finally:
+            self.stop()

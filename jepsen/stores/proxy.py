@@ -1,0 +1,91 @@
+"""Stands between nodes and a store, and does to requests what a test says."""
+import http.client
+import re
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+
+class Request(BaseHTTPRequestHandler):
+    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+
+    def serve(self):
+        self.body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        while self.headers["transfer-encoding"] and (chunk := self.rfile.read(int(self.rfile.readline(), 16) + 2)[:-2]):
+            self.body += chunk
+        del self.headers["transfer-encoding"]
+        answer = self.server.action_for(f"{self.command} {self.path}", self.headers)(self)
+        self.close_connection = answer is None
+        if answer:
+            status, headers, body = answer
+            self.send_response_only(status)
+            for name, value in ({"content-length": len(body)} | headers).items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(b"" if self.command == "HEAD" else body)
+
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
+
+    def forward(self):
+        store = http.client.HTTPConnection(self.server.target.removeprefix("http://"), timeout=120)
+        store.request(self.command, self.path, self.body or None, self.headers)
+        answer = store.getresponse()
+        headers = {name.lower(): value for name, value in answer.getheaders() if name.lower() != "transfer-encoding"}
+        return answer.status, headers, answer.read()
+
+
+def reset(request):
+    return None
+
+
+def lose_answer(request):
+    request.forward()
+
+
+def answer(status, code=""):
+    return lambda request: (status, {}, f"<Error><Code>{code}</Code></Error>".encode())
+
+
+class Hold:
+    """Keeps a request, or only its answer, until `release`."""
+
+    def __init__(self, only_answer=False):
+        self.only_answer = only_answer
+        self.arrived, self.released, self.done = (threading.Event() for _ in range(3))
+
+    def __call__(self, request):
+        said = self.only_answer and request.forward()
+        self.arrived.set()
+        self.released.wait(120)
+        self.said = said or request.forward()
+        self.done.set()
+        return self.said
+
+    def wait(self):
+        assert self.arrived.wait(60)
+
+    def release(self):
+        self.released.set()
+        assert self.done.wait(60)
+
+
+class Proxy(ThreadingHTTPServer):
+    request_queue_size = 1024
+
+    def __init__(self, target):
+        super().__init__(("127.0.0.1", 0), Request)
+        self.target, self.url = target, f"http://127.0.0.1:{self.server_port}"
+        self.rules, self.seen, self.usual, self.lock = [], [], Request.forward, threading.Lock()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def once(self, pattern, action):
+        self.rules.append((pattern, action))
+        return action
+
+    def action_for(self, line, headers):
+        with self.lock:
+            self.seen.append((line, headers))
+            at = next((at for at, (pattern, _) in enumerate(self.rules) if re.search(pattern, line)), None)
+            return self.usual if at is None else self.rules.pop(at)[1]
+
+    def handle_error(self, *_):
+        """Nodes and stores are killed on purpose."""

@@ -1,0 +1,180 @@
+"""Requests that are lost, late or refused, and nodes and stores that die."""
+import contextlib
+import os
+import random
+import signal
+import threading
+import time
+
+import pytest
+
+from cluster import MIB, STORES, User
+from processes import soon
+from proxy import Hold, Request, answer, lose_answer, reset
+
+pytestmark = pytest.mark.long
+
+COMMIT = r"POST \S*/[fg]\?uploadId|PUT \S*/[fg]\?multipart|t=relink"
+DELETE = r"DELETE \S*/f$"
+PART = r"/[fg]\?partNumber|PUT \S*(\.data|/00000\d|/uri)$|t=set_children"
+
+
+def with_file(user):
+    user.client().write("f", b"old")
+    return user
+
+
+def test_a_lost_answer_is_found_out(store, user_on):
+    user = with_file(user_on(store, quota_size=1000))
+    sftp = user.clients[0]
+    steps = [([COMMIT], lambda: sftp.write("f", b"newer"), {"f": 5}), ([DELETE], lambda: sftp.remove("f"), {}),
+             ([COMMIT + r"|PUT \S*/f$"], lambda: sftp.write("f", b"anew"), {"f": 4}),
+             ([PART, COMMIT, DELETE], lambda: sftp.rename("f", "g"), {"g": 4})]
+    for requests, step, stored in steps:
+        for request in requests:
+            user.proxy.once(request, lose_answer)
+        step()
+        assert user.files() == stored
+    user.assert_holds({"g": 4})
+
+
+def test_a_busy_store_is_asked_again_and_a_broken_one_fails_the_close(store, user_on):
+    user = with_file(user_on(store))
+    for fault in [answer(503), answer(429), reset, answer(500)]:
+        user.proxy.once(PART, fault)
+    user.proxy.once(COMMIT, answer(429))
+    user.clients[0].write("f", b"newer")
+    for _ in range(7):
+        user.proxy.once(PART, answer(500))
+    pytest.raises(OSError, user.clients[0].write, "f", b"never stored").match("storage error")
+    soon(lambda: "the store answered 500" in (user.cluster.folder / "node1/node.log").read_text())
+    user.assert_holds({"f": 5})
+
+
+def test_a_frozen_nodes_late_publish_replaces_nothing(store, user_on, aside):
+    user = with_file(user_on(store, quota_size=100 * MIB))
+    cluster, late = user.cluster, user.proxy.once(COMMIT, Hold())
+    closed = aside(user.client(2).write, "f", b"too late")
+    late.wait()
+    user.clients[0].leave()
+    os.kill(cluster.pids[2], signal.SIGSTOP)
+    try:
+        soon(lambda: user.quota()["scan_wanted"])
+        # Its content is what the frozen node saw, so no condition stands in for the fence.
+        user.client(1).write("f", b"old")
+        late.release()
+    finally:
+        os.kill(cluster.pids[2], signal.SIGCONT)
+    assert closed.exception()
+    cluster.await_ready()
+    user.assert_holds({"f": 3})
+
+
+@pytest.mark.parametrize("step, name", [(COMMIT, "f"), (DELETE, "g")], ids=["before the copy", "behind it"])
+def test_a_death_within_a_rename_leaves_one_name(store, user_on, aside, step, name):
+    user = with_file(user_on(store, quota_size=3))
+    held = user.proxy.once(step, Hold())
+    aside(user.client(2).rename, "f", "g")
+    held.wait()
+    user.cluster.restart(2)
+    user.assert_holds({name: 3})
+
+
+def test_two_renames_of_one_file_are_both_counted(s3, user_on, aside):
+    user = with_file(user_on(s3, quota_size=1000))
+    held = user.proxy.once(DELETE, Hold())
+    first = aside(user.client(1).rename, "f", "g")
+    held.wait()
+    user.clients[0].rename("f", "h")
+    held.release()
+    first.result()
+    user.assert_holds({"g": 3, "h": 3})
+
+
+def test_a_removal_that_a_scan_has_seen_is_not_credited_again(s3, user_on, aside):
+    user = with_file(user_on(s3, quota_size=1000))
+    user.clients[0].write("g", b"stays")
+    held = user.proxy.once(DELETE, Hold(only_answer=True))
+    removed = aside(user.clients[0].remove, "f")
+    held.wait()
+    user.cluster.cli("quota", "scan", user.name, "--wait")
+    assert user.quota()["used_size"] == 5
+    held.release()
+    removed.result()
+    user.assert_holds({"g": 5})
+
+
+def test_a_dead_nodes_put_that_arrives_within_a_scan_is_counted(s3, cluster_with, aside):
+    user = User(cluster_with(STORES.replace("= 1", "= 8"), 1), s3, quota_size=1000)
+    late = user.proxy.once(r"PUT \S*/f$", Hold())
+    aside(user.client().write, "f", b"late")
+    late.wait()
+    user.cluster.restart(0)
+    soon(lambda: user.quota()["scanning"])
+    late.release()
+    user.assert_holds({"f": 4})
+
+
+def test_a_read_never_mixes_two_contents(store, user_on):
+    user, old = user_on(store), bytes(2 * MIB)
+    user.client().write("f", old)
+    file = user.clients[0].open("f")
+    file.read(10)
+    user.client(1).write("f", b"n" * len(old))
+    try:
+        assert file.read(len(old)) == old[10:]
+    except OSError as error:
+        assert "changed by another" in str(error)
+
+
+def test_of_two_appends_at_once_the_later_one_fails(s3, user_on, aside):
+    user = with_file(user_on(s3))
+    held = user.proxy.once(COMMIT, Hold())
+    later = aside(user.client(1).write, "f", b" and lost", "a")
+    held.wait()
+    user.clients[0].write("f", b"er", "a")
+    held.release()
+    assert "changed by another" in str(later.exception())
+    user.assert_holds({"f": 5})
+
+
+def test_uploads_over_a_store_that_is_killed_slowed_and_fails(s3, user_on, aside):
+    """Three writers do not fit together. Each has its own name, which holds its last acknowledged content or a later doubtful one."""
+    user, over, stored = user_on(s3, quota_size=3 * MIB), threading.Event(), []
+
+    def work(sftp, name):
+        possible = [None]
+        while not over.is_set():
+            possible.append(data := random.choice([None, os.urandom(5000), os.urandom(1_200_000)]))
+            with contextlib.suppress(OSError):
+                sftp.write(name, data) if data else sftp.remove(name)
+                possible = [data]
+                stored.append(name)
+            with contextlib.suppress(OSError):
+                assert (sftp.read(name) if name in sftp.listdir() else None) in possible
+
+    def slowly(request):
+        time.sleep(0.3)
+        return request.forward()
+
+    def await_more(counted, count):
+        wanted = len(counted) + count
+        soon(lambda: len(counted) >= wanted)
+    writers = [aside(work, user.client(node), f"f{node}") for node in range(3)]
+    try:
+        for _ in range(int(os.environ.get("FLOTILLA_ROUNDS", 1))):
+            faults = [Request.forward] * 30 + [slowly, reset, lose_answer, answer(500), answer(503, "SlowDown")]
+            user.proxy.usual = lambda request: random.choice(faults)(request)
+            await_more(stored, 40)
+            s3.kill("weed")
+            await_more(user.proxy.seen, 25)
+            s3.run()
+            s3.await_writes()
+            await_more(stored, 10)
+    finally:
+        user.proxy.usual = Request.forward
+        over.set()
+    for writer in writers:
+        writer.result()
+    user.assert_exact()
+    assert sum(user.files().values()) <= 3 * MIB

@@ -1,0 +1,139 @@
+//! What the log has not heard yet.
+
+use std::collections::BTreeMap;
+use std::mem::take;
+
+use flotilla_model::command::{AccountSettlement, CreditItem, MAX_CREDITS, SettleDead};
+use flotilla_model::{Amount, Limits, LogIndex};
+
+use crate::key::BookKey;
+use crate::room::{Parts, take_part};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Unsettled {
+    stored: Parts,
+    /// On its way back to the log, and not to be spent here.
+    returning: BTreeMap<Limits, Amount>,
+    credits: Vec<CreditItem>,
+    /// Asks whose outcome the log may forget.
+    seen: Vec<u64>,
+    mark: bool,
+    /// Everything ever stored under this holder row.
+    total: Amount,
+    /// Counts the changes, and those that the log has.
+    changes: u64,
+    told: u64,
+}
+
+impl Unsettled {
+    pub fn stored(&self) -> Amount {
+        self.stored.values().copied().sum()
+    }
+
+    pub fn credits(&self) -> &[CreditItem] {
+        &self.credits
+    }
+
+    pub fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// An earlier book of the same row has settled `total`.
+    pub(crate) fn behind(total: Amount) -> Self {
+        Unsettled { total, ..Unsettled::default() }
+    }
+
+    pub(crate) fn has_told(&self, changes: u64) -> bool {
+        self.told >= changes
+    }
+
+    /// Makes a settlement due, even an empty one.
+    pub(crate) fn touch(&mut self) {
+        self.changes += 1;
+    }
+
+    pub(crate) fn store(&mut self, parts: Parts) {
+        for (tag, amount) in parts {
+            self.total += amount;
+            *self.stored.entry(tag).or_default() += amount;
+        }
+        self.touch();
+    }
+
+    pub(crate) fn give_back(&mut self, room: impl IntoIterator<Item = (Limits, Amount)>) {
+        for (limits, amount) in room.into_iter().filter(|(_, amount)| !amount.is_zero()) {
+            *self.returning.entry(limits).or_default() += amount;
+            self.touch();
+        }
+    }
+
+    pub(crate) fn credit(&mut self, item: CreditItem) {
+        self.credits.push(item);
+        self.touch();
+    }
+
+    pub(crate) fn see(&mut self, ask: u64) {
+        self.seen.push(ask);
+        self.touch();
+    }
+
+    pub(crate) fn mark_if(&mut self, is_over_counted: bool) {
+        if is_over_counted {
+            self.mark = true;
+            self.touch();
+        }
+    }
+
+    /// A settlement, and the count of changes that it covers. No capture from before `through` is under way.
+    pub(crate) fn pack(&mut self, key: BookKey, through: LogIndex) -> (AccountSettlement, u64) {
+        let credits = self.credits.drain(..self.credits.len().min(MAX_CREDITS)).collect();
+        let counts = |(_, amount): &(Limits, Amount)| !amount.is_zero();
+        let reported = self.stored.remove(&None).unwrap_or_default();
+        let spent = take(&mut self.stored).into_iter().filter_map(|(tag, amount)| Some((tag?, amount)));
+        let settlement = AccountSettlement {
+            account: key.account,
+            since: key.since,
+            spent: spent.filter(counts).collect(),
+            returned: take(&mut self.returning).into_iter().filter(counts).collect(),
+            reported,
+            credits,
+            settled_through: self.credits.iter().map(|credit| credit.measured).fold(through, LogIndex::min),
+            mark: take(&mut self.mark),
+            disturbed: false,
+            seen: take(&mut self.seen),
+        };
+        (settlement, if self.credits.is_empty() { self.changes } else { self.told })
+    }
+
+    pub(crate) fn delivered(&mut self, changes: u64) {
+        self.told = self.told.max(changes);
+    }
+
+    /// The log will not get it, so everything goes back.
+    pub(crate) fn unpack(&mut self, settlement: AccountSettlement) {
+        let spent = settlement.spent.into_iter().map(|(limits, amount)| (Some(limits), amount));
+        for (tag, amount) in spent.chain([(None, settlement.reported)]) {
+            *self.stored.entry(tag).or_default() += amount;
+        }
+        self.give_back(settlement.returned);
+        self.credits.extend(settlement.credits);
+        self.mark |= settlement.mark;
+        self.seen.extend(settlement.seen);
+        self.touch();
+    }
+
+    /// Undoes `Room::adopt_ungranted` for what was published or given back meanwhile.
+    pub(crate) fn disown(&mut self, left: &mut Amount) {
+        let part = take_part(self.stored.entry(Some(Limits::NONE)).or_default(), left);
+        *self.stored.entry(None).or_default() += part;
+        take_part(self.returning.entry(Limits::NONE).or_default(), left);
+    }
+
+    /// All that was ever stored under a dead epoch (7.1).
+    pub(crate) fn last(&self, BookKey { account, node, epoch, since }: BookKey) -> SettleDead {
+        let credits = self.credits.iter().take(MAX_CREDITS).copied().collect();
+        // What does not fit stays charged until a scan.
+        let mark = self.mark || self.credits.len() > MAX_CREDITS;
+        SettleDead { account, node, epoch, since, total: self.total, credits, mark }
+    }
+}

@@ -1,0 +1,122 @@
+//! How an upload leaves staging: published, discarded or kept (`docs/protocol.md` 8.3, 11).
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+
+use flotilla_vfs::VfsError;
+
+use super::note::Note;
+use super::{Phase, Upload};
+use crate::files::Failure;
+use crate::open_inodes::OpenHere;
+use crate::rights::Rights;
+use crate::session::{Session, Work};
+
+impl Upload {
+    /// The upload failed: the staged file goes at once and its room is given back, since others may wait for it. `false`: it was
+    /// published or discarded before.
+    pub async fn fail(&self, session: &Session, text: &str) -> bool {
+        self.room.charge.fail();
+        let mut phase = self.phase.write().await;
+        let is_staged = matches!(*phase, Phase::Staged);
+        if is_staged {
+            *phase = self.unstage(session, text, false).await;
+        }
+        is_staged
+    }
+
+    /// The session ended before CLOSE.
+    pub async fn abandon(&self, session: &Session) {
+        self.room.charge.fail();
+        let mut phase = self.phase.write().await;
+        if matches!(*phase, Phase::Staged) {
+            *phase = self.unstage(session, "the session ended before CLOSE", self.may_be_kept(session).await).await;
+        }
+    }
+
+    async fn unstage(&self, session: &Session, why: &str, keeps: bool) -> Phase {
+        self.state.fail(why);
+        self.unstaged.cancel();
+        session.remove_upload(self);
+        match if keeps { self.keep(session).await } else { self.discard(session).await } {
+            Ok(()) => {}
+            // The lease is over, and the fence keeps what the log knows of.
+            Err(Failure::SessionOver(_) | Failure::Storage(VfsError::Stopped(_))) => self.room.write_off(session),
+            Err(error) => {
+                tracing::error!(sender = "upload", %error, "staged file could not be removed");
+                self.room.write_off(session);
+                let _ = session.remove_part(self.staged.name()).await;
+                let _ = self.staged.discard().await;
+            }
+        }
+        self.room.give_back(session).await;
+        Phase::Discarded
+    }
+
+    async fn discard(&self, session: &Session) -> Result<(), Failure> {
+        self.forget_note(session).await?;
+        let Some(stored) = self.room.resumed() else { return Ok(self.staged.discard().await?) };
+        // What counts as stored is credited as any removed file is.
+        self.make_part(session, stored).await?;
+        session.remove_part(self.staged.name()).await
+    }
+
+    /// A CLOSE: the first one publishes. OK means stored (P5).
+    pub async fn close(&self, session: &Session, work: &Work) -> Result<(), Failure> {
+        let change = session.begin_change(work).await?;
+        let durability = session.services.config.durability;
+        let mut phase = self.phase.write().await;
+        self.state.check()?;
+        let is_published = matches!(*phase, Phase::Published(_));
+        // A noted upload can still be kept during this sync, which may take long.
+        if is_published || *self.note.lock().await == Note::Confirmed {
+            self.note_lost(session, self.staged.flush(durability, &work.guard).await)?;
+        }
+        if is_published {
+            return session.before_answer(work).await;
+        }
+        self.forget_note(session).await?;
+        let target = self.noted_target();
+        session.end_notes(|at| *at == target).await?;
+        // What was announced at OPEN and not written is not stored.
+        self.room.lower_to(self.size.load(Ordering::Acquire)).await;
+        // Before anybody can find and remove it.
+        let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
+        // A file that came to the name since OPEN is replaced only by who may overwrite.
+        let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
+        let measuring = change.account.measuring();
+        let published = match self.staged.writable(&change).publish(durability, &guard).await {
+            Err(error) if !self.staged.is_published() => {
+                if matches!(error, VfsError::IsDirectory) {
+                    // A folder may have been caught and put back.
+                    drop(change.account.moving());
+                }
+                let failure = session.failure(error);
+                *phase = self.unstage(session, &failure.to_string(), false).await;
+                return Err(failure);
+            }
+            published => published,
+        };
+        if let Err(error) = &published {
+            change.account.mark();
+            self.state.fail(error);
+        }
+        *phase = self.published(session, here);
+        drop(phase);
+        let credited = session.credit_taken(change.account, measuring, published).await;
+        self.room.end_loan(session).await;
+        credited?;
+        session.before_answer(work).await
+    }
+
+    fn published(&self, session: &Session, here: OpenHere) -> Phase {
+        let (inode, size) = (Arc::clone(here.inode()), self.size.load(Ordering::Acquire));
+        self.room.publish(size);
+        self.unstaged.cancel();
+        session.remove_upload(self);
+        inode.found(size);
+        inode.made_here();
+        *self.here.lock().unwrap_or_else(PoisonError::into_inner) = Some(here);
+        Phase::Published(inode)
+    }
+}

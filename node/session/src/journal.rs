@@ -1,0 +1,58 @@
+//! Brings what users did with files to the history, in at most ten commands a second (`docs/protocol.md` 12.1).
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use flotilla_cluster::{Cluster, Owed, Patience};
+use flotilla_model::command::{FilesCommand, MAX_FILE_EVENTS};
+use flotilla_model::{Command, FileEvent};
+use tokio::sync::Notify;
+
+const EVERY: Duration = Duration::from_millis(100);
+const MAX_WAITING: usize = 2_500;
+
+#[derive(Default)]
+pub(crate) struct Journal {
+    /// With the count of those that found no place.
+    waiting: Mutex<(VecDeque<FileEvent>, u64)>,
+    added: Notify,
+}
+
+impl Journal {
+    fn waiting(&self) -> MutexGuard<'_, (VecDeque<FileEvent>, u64)> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add(&self, event: FileEvent) {
+        let (events, lost) = &mut *self.waiting();
+        if events.len() < MAX_WAITING {
+            events.push_back(event)
+        } else {
+            *lost += 1
+        }
+        self.added.notify_one();
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.waiting().0.is_empty()
+    }
+
+    pub async fn run(self: Arc<Self>, cluster: Arc<dyn Cluster>) {
+        loop {
+            while self.is_empty() {
+                self.added.notified().await;
+            }
+            tokio::time::sleep(EVERY).await;
+            let Some(lease) = cluster.lease().filter(|lease| !lease.is_dead()) else { continue };
+            let events: Vec<FileEvent> = self.waiting().0.iter().take(MAX_FILE_EVENTS).cloned().collect();
+            let (count, lost) = (events.len(), std::mem::take(&mut self.waiting().1));
+            let command = Command::Files(FilesCommand::Tell { events, lost });
+            let told = cluster.submit_owed(Owed::new(&lease, command, Patience::Endless), drop).await;
+            let mut waiting = self.waiting();
+            waiting.0.drain(..count);
+            // The log may have them, so they are not sent again.
+            waiting.1 += if told.is_ok() { 0 } else { lost + count as u64 };
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Kept uploads that no session cares for: saved from a fence, expired, removed before a scan (`docs/protocol.md` 11).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_model::command::AccountCommand;
+use flotilla_model::{Account, AccountId, Epoch, State};
+use flotilla_vfs::{GuardRef, Storage, VfsError, VfsResult};
+
+use super::Inner;
+
+const EXPIRE_EVERY: Duration = Duration::from_secs(60);
+
+/// Runs until the ledger stops.
+pub(super) async fn expire(inner: Arc<Inner>) {
+    while inner.stop.run_until_cancelled(tokio::time::sleep(EXPIRE_EVERY)).await.is_some() {
+        let state = inner.cluster.state();
+        let due = state.all_uploads().filter(|row| row.noted.iter().any(|noted| state.is_expired(row.account, noted)));
+        for account in due.map(|row| row.account).collect::<Vec<_>>() {
+            inner.submit_plain(AccountCommand::ExpireUploads(account)).await;
+        }
+    }
+}
+
+/// Before an epoch is fenced. A state that knows of its end knows all that it noted. Another session may have taken a note since.
+pub(super) async fn rescue(
+    storage: &dyn Storage,
+    state: &State,
+    account: AccountId,
+    epoch: Epoch,
+    guard: &GuardRef,
+) -> VfsResult<()> {
+    let Some(parts) = storage.parts(account.0) else { return Ok(()) };
+    for noted in state.noted_uploads(account).iter().filter(|noted| noted.length > 0 && noted.writer.is_some()) {
+        match parts.set_aside(&noted.file, epoch.0, guard).await {
+            Err(VfsError::NotFound) => {}
+            moved => moved?,
+        }
+    }
+    Ok(())
+}
+
+impl Inner {
+    /// A file is noted before it becomes a part. So one that a later state does not know is nobody's.
+    pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
+        let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
+        let is_unnoted =
+            |file: &String| self.cluster.state().noted_uploads(row.id).iter().all(|noted| noted.file != *file);
+        let mut files = parts.list(guard).await?;
+        if !files.iter().any(is_unnoted) {
+            return Ok(());
+        }
+        // They stay counted until a scan succeeds. The reply also brings this node's state up to date.
+        self.mark_for_ended(row, Epoch(0)).await?;
+        files.retain(is_unnoted);
+        for file in files {
+            parts.unlink(&file, guard).await?;
+        }
+        Ok(())
+    }
+}

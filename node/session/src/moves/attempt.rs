@@ -1,0 +1,154 @@
+//! One node's time as a move's runner: from its adoption until it is done, fails or is recalled.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use flotilla_cluster::{Lease, Owed, Patience};
+use flotilla_model::command::{MoveCommand, MoveFailure, MoveStep, RunnerStep};
+use flotilla_model::{Command, Move, MoveProgress, State, Username};
+use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError};
+use futures::FutureExt;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use crate::services::Services;
+
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+pub(super) struct Attempt {
+    pub services: Arc<Services>,
+    pub lease: Arc<Lease>,
+    /// As it was adopted. Whoever changes it recalls the runner.
+    pub row: Arc<Move>,
+    pub guard: GuardRef,
+    pub has_advanced: AtomicBool,
+    progress: Mutex<MoveProgress>,
+    stop: CancellationToken,
+}
+
+/// Why an attempt ends early.
+pub(super) enum Trouble {
+    /// It may be over by the next attempt.
+    Passing(String),
+    /// Somebody has to do something.
+    Lasting(String),
+}
+
+impl From<VfsError> for Trouble {
+    fn from(error: VfsError) -> Self {
+        Trouble::at("", &error)
+    }
+}
+
+impl Trouble {
+    pub fn at(place: &str, error: &VfsError) -> Self {
+        let why = if place.is_empty() { error.to_string() } else { format!("{place}: {error}") };
+        match error {
+            VfsError::Made(after) | VfsError::Taken { after, .. } => Trouble::at(place, after),
+            VfsError::Io(_) | VfsError::StorageRefused(_) | VfsError::Stopped(_) => Trouble::Passing(why),
+            VfsError::Fenced | VfsError::NoSpace | VfsError::NotFound => Trouble::Passing(why),
+            _ => Trouble::Lasting(why),
+        }
+    }
+}
+
+struct WhileRunner(Arc<Lease>, CancellationToken);
+
+impl Guard for WhileRunner {
+    fn check(&self) -> Result<(), Stopped> {
+        if self.1.is_cancelled() { Err(Stopped) } else { self.check_lease() }
+    }
+
+    fn check_lease(&self) -> Result<(), Stopped> {
+        self.0.check().map_err(|_| Stopped)
+    }
+}
+
+pub(super) async fn run(services: Arc<Services>, lease: Arc<Lease>, username: Username, stop: CancellationToken) {
+    let adopted = submit(&services, &lease, &username, RunnerStep::Adopt).await;
+    let Some(row) = adopted.ok().and(services.cluster.state().move_of(&username).cloned()) else { return };
+    let guard = Arc::new(WhileRunner(Arc::clone(&lease), stop.clone()));
+    let progress = Mutex::new(row.progress.clone());
+    let attempt = Attempt { services, lease, row, guard, has_advanced: AtomicBool::new(false), progress, stop };
+    // A runner that never lets go would keep its user locked out.
+    let work = AssertUnwindSafe(attempt.work()).catch_unwind();
+    let outcome = tokio::select! {
+        outcome = work => outcome.unwrap_or_else(|_| Err(Trouble::Lasting("a bug in the program: see the node's log".into()))),
+        never = attempt.watch() => never,
+    };
+    if let Err(trouble) = outcome {
+        attempt.release(trouble).await;
+    }
+}
+
+async fn submit(services: &Services, lease: &Lease, username: &Username, step: RunnerStep) -> Result<(), Trouble> {
+    let command = Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Run(step) });
+    let submitted = services.cluster.submit_owed(Owed::new(lease, command, Patience::Endless), drop).await;
+    let reply = submitted.map_err(|why| Trouble::Passing(why.to_string()))?.reply;
+    reply.map(drop).map_err(|refusal| Trouble::Passing(refusal.to_string()))
+}
+
+impl Attempt {
+    pub async fn step(&self, step: RunnerStep) -> Result<(), Trouble> {
+        submit(&self.services, &self.lease, &self.row.username, step).await
+    }
+
+    pub fn progress(&self) -> MutexGuard<'_, MoveProgress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub async fn report(&self) -> Result<(), Trouble> {
+        let progress = self.progress().clone();
+        let is_known =
+            self.services.cluster.state().move_of(&self.row.username).is_some_and(|row| row.progress == progress);
+        if is_known { Ok(()) } else { self.step(RunnerStep::Report(progress)).await }
+    }
+
+    /// Tells the log how far the work is, and stops the work once this node is no longer its runner.
+    async fn watch<Never>(&self) -> Never {
+        loop {
+            sleep(REPORT_EVERY).await;
+            let state = self.services.cluster.state();
+            let runner = state.move_of(&self.row.username).and_then(|row| state.living_runner(row));
+            if runner.is_none_or(|runner| runner.is_recalled || runner.epoch != self.lease.epoch()) {
+                self.stop.cancel();
+            } else {
+                let _ = self.report().await;
+            }
+        }
+    }
+
+    async fn release(&self, trouble: Trouble) {
+        let is_lasting = matches!(trouble, Trouble::Lasting(_));
+        let (Trouble::Passing(why) | Trouble::Lasting(why)) = trouble;
+        let has_advanced = self.has_advanced.load(Ordering::Acquire);
+        let failure = self.guard.check().ok().map(|()| MoveFailure { why, is_lasting, has_advanced });
+        if let Some(MoveFailure { why: error, .. }) = &failure {
+            tracing::warn!(sender = "move", username = %self.row.username, error, "an attempt to move files failed");
+        }
+        // Without an answer, the end of the epoch lets go.
+        let _ = self.step(RunnerStep::Release(failure)).await;
+    }
+
+    pub async fn sleep_until(&self, time: Instant) -> Result<(), Stopped> {
+        self.stop.run_until_cancelled(sleep_until(time)).await.ok_or(Stopped)
+    }
+
+    /// Waits until it is so, or until the deadline, and says which.
+    pub async fn wait_for(
+        &self,
+        what: &str,
+        deadline: Instant,
+        is_so: impl Fn(&State) -> bool,
+    ) -> Result<bool, Trouble> {
+        what.clone_into(&mut self.progress().waits_for);
+        while !is_so(&self.services.cluster.state()) && Instant::now() < deadline {
+            self.sleep_until(Instant::now() + LOOK_EVERY).await.map_err(VfsError::from)?;
+        }
+        self.progress().waits_for.clear();
+        Ok(is_so(&self.services.cluster.state()))
+    }
+}

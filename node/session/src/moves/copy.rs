@@ -1,0 +1,103 @@
+//! Copies one file to the new home, at the move's pace, and reads it back.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use flotilla_vfs::{Durability, File, FileKind, FileStat, OpenHow, SetStat, Staged, VfsError, VfsResult};
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use super::attempt::Attempt;
+use super::home::Home;
+use crate::path::VPath;
+
+pub(super) const CHUNK: usize = 256 << 10;
+const READ: OpenHow = OpenHow { read: true, write: false, append: false, exclusive: false, mode: 0 };
+
+pub(super) struct Copier<'a> {
+    pub attempt: &'a Attempt,
+    pub old: &'a Home,
+    pub new: &'a Home,
+    /// KB/s over all files; 0 = unlimited.
+    bandwidth: u64,
+    /// When what was let through so far is paid for.
+    paid_at: Mutex<Instant>,
+}
+
+/// Mode and times. A store that keeps neither ignores them.
+pub(super) fn attributes_of(original: &FileStat) -> SetStat {
+    SetStat {
+        mode: Some(original.mode & 0o777),
+        times: Some((original.atime.0, original.mtime.0)),
+        ..SetStat::default()
+    }
+}
+
+impl<'a> Copier<'a> {
+    pub fn new(attempt: &'a Attempt, old: &'a Home, new: &'a Home, bandwidth: u64) -> Self {
+        Copier { attempt, old, new, bandwidth, paid_at: Mutex::new(Instant::now()) }
+    }
+
+    /// To a free name. `counted` hears of the bytes as they go.
+    pub async fn copy(&self, path: &VPath, original: &FileStat, counted: impl Fn(u64) + Sync) -> VfsResult<()> {
+        let Copier { old, new, .. } = self;
+        match original.kind {
+            FileKind::File => {}
+            FileKind::Symlink => {
+                let target = old.root.read_link(path.as_bytes(), &old.guard).await?;
+                return new.root.symlink(path.as_bytes(), &target, Durability::Close, &new.guard).await;
+            }
+            FileKind::Directory | FileKind::Other => return Err(VfsError::SpecialFile),
+        }
+        let (file, mut sent) = (old.root.open(path.as_bytes(), READ, &old.guard).await?, Sha256::new());
+        // While the user works, a link may have led the path elsewhere for a moment.
+        if file.inode() != original.inode {
+            return Err(VfsError::NotFound);
+        }
+        let (file, digest, counted) = (&*file, &mut sent, &counted);
+        let fill = |staged: Arc<dyn Staged>| async move {
+            // A store takes attributes before the first part, and a folder changes the time with each write.
+            staged.set_stat(attributes_of(original), &new.guard).await?;
+            for offset in (0..original.size).step_by(CHUNK) {
+                let chunk = self.chunk(file, offset, original.size).await?;
+                let length = chunk.len() as u64;
+                self.pay(length).await?;
+                digest.update(&chunk);
+                staged.write(offset, chunk, &new.guard).await?;
+                counted(length);
+            }
+            staged.set_stat(attributes_of(original), &new.guard).await
+        };
+        new.store(path, &new.guard, fill).await?;
+        self.read_back(path, original.size, sent).await
+    }
+
+    /// The original is removed in the end, so no store is simply believed.
+    async fn read_back(&self, path: &VPath, size: u64, sent: Sha256) -> VfsResult<()> {
+        let (file, mut stored) = (self.new.root.open(path.as_bytes(), READ, &self.new.guard).await?, Sha256::new());
+        for offset in (0..size).step_by(CHUNK) {
+            stored.update(self.chunk(&*file, offset, size).await?);
+        }
+        let is_alike = stored.finalize() == sent.finalize() && file.stat(&self.new.guard).await?.size == size;
+        if is_alike { Ok(()) } else { Err(std::io::Error::other("its copy does not read back alike").into()) }
+    }
+
+    async fn chunk(&self, file: &dyn File, offset: u64, size: u64) -> VfsResult<bytes::Bytes> {
+        let length = (size - offset).min(CHUNK as u64) as usize;
+        let chunk = Some(file.read(offset, length, &self.attempt.guard).await?).filter(|chunk| chunk.len() == length);
+        chunk.ok_or_else(|| std::io::Error::other("it is shorter than its storage says").into())
+    }
+
+    async fn pay(&self, bytes: u64) -> VfsResult<()> {
+        if self.bandwidth == 0 {
+            return Ok(());
+        }
+        let paid_at = {
+            let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+            let cost = Duration::from_secs_f64(bytes as f64 / 1024.0 / self.bandwidth as f64);
+            *paid_at = Instant::now().max(*paid_at) + cost;
+            *paid_at
+        };
+        Ok(self.attempt.sleep_until(paid_at).await?)
+    }
+}

@@ -1,0 +1,107 @@
+//! Which files are copied. It is kept in the new home, so that the next runner goes on from there (`docs/protocol.md` 15.3).
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::UNIX_EPOCH;
+
+use flotilla_model::Move;
+use flotilla_vfs::{FileStat, GuardRef, OpenHow, VfsResult};
+use sha2::{Digest, Sha256};
+
+use super::copy::CHUNK;
+use super::home::{Home, MOST_FILES, TOO_MANY, unless_gone};
+use crate::path::VPath;
+
+/// A second change within the same tick of the storage's clock would leave no trace.
+const FRESH_SECONDS: u64 = 2;
+
+/// Says that a copy was made of an original, each as it was seen. So an entry that is out of date matches nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Entry([u8; 16]);
+
+impl Entry {
+    pub fn of(path: &VPath, original: &FileStat, copy: &FileStat) -> Entry {
+        let names =
+            [original, copy].into_iter().flat_map(|stat| [stat.inode.inode, stat.inode.birth_ns as u64, stat.size]);
+        let times =
+            [original.mtime, original.ctime].into_iter().flat_map(|(seconds, nanos)| [seconds as u64, nanos.into()]);
+        let digest = names.chain(times).fold(Sha256::new(), |digest, number| digest.chain_update(number.to_le_bytes()));
+        Entry(*digest.chain_update(path.as_bytes()).finalize().first_chunk().expect("32 bytes"))
+    }
+}
+
+/// Whether any later change of the file will show in its `stat`. Tahoe's mutable files, which count two links, show none.
+pub(super) fn shows_changes(original: &FileStat, home: &Home) -> bool {
+    if home.root.objects().is_some() {
+        return original.links == 1;
+    }
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
+    now.abs_diff(original.ctime.0) > FRESH_SECONDS
+}
+
+pub(super) struct Journal {
+    pub path: VPath,
+    entries: Mutex<Entries>,
+}
+
+#[derive(Default)]
+struct Entries {
+    /// With whether this pass has met it.
+    all: HashMap<Entry, bool>,
+    is_unsaved: bool,
+}
+
+impl Journal {
+    pub fn path_of(row: &Move) -> VPath {
+        VPath::root().join(format!(".flotilla-move-{}", row.number).as_bytes())
+    }
+
+    pub async fn load(row: &Move, home: &Home) -> VfsResult<Journal> {
+        let (path, mut all) = (Journal::path_of(row), HashMap::new());
+        let how = OpenHow { read: true, ..OpenHow::default() };
+        if let Some(file) = unless_gone(home.root.open(path.as_bytes(), how, &home.guard).await)? {
+            for offset in (0..file.stat(&home.guard).await?.size).step_by(CHUNK).take(2 * MOST_FILES * 16 / CHUNK) {
+                let chunk = file.read(offset, CHUNK, &home.guard).await?;
+                all.extend(chunk.as_chunks().0.iter().map(|entry| (Entry(*entry), false)));
+            }
+        }
+        Ok(Journal { path, entries: Mutex::new(Entries { all, is_unsaved: false }) })
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn meets(&self, entry: Entry) -> bool {
+        self.entries().all.get_mut(&entry).map(|is_met| *is_met = true).is_some()
+    }
+
+    pub fn add(&self, entry: Entry) -> VfsResult<()> {
+        let mut entries = self.entries();
+        entries.all.insert(entry, true);
+        entries.is_unsaved = true;
+        if entries.all.len() > 2 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
+    }
+
+    /// Forgets what the pass has not met.
+    pub fn end_pass(&self) {
+        self.entries().all.retain(|_, is_met| std::mem::take(is_met));
+    }
+
+    pub async fn save(&self, home: &Home, guard: &GuardRef) -> VfsResult<()> {
+        let bytes: bytes::Bytes = {
+            let mut entries = self.entries();
+            if !std::mem::take(&mut entries.is_unsaved) {
+                return Ok(());
+            }
+            entries.all.keys().flat_map(|entry| entry.0).collect()
+        };
+        home.store(&self.path, guard, |staged| async move {
+            for offset in (0..bytes.len()).step_by(CHUNK) {
+                staged.write(offset as u64, bytes.slice(offset..bytes.len().min(offset + CHUNK)), guard).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+}

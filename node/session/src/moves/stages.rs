@@ -1,0 +1,177 @@
+//! A move from its first look to its end (`docs/protocol.md` 15).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flotilla_model::command::RunnerStep;
+use flotilla_model::reply::AccountRefusal;
+use flotilla_model::{Amount, MoveStage, State};
+use flotilla_vfs::{Durability, FileKind, GuardRef};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::attempt::{Attempt, Trouble};
+use super::copy::Copier;
+use super::home::{Home, MOST_FILES, TOO_MANY};
+use super::journal::Journal;
+use super::pass::Pass;
+use crate::ledger::LeaseGuard;
+use crate::path::VPath;
+
+/// After a pass of this length, few changes are left for the last one.
+const SHORT: Duration = Duration::from_secs(10);
+/// For cut sessions to end, or for the lease of their node.
+const LEAVING: Duration = Duration::from_secs(30);
+/// The pause between two saves of the journal: at least this, and twenty times what a save takes.
+const SAVE_EVERY: Duration = Duration::from_secs(2);
+
+struct Homes {
+    old: Home,
+    new: Home,
+    journal: Journal,
+}
+
+impl Attempt {
+    pub async fn work(&self) -> Result<(), Trouble> {
+        if self.row.is_before_switch() { self.bring_over().await } else { self.clear().await }
+    }
+
+    async fn bring_over(&self) -> Result<(), Trouble> {
+        let (old, new) = (Home::open(self, &self.row.from).await?, Home::open(self, &self.row.to).await?);
+        if !self.row.owns_target {
+            self.claim(&old, &new).await?;
+        }
+        let homes = Homes { journal: Journal::load(&self.row, &new).await?, old, new };
+        self.catch_up(&homes).await?;
+        self.lock(&homes).await?;
+        let found = self.pass(&homes, true).await?;
+        homes.new.remove_file(&homes.journal.path).await?;
+        homes.old.check_storage().and(homes.new.check_storage())?;
+        homes.new.leave().await?;
+        (self.progress().done, self.progress().total) = (found, found);
+        self.report().await?;
+        self.step(RunnerStep::Switch(found)).await
+    }
+
+    /// One place can have two names. So the journal is laid into the new home, and looked for in the old one (15.1).
+    async fn claim(&self, old: &Home, new: &Home) -> Result<(), Trouble> {
+        let journal = Journal::path_of(&self.row);
+        let check_empty = async || match new.list(&VPath::root()).await?.keys().all(|name| name == journal.name()) {
+            true => Ok(()),
+            false => Err(Trouble::Lasting(format!("the new home {} is not empty", new.place))),
+        };
+        check_empty().await?;
+        new.store(&journal, &new.guard, |_| async { Ok(()) }).await.map_err(|error| new.trouble(&journal, &error))?;
+        check_empty().await?;
+        let (mut folders, mut total, mut seen) = (vec![VPath::root()], Amount::ZERO, 0);
+        while let Some(folder) = folders.pop() {
+            let entries = old.list(&folder).await?;
+            // By its name, since a listing may lag.
+            if old.stat(&folder.join(journal.name())).await?.is_some() {
+                return Err(Trouble::Lasting("the new home is the old one under another name, or lies in it".into()));
+            }
+            seen = Some(seen + entries.len()).filter(|seen| *seen <= MOST_FILES).ok_or(TOO_MANY)?;
+            for (name, stat) in entries {
+                match stat.kind {
+                    FileKind::Directory => folders.push(folder.join(&name)),
+                    _ => total += Amount::of(stat.size, 1),
+                }
+            }
+        }
+        if seen == 0 {
+            // An empty home in a store has no key, so the new one would look empty although it contains it.
+            let probe = VPath::root().join(&[journal.name(), b"-probe"].concat());
+            old.root.make_dir(probe.as_bytes(), 0o700, Durability::Close, &old.guard).await?;
+            let is_apart = check_empty().await;
+            old.root.remove_dir(probe.as_bytes(), Durability::Close, &old.guard).await?;
+            is_apart?;
+        }
+        self.progress().total = total;
+        self.step(RunnerStep::Claim).await
+    }
+
+    /// Copies while the user works, until little is left and the user is away or has had the grace.
+    async fn catch_up(&self, homes: &Homes) -> Result<(), Trouble> {
+        let (mut began, mut before) = (Instant::now(), Duration::MAX);
+        self.pass(homes, false).await?;
+        while began.elapsed() > SHORT && began.elapsed() < before / 2 {
+            (before, began) = (began.elapsed(), Instant::now());
+            self.pass(homes, false).await?;
+        }
+        self.await_late(&homes.new).await?;
+        let cut_at = Instant::now() + Duration::from_secs(self.row.options.grace_seconds.into());
+        let is_away = |state: &State| state.slots_in_use(&self.row.username) == 0;
+        loop {
+            self.wait_for("the user's sessions to end", cut_at, is_away).await?;
+            self.pass(homes, false).await?;
+            if is_away(&self.services.cluster.state()) || Instant::now() >= cut_at {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns when nothing can change the old home any more (15.4).
+    async fn lock(&self, homes: &Homes) -> Result<(), Trouble> {
+        let obstacle = |state: &State| state.scan_obstacle(state.account_by_root(&self.row.from)?, false);
+        let check = || match obstacle(&self.services.cluster.state()) {
+            Some(AccountRefusal::MayStillWrite { node, .. }) => Err(Trouble::Passing(format!(
+                "node {node} has stopped while it used the old home: start it again, or remove it"
+            ))),
+            _ => Ok(()),
+        };
+        check()?;
+        self.step(RunnerStep::Lock).await?;
+        let is_free = |state: &State| obstacle(state) != Some(AccountRefusal::InUse);
+        if !self.wait_for("the cut sessions to end", Instant::now() + LEAVING, is_free).await? {
+            return Err(Trouble::Passing("the user's cut sessions do not end".into()));
+        }
+        check()?;
+        self.services.ledger.fence_ended(&self.row.from, &self.guard).await?;
+        self.await_late(&homes.old).await
+    }
+
+    async fn await_late(&self, home: &Home) -> Result<(), Trouble> {
+        let deadline = Instant::now() + home.storage.late();
+        self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
+    }
+
+    /// The last one is not throttled, since the user waits for it. The journal is saved also when a pass is stopped.
+    async fn pass(&self, Homes { old, new, journal }: &Homes, is_last: bool) -> Result<Amount, Trouble> {
+        let copier = Copier::new(self, old, new, if is_last { 0 } else { self.row.options.bandwidth });
+        let (over, lease) = (CancellationToken::new(), &(Arc::new(LeaseGuard(Arc::clone(&self.lease))) as GuardRef));
+        let before = self.progress().done.files;
+        let walk = async {
+            let _at_its_end = over.clone().drop_guard();
+            Pass::new(copier, journal, is_last).run().await
+        };
+        let save = async {
+            let mut pause = SAVE_EVERY;
+            while over.run_until_cancelled(sleep(pause)).await.is_some() {
+                let began = Instant::now();
+                // A save that fails costs only a successor's time. The last one tells why.
+                let _ = journal.save(new, lease).await;
+                pause = SAVE_EVERY.max(began.elapsed() * 20);
+            }
+            journal.save(new, lease).await
+        };
+        let (found, saved) = tokio::join!(walk, save);
+        self.has_advanced.fetch_or(self.progress().done.files > before, Ordering::AcqRel);
+        let found = found?;
+        saved.map(|()| found).map_err(|error| new.trouble(&journal.path, &error))
+    }
+
+    /// Empties the home that is given up (15.5).
+    async fn clear(&self) -> Result<(), Trouble> {
+        let row = &self.row;
+        if !row.options.keeps_files {
+            let home = Home::open(self, if row.stage == MoveStage::Removing { &row.from } else { &row.to }).await?;
+            match row.owns_target {
+                true => home.remove_tree(VPath::root()).await?,
+                false => home.remove_file(&Journal::path_of(row)).await?,
+            }
+            home.leave().await?;
+        }
+        self.step(RunnerStep::Finish).await
+    }
+}

@@ -1,0 +1,87 @@
+//! Storages that belong to users. A node opens each at its first use, and forgets it when it is unused.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Username};
+use flotilla_vfs::{Storage, VfsError, VfsResult};
+use tokio::time::Instant;
+
+/// Longer than a scan waits for Swift's listings: it needs the keys after the last session has gone.
+const KEPT: Duration = Duration::from_secs(30 * 60);
+
+/// The node's knowledge of stores.
+#[async_trait]
+pub trait Opener: Send + Sync + std::fmt::Debug {
+    /// Opens what a user's record holds sealed. It sends nothing yet.
+    fn open(&self, filesystem: &SealedSecret) -> Result<Arc<dyn Storage>, String>;
+    /// Whether a store's own service checks the password of the user with this home, or of one without a record.
+    fn checks_password(&self, home: Option<&Root>) -> bool;
+    /// `None`: the service says no. An error: it gives no answer.
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, String>;
+}
+
+/// Whom a store's service has let in.
+pub struct Vouched {
+    pub username: Username,
+    /// The record that is made at the first login.
+    pub spec: UserSpec,
+    pub storage: Arc<dyn Storage>,
+}
+
+struct Opened {
+    storage: Arc<dyn Storage>,
+    /// Of its secret. `None`: a login has brought it.
+    revision: Option<LogIndex>,
+    used: Instant,
+}
+
+pub(crate) struct OwnStorages {
+    pub opener: Option<Arc<dyn Opener>>,
+    open: Mutex<HashMap<Username, Opened>>,
+}
+
+impl OwnStorages {
+    pub fn new(opener: Option<Arc<dyn Opener>>) -> Self {
+        OwnStorages { opener, open: Mutex::default() }
+    }
+
+    fn open(&self) -> MutexGuard<'_, HashMap<Username, Opened>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn keep(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
+        self.open().insert(username.clone(), Opened { storage, revision, used: Instant::now() });
+    }
+
+    /// The storage of the user's home. `None`: this node has no keys of this user for it.
+    pub fn of(&self, state: &State, user: &User) -> VfsResult<Option<Arc<dyn Storage>>> {
+        let secret = state.filesystem(&user.username);
+        let revision = secret.map(|secret| secret.revision);
+        let is_open = self.open().get(&user.username).is_some_and(|opened| opened.revision == revision);
+        if let Some((opener, secret)) = self.opener.as_ref().zip(secret).filter(|_| !is_open) {
+            self.keep(&user.username, opener.open(secret).map_err(VfsError::StorageRefused)?, revision);
+        }
+        let mut open = self.open();
+        let opened = open.get_mut(&user.username).filter(|opened| opened.storage.name() == user.home.storage.as_str());
+        Ok(opened.map(|opened| {
+            opened.used = Instant::now();
+            Arc::clone(&opened.storage)
+        }))
+    }
+
+    /// Runs for ever.
+    pub async fn forget_unused(&self) {
+        loop {
+            tokio::time::sleep(KEPT / 30).await;
+            self.open().retain(|_, opened| {
+                if Arc::strong_count(&opened.storage) > 1 {
+                    opened.used = Instant::now();
+                }
+                opened.used.elapsed() < KEPT
+            });
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! One line in the node's log for each command that has succeeded, with SFTPGo's senders and fields.
+
+use chrono::DateTime;
+use flotilla_vfs::SetStat;
+
+use super::{Session, Via};
+use crate::path::VPath;
+
+/// What a line says beside who did it. What does not apply is left out.
+#[derive(Default)]
+pub(super) struct Line<'a> {
+    pub path: Option<&'a VPath>,
+    pub target: Option<&'a VPath>,
+    pub attributes: SetStat,
+    pub ssh_command: Option<&'a str>,
+}
+
+impl Session {
+    /// A line for each kind of attribute.
+    pub(crate) fn log_attributes(&self, path: &VPath, SetStat { size, mode, owner, times }: SetStat) {
+        let none = SetStat::default();
+        let kinds = [
+            ("Truncate", SetStat { size, ..none }),
+            ("Chmod", SetStat { mode, ..none }),
+            ("Chown", SetStat { owner, ..none }),
+            ("Chtimes", SetStat { times, ..none }),
+        ];
+        for (name, attributes) in kinds.into_iter().filter(|(_, attributes)| *attributes != none) {
+            let sender = [self.services.config.sender_prefix, name].concat();
+            self.log_command(&sender, Via::current(), Line { path: Some(path), attributes, ..Line::default() });
+        }
+    }
+
+    pub(super) fn log_command(&self, sender: &str, via: Via, Line { path, target, attributes, ssh_command }: Line<'_>) {
+        let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
+        tracing::info!(
+            sender,
+            local_addr = %self.connection.local(),
+            remote_addr = %self.connection.remote(),
+            username = %self.username,
+            file_path = path.map(|path| self.file_path(path)),
+            target_path = target.map(|target| self.file_path(target)),
+            virtual_path = path.map(VPath::shown),
+            virtual_target_path = target.map(VPath::shown),
+            filemode = attributes.mode.map(|mode| format!("{:04o}", mode & 0o777)),
+            uid = attributes.owner.map(|(uid, _)| uid),
+            gid = attributes.owner.map(|(_, gid)| gid),
+            access_time = attributes.times.and_then(|(accessed, _)| time(accessed)),
+            modification_time = attributes.times.and_then(|(_, modified)| time(modified)),
+            size = attributes.size,
+            ssh_command,
+            connection_id = %self.id,
+            protocol = self.protocol(via),
+            "command"
+        );
+    }
+}

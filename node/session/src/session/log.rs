@@ -1,0 +1,87 @@
+//! What a session tells the log about its uploads, and what it waits for there (`docs/protocol.md` 10, 11).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_cluster::{Owed, Patience, Submitted};
+use flotilla_model::command::{AccountCommand, NoteStep, UploadCommand};
+use flotilla_model::{Command, CreditedInode, SessionId, State, TRANSFERS};
+use flotilla_vfs::{GuardRef, InodeName};
+use tokio::time::{sleep, timeout};
+
+use super::Session;
+use crate::files::Failure;
+use crate::ledger::{LeaseGuard, counted};
+use crate::slot::{self, GHOST_WAIT};
+
+pub(crate) fn named(InodeName { inode, birth_ns }: InodeName) -> CreditedInode {
+    CreditedInode { inode, birth_ns }
+}
+
+impl Session {
+    pub(crate) fn state(&self) -> Arc<State> {
+        self.services.cluster.state()
+    }
+
+    pub(crate) fn log_knows_uploads(&self) -> bool {
+        self.state().feature_level() >= TRANSFERS
+    }
+
+    /// For what a session does to clear up, also after a cut.
+    pub(crate) fn lease_guard(&self) -> GuardRef {
+        Arc::new(LeaseGuard(Arc::clone(&self.lease)))
+    }
+
+    /// An error: the lease is over, and the outcome is unknown.
+    pub(crate) async fn submit(&self, command: Command) -> Result<Submitted, Failure> {
+        let lease_ends = async {
+            while !self.lease.is_dead() {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let owed = Owed::new(&self.lease, command, Patience::Endless);
+        let submitted = tokio::select! {
+            biased;
+            () = lease_ends => Err(flotilla_cluster::Unanswered::Over),
+            submitted = self.services.cluster.submit_owed(owed, drop) => submitted,
+        };
+        submitted.map_err(|why| Failure::SessionOver(why.to_string()))
+    }
+
+    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<Submitted, Failure> {
+        self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
+    }
+
+    /// Whether the log takes the step.
+    pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, Failure> {
+        Ok(self.submit_upload(UploadCommand::Note { file: file.to_owned(), step }).await?.reply.is_ok())
+    }
+
+    /// Waits as long as the lease of a dead node may last.
+    async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
+        let mut applied = self.services.cluster.applied();
+        let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
+        tokio::select! {
+            _ = timeout(GHOST_WAIT, wait) => holds(&self.state()),
+            _ = self.connection.gate().closed() => false,
+        }
+    }
+
+    /// Waits until every node that uses the account has answered the latest recall.
+    pub(crate) async fn await_answers(&self) -> bool {
+        // Not the index of the command that caused it: a repeated command is answered from a later entry.
+        let recall = self.state().account(self.account_id).map_or(0, |row| row.recall);
+        self.await_state(|state| state.account(self.account_id).is_some_and(|row| state.all_answered(row, recall)))
+            .await
+    }
+
+    /// A client that lost its line is back before its old session is found dead. This waits for those that `hold` something, unless they live.
+    pub(crate) async fn outwait_ghosts(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
+        let mut others = hold(&self.state());
+        others.retain(|other| *other != self.id);
+        if !others.is_empty() {
+            let ending = slot::ending(&*self.services.cluster, others).await;
+            self.await_state(|state| hold(state).iter().all(|other| !ending.contains(other))).await;
+        }
+    }
+}

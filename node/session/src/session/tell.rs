@@ -1,0 +1,158 @@
+//! Tells what a session does with files: to the node's log, to the history and to the operator's hook (`docs/protocol.md` 12).
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_model::command::FilesCommand;
+use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, Permission};
+use flotilla_vfs::InodeName;
+
+use super::Session;
+use super::command_log::Line;
+use crate::actions::{self, Call};
+use crate::files::{Failure, OpenFlags};
+use crate::path::VPath;
+use crate::rights;
+
+/// What a request came by. One connection carries all three.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Via {
+    Sftp,
+    Scp,
+    /// A command that reads files without sending them.
+    Command,
+}
+
+tokio::task_local!(static VIA: Via);
+
+impl Via {
+    /// For all requests that `work` makes.
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        VIA.scope(self, work)
+    }
+
+    pub(crate) fn current() -> Via {
+        VIA.try_with(|via| *via).unwrap_or(Via::Sftp)
+    }
+}
+
+impl Session {
+    pub(super) fn protocol(&self, via: Via) -> &'static str {
+        match via {
+            Via::Sftp => self.connection.protocol(),
+            Via::Scp => "SCP",
+            Via::Command => "SSH",
+        }
+    }
+
+    pub(crate) fn event(&self, verb: FileVerb, via: Via, path: Option<&VPath>) -> FileEvent {
+        FileEvent {
+            verb,
+            status: FileStatus::Ok,
+            session: self.id,
+            username: self.username.clone(),
+            role: self.user().ok().and_then(|user| user.role.clone()),
+            address: self.connection.remote().ip().to_string(),
+            protocol: self.protocol(via).to_owned(),
+            home: self.home.clone(),
+            path: path.map(VPath::absolute).unwrap_or_default(),
+            target: Vec::new(),
+            command: String::new(),
+            size: 0,
+            elapsed_ms: 0,
+            at_ms: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
+        }
+    }
+
+    /// The pre-action, for a user who has one of these rights. Without them the verb is refused anyway.
+    pub(crate) async fn ask_hook(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        any: &[Permission],
+        flags: OpenFlags,
+    ) -> Result<(), Failure> {
+        let Some(actions) = &self.services.config.actions else { return Ok(()) };
+        let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(()) };
+        let (work, user) = (self.begin().await?, self.user()?);
+        if !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
+            return Ok(());
+        }
+        let size = self.root.stat(path.as_bytes(), true, &work.guard).await.map_or(0, |found| found.size);
+        let event = &FileEvent { size, ..self.event(verb, Via::current(), Some(path)) };
+        tokio::select! {
+            agrees = actions.call(Call { action, event, id: None, flags }) => agrees.then_some(()).ok_or(Failure::RefusedByHook),
+            reason = self.connection.gate().closed() => Err(Failure::SessionOver(reason.to_string())),
+        }
+    }
+
+    /// Before the client is answered: then its action has run, or the log owes it.
+    pub(crate) async fn tell(&self, mut event: FileEvent) -> Result<(), Failure> {
+        let (config, action) = (&self.services.config, event.verb.name());
+        let mut outcome = Ok(());
+        match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
+            None => {}
+            Some(actions) if actions.sync.contains(action) || !self.log_knows_uploads() => {
+                let agrees = actions.call(Call { action, event: &event, id: None, flags: OpenFlags::default() }).await;
+                let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
+                if !agrees && can_refuse && actions.sync.contains(action) {
+                    (event.status, outcome) = (FileStatus::Failed, Err(Failure::RefusedByHook));
+                }
+            }
+            Some(_) => match self.submit(Command::Files(FilesCommand::Owe(Box::new(event.clone())))).await?.reply {
+                Ok(_) => return Ok(()),
+                Err(refusal) => _ = actions::record(action, &event, Err(refusal.to_string())),
+            },
+        }
+        if config.file_events && self.log_knows_uploads() {
+            self.services.journal.add(event);
+        }
+        outcome
+    }
+
+    /// Removes an upload that the hook has refused, whatever the user may do, unless another file has its name by now.
+    pub(crate) async fn take_back(&self, path: &VPath, file: InodeName) -> Result<(), Failure> {
+        // Also for a client that has not waited for the verdict.
+        let work = self.begin_clearing_up().await?;
+        let (change, path) = (self.begin_change(&work).await?, self.real_path(&work, path).await?);
+        if self.root.stat(path.as_bytes(), false, &work.guard).await?.inode != file {
+            return Ok(());
+        }
+        let (measuring, durability) = (change.account.measuring(), self.services.config.durability);
+        let removed = self.root.writable(&change).remove(path.as_bytes(), self.epoch(), durability, &work.guard).await;
+        self.credit_taken(change.account, measuring, removed.map(Some)).await
+    }
+
+    /// A command that has changed names.
+    pub(crate) async fn tell_command(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        target: Option<&VPath>,
+    ) -> Result<(), Failure> {
+        let mut event = self.event(verb, Via::current(), Some(path));
+        event.target = target.map(VPath::absolute).unwrap_or_default();
+        self.log_command(&self.sender(verb), Via::current(), Line { path: Some(path), target, ..Line::default() });
+        self.tell(event).await
+    }
+
+    pub async fn tell_ssh_command(&self, command: &str, path: Option<&VPath>, is_ok: bool) {
+        let Ok(_work) = self.begin().await else { return };
+        let status = if is_ok { FileStatus::Ok } else { FileStatus::Failed };
+        if is_ok {
+            self.log_command("SSHCommand", Via::Command, Line { path, ssh_command: Some(command), ..Line::default() });
+        }
+        let event = self.event(FileVerb::SshCommand, Via::Command, path);
+        // A session that is over sends nothing more.
+        let _ = self.tell(FileEvent { command: command.to_owned(), status, ..event }).await;
+    }
+
+    /// SFTPGo's `sender` of a log line.
+    pub(crate) fn sender(&self, verb: FileVerb) -> String {
+        let prefix = self.services.config.sender_prefix;
+        if verb == FileVerb::Delete { format!("{prefix}Remove") } else { format!("{prefix}{verb:?}") }
+    }
+
+    pub(crate) fn file_path(&self, path: &VPath) -> String {
+        self.services.config.storage_paths.of(&self.home, path.shown().as_bytes()).display().to_string()
+    }
+}

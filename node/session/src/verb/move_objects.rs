@@ -1,0 +1,112 @@
+//! A rename of objects is a charged copy and a credited removal (`docs/protocol.md` 13.5).
+
+use std::sync::Arc;
+
+use flotilla_vfs::{Begin, Durability, FileKind, FileStat, GuardRef, Objects, Staged, VfsError};
+
+use crate::file::{Place, UploadRoom};
+use crate::files::Failure;
+use crate::path::VPath;
+use crate::session::{Change, Session};
+
+pub(super) struct Move<'a> {
+    pub session: &'a Session,
+    pub change: &'a Change<'a>,
+    pub objects: &'a dyn Objects,
+    pub replaces: bool,
+}
+
+impl Move<'_> {
+    pub async fn run(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
+        // Each folder comes twice: before its contents, and to be removed behind them.
+        let mut folders: Vec<_> =
+            self.step(from, to, guard).await?.then(|| (from.clone(), Some(to.clone()))).into_iter().collect();
+        let (root, guard) = (self.session.root.writable(self.change), &self.change.guard);
+        while let Some((from, to)) = folders.pop() {
+            let Some(to) = to else {
+                match root.remove_dir(from.as_bytes(), Durability::Close, guard).await {
+                    Ok(()) | Err(VfsError::NotFound) => continue,
+                    Err(error) => return Err(self.failure(error)),
+                }
+            };
+            folders.push((from.clone(), None));
+            let mut listing = root.open_dir(from.as_bytes(), guard).await.map_err(|error| self.failure(error))?;
+            while let Some(entry) = listing.next(1, guard).await.map_err(|error| self.failure(error))?.pop() {
+                let (from, to) = (from.join(&entry.name), to.join(&entry.name));
+                match (Move { replaces: false, ..*self }).step(&from, &to, guard).await {
+                    Ok(true) => folders.push((from, Some(to))),
+                    Ok(false) | Err(Failure::NotFound) => {}
+                    Err(failure) => return Err(failure),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn failure(&self, error: VfsError) -> Failure {
+        self.session.failure(error)
+    }
+
+    /// `true`: it is a folder whose contents are still to be moved.
+    async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, Failure> {
+        let source = self.objects.judge_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
+        let source = source.map_err(|error| self.failure(error))?;
+        if source.kind == FileKind::Directory {
+            return self.folder(from, to).await.map(|is_done| !is_done);
+        }
+        if from == to {
+            return Ok(false);
+        }
+        let room = UploadRoom::new(self.change.account.charge(), None);
+        let moved = self.file(&room, &source, from, to, guard).await;
+        room.give_back(self.session).await;
+        moved.map(|()| false)
+    }
+
+    /// An upload is bound to its path here, so the file that it has borrowed from must stay there (10.2).
+    async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, Failure> {
+        let (_moving, state) = (self.change.account.moving(), self.session.state());
+        let mut borrowers = state.loans(self.session.account_id()).iter().map(|loan| loan.borrower);
+        if borrowers.any(|borrower| state.epoch_alive(borrower.node, borrower.epoch)) {
+            return Err(Failure::QuotaExceeded("a file is being replaced, and the quota has no room for both".into()));
+        }
+        self.objects
+            .move_folder(from.as_bytes(), to.as_bytes(), &self.change.guard)
+            .await
+            .map_err(|error| self.failure(error))
+    }
+
+    async fn file(
+        &self,
+        room: &UploadRoom,
+        of: &FileStat,
+        from: &VPath,
+        to: &VPath,
+        guard: &GuardRef,
+    ) -> Result<(), Failure> {
+        let Move { session, change, replaces, .. } = *self;
+        room.raise_to(session, change, of.size, Place::Path(from)).await?;
+        let begin = Begin::Move { from: from.as_bytes(), of, replaces };
+        let copy = session.root.writable(change).stage_as(to.as_bytes(), begin, session.epoch(), guard).await;
+        let copy = copy.map_err(|error| self.failure(error))?;
+        let moved = self.publish(&*copy, room, of.size, guard).await;
+        if !copy.is_published() {
+            copy.discard().await.inspect_err(|_| room.write_off(session))?;
+        } else if moved.is_err() {
+            change.account.mark();
+        }
+        moved
+    }
+
+    async fn publish(&self, copy: &dyn Staged, room: &UploadRoom, size: u64, guard: &GuardRef) -> Result<(), Failure> {
+        let (session, account) = (self.session, &self.change.account);
+        let (measuring, replaced) = (account.measuring(), copy.publish(Durability::Close, guard).await);
+        if copy.is_published() {
+            room.publish(size);
+        }
+        session.credit_taken(Arc::clone(account), measuring, replaced).await?;
+        // A cut must not leave both names.
+        let (measuring, removed) = (account.measuring(), copy.remove_source(&session.lease_guard()).await);
+        session.credit_taken(Arc::clone(account), measuring, removed).await
+    }
+}

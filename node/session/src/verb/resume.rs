@@ -1,0 +1,110 @@
+//! OPEN that goes on in an interrupted upload (`docs/protocol.md` 11.5).
+
+use std::sync::Arc;
+
+use flotilla_model::NotedUpload;
+use flotilla_model::command::NoteStep;
+use flotilla_vfs::{SetStat, VfsError};
+
+use super::stage::stage;
+use crate::file::{Upload, UploadRoom};
+use crate::files::Failure;
+use crate::path::VPath;
+use crate::rights::Rights;
+use crate::session::{Change, ReadOnly, Session, Work};
+
+const COPIED_AT_ONCE: u64 = 1 << 20;
+
+pub(super) async fn run(
+    session: &Session,
+    work: &Work,
+    rights: &Arc<Rights>,
+    path: &VPath,
+    kept: &NotedUpload,
+) -> Result<Arc<Upload>, Failure> {
+    let is_at_rest = session.state().is_at_rest(session.account_id(), kept);
+    // A dead writer's file becomes a part with its fence, and the writer may have died a moment ago.
+    session.account()?.fence_now(&work.guard).await.map_err(|error| session.failure(error))?;
+    let change = &session.begin_change(work).await?;
+    let resumed = match is_at_rest {
+        true => take(session, change, rights, path, kept).await,
+        false => copy(session, change, rights, path, kept).await,
+    };
+    let Err(Failure::NotFound) = resumed else { return resumed };
+    session.remove_part(&kept.file).await?;
+    Err(Failure::UploadTaken)
+}
+
+async fn take(
+    session: &Session,
+    change: &Change<'_>,
+    rights: &Arc<Rights>,
+    path: &VPath,
+    NotedUpload { file, length, .. }: &NotedUpload,
+) -> Result<Arc<Upload>, Failure> {
+    if !session.note(file, NoteStep::Resume { length: *length }).await? {
+        return Err(Failure::UploadTaken);
+    }
+    let _moving = change.account.moving();
+    let staged =
+        match session.root.writable(change).resume(path.as_bytes(), file, session.epoch(), &rights.guard()).await {
+            Ok(staged) => ReadOnly::new(staged),
+            Err(error) => {
+                // It may have been moved before the error.
+                let _ = session.parts()?.set_aside(file, session.epoch(), &session.lease_guard()).await;
+                session.note_length(file, *length, true).await?;
+                return Err(session.failure(error));
+            }
+        };
+    let guard = session.lease_guard();
+    let size = staged.fstat(&guard).await.map_or(0, |found| found.size);
+    let room = UploadRoom::new(change.account.charge(), Some(size.min(*length)));
+    let upload = session.add_upload(Upload::new(staged, room, 0));
+    // A killed node leaves more than it had noted, and all of it is counted. The rest of the upload needs that room.
+    let _shrinks = (size != *length).then(|| change.account.shrinking());
+    let mut measuring = change.account.measuring();
+    measuring.measure_now();
+    let cut = if size < *length { Err(VfsError::NotFound) } else { upload.staged().cut(*length, &guard).await };
+    if cut.is_ok() && size > *length {
+        measuring.credit_tail(upload.staged().inode(), size - length);
+    }
+    unless_failed(session, upload, cut.map_err(|error| session.failure(error))).await
+}
+
+/// The writer's node may only be frozen, and write once more when it thaws. So its file is never published.
+async fn copy(
+    session: &Session,
+    change: &Change<'_>,
+    rights: &Arc<Rights>,
+    path: &VPath,
+    kept: &NotedUpload,
+) -> Result<Arc<Upload>, Failure> {
+    let failure = |error| session.failure(error);
+    let part = session.parts()?.open(&kept.file, &change.guard).await.map_err(failure)?;
+    let mode = Some(part.stat(&change.guard).await.map_err(failure)?.mode);
+    let attributes = SetStat { size: Some(kept.length), mode, ..SetStat::default() };
+    let upload = stage(session, change, rights, path, attributes, None).await?;
+    let copied = async {
+        for offset in (0..kept.length).step_by(COPIED_AT_ONCE as usize) {
+            let wanted = (kept.length - offset).min(COPIED_AT_ONCE) as usize;
+            let data = part.read(offset, wanted, &change.guard).await.map_err(failure)?;
+            let data = Some(data).filter(|data| data.len() == wanted).ok_or(Failure::NotFound)?;
+            upload.write_at(session, change, offset, data).await?;
+        }
+        drop(part);
+        session.remove_part(&kept.file).await
+    };
+    let copied = copied.await;
+    unless_failed(session, upload, copied).await
+}
+
+async fn unless_failed(
+    session: &Session,
+    upload: Arc<Upload>,
+    done: Result<(), Failure>,
+) -> Result<Arc<Upload>, Failure> {
+    if let Err(failure) = &done {
+        upload.fail(session, &failure.to_string()).await;
+    }
+    done.map(|()| upload)
+}

@@ -1,0 +1,51 @@
+//! Makes the staged file of an upload.
+
+use std::sync::Arc;
+
+use flotilla_vfs::{Begin, SetStat};
+
+use crate::file::{Place, Upload, UploadRoom};
+use crate::files::Failure;
+use crate::path::VPath;
+use crate::rights::Rights;
+use crate::session::{Change, ReadOnly, Session};
+
+/// Permission bits of a new file when the client names none; the backend's umask applies.
+pub(super) const NEW_FILE_MODE: u32 = 0o666;
+
+/// Charges the file before anything is made.
+pub(super) async fn stage(
+    session: &Session,
+    change: &Change<'_>,
+    rights: &Arc<Rights>,
+    path: &VPath,
+    attributes: SetStat,
+    begin: Option<Begin<'_>>,
+) -> Result<Arc<Upload>, Failure> {
+    // A client may say at OPEN how large the file will be: then a lack of room is known now.
+    let announced = attributes.size.unwrap_or(0);
+    session.check_size(announced)?;
+    let room = UploadRoom::new(change.account.charge(), None);
+    let staged = async {
+        room.raise_to(session, change, announced, Place::Path(path)).await?;
+        let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
+        let (root, guard) = (session.root.writable(change), &rights.guard());
+        let staged = match begin {
+            Some(begin) => root.stage_as(path.as_bytes(), begin, session.epoch(), guard).await,
+            None => root.stage(path.as_bytes(), mode, session.epoch(), guard).await,
+        };
+        let staged = ReadOnly::new(staged.map_err(|error| session.failure(error))?);
+        if room.fits(session, change, Place::Staged(&staged)).await {
+            return Ok(staged);
+        }
+        staged.discard().await.inspect_err(|_| room.write_off(session))?;
+        Err(Failure::QuotaExceeded("quota exceeded: the file whose room this upload needs has just changed".into()))
+    };
+    match staged.await {
+        Ok(staged) => Ok(session.add_upload(Upload::new(staged, room, announced))),
+        Err(failure) => {
+            room.give_back(session).await;
+            Err(failure)
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! A change of an object or of an encrypted file is an upload that begins with its content (`docs/protocol.md` 13.6).
+
+use std::sync::Arc;
+
+use flotilla_model::Permission;
+use flotilla_vfs::{Begin, FileKind, FileStat, SetStat};
+
+use super::stage::stage;
+use crate::file::{InPlace, Transfer, Upload, UploadHandle};
+use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::path::VPath;
+use crate::rights::Rights;
+use crate::session::{Change, Session, Work};
+
+/// A path, with the rights that were demanded for it.
+struct Target<'a> {
+    session: &'a Session,
+    change: &'a Change<'a>,
+    rights: &'a Arc<Rights>,
+    path: &'a VPath,
+}
+
+/// OPEN without TRUNC. EXCL first stores an empty file, which others see at once (8.4). In a folder the caller has `made` it.
+pub(super) async fn open(
+    session: &Session,
+    change: &Change<'_>,
+    rights: &Arc<Rights>,
+    path: VPath,
+    flags: OpenFlags,
+    made: Option<FileStat>,
+) -> Result<Arc<dyn OpenFile>, Failure> {
+    let (target, handle) = (Target { session, change, rights, path: &path }, session.take_handle()?);
+    let base = if let Some(empty) = made {
+        empty
+    } else if flags.create && flags.exclusive {
+        let empty = stage(session, change, rights, &path, SetStat::default(), Some(Begin::Exclusive)).await?;
+        target.publish(&empty, SetStat::default()).await?;
+        empty.stat(session, change).await?
+    } else {
+        target.stored().await?
+    };
+    let transfer = Transfer::new(path.clone(), rights.reached());
+    if flags.write {
+        return Ok(UploadHandle::open(session.arc(), target.version(&base).await?, transfer, flags, handle));
+    }
+    let file = session.root.open(path.as_bytes(), &change.guard).await.map_err(|error| session.failure(error))?;
+    Ok(InPlace::open(session.arc(), session.note_inode(change, file).await?, transfer, true, None, handle))
+}
+
+pub(super) async fn set_stat(
+    session: &Session,
+    work: &Work,
+    rights: &Arc<Rights>,
+    path: &VPath,
+    wanted: SetStat,
+) -> Result<(), Failure> {
+    let change = &session.begin_change(work).await?;
+    let keeps_any = session.root.writable(change).objects().is_some_and(|objects| objects.keeps(&wanted));
+    if wanted.size.is_some() {
+        session.authorize(work, &path.parent(), &[Permission::Overwrite])?;
+    } else if !keeps_any {
+        // Clients take an error here for a failed upload.
+        return Ok(());
+    }
+    let target = Target { session, change, rights, path };
+    let base = target.stored().await?;
+    if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
+        return Ok(());
+    }
+    target.publish(&*target.version(&base).await?, wanted).await
+}
+
+impl Session {
+    /// A store takes attributes before a file's first part, and clients send them after its last.
+    pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
+        let Some(wanted) = upload.staged().unstored().await else { return };
+        let stored = async {
+            let (change, rights) = (&self.begin_change(work).await?, &Rights::new(&work.guard, self.user()?, &[]));
+            let target = Target { session: self, change, rights, path: &VPath::from_storage(upload.target().1) };
+            target.publish(&*target.version(&upload.stat(self, work).await?).await?, wanted).await
+        };
+        if let Err(error) = stored.await {
+            tracing::warn!(sender = "upload", %error, "file is stored without its time or mode");
+        }
+    }
+}
+
+impl Target<'_> {
+    async fn stored(&self) -> Result<FileStat, Failure> {
+        let found = self.session.root.stat(self.path.as_bytes(), true, &self.rights.guard()).await;
+        found.map_err(|error| self.session.failure(error))
+    }
+
+    async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, Failure> {
+        let sized = SetStat { size: Some(base.size), ..SetStat::default() };
+        let upload =
+            stage(self.session, self.change, self.rights, self.path, sized, Some(Begin::Version(base))).await?;
+        upload.inherit(base.size);
+        Ok(upload)
+    }
+
+    /// Ends an upload that no client has a handle on.
+    async fn publish(&self, upload: &Upload, wanted: SetStat) -> Result<(), Failure> {
+        let done = match upload.set_stat(self.session, self.change, wanted).await {
+            Ok(()) => upload.close(self.session, self.change).await,
+            failed => failed,
+        };
+        if let Err(failure) = &done {
+            upload.fail(self.session, &failure.to_string()).await;
+        }
+        upload.remove_handle(self.session).await;
+        done
+    }
+}

@@ -1,0 +1,88 @@
+//! Extensions that take more than one call: copies, checksums, homes and names of owners.
+
+use bytes::Bytes;
+use flotilla_session::{Failure, Files, OpenFile};
+
+use crate::checksum::{self, Checksum, next_piece};
+use crate::codec::{Check, reply};
+
+/// The checksums of one request, in bytes.
+pub(super) const MAX_SUMS: usize = 32 << 10;
+const MIN_BLOCK: u32 = 256;
+
+/// Reads and writes as the client could have. A copy that fails half-way is not published by the CLOSE that follows.
+pub(super) async fn copy(
+    id: u32,
+    from: &dyn OpenFile,
+    (offset, length): (u64, u64),
+    to: &dyn OpenFile,
+    at: u64,
+) -> Result<Bytes, Failure> {
+    let source = from.stat().await?;
+    if source.inode == to.stat().await?.inode {
+        return Err(Failure::Invalid("a file cannot be copied onto itself".into()));
+    }
+    let end = if length == 0 { source.size } else { offset.saturating_add(length) };
+    let (mut range, mut at) = (offset..end.min(source.size), at);
+    loop {
+        match next_piece(from, &mut range).await {
+            Ok(Some(data)) => {
+                let behind = at.saturating_add(data.len() as u64);
+                to.write(std::mem::replace(&mut at, behind), data).await?;
+            }
+            Ok(None) if range.start < end => return Ok(reply::end_of_file(id)),
+            Ok(None) => return Ok(reply::ok(id)),
+            Err(failure) => {
+                to.abandon().await;
+                return Err(failure);
+            }
+        }
+    }
+}
+
+pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<Bytes, Failure> {
+    let algorithm = asked.algorithm.unwrap_or_default();
+    let sum = Checksum::named(&algorithm).ok_or(Failure::Unsupported("none of these checksums"))?;
+    let size = file.stat().await?.size;
+    let end = if asked.length == 0 { size } else { size.min(asked.offset.saturating_add(asked.length)) };
+    if asked.block == 0 {
+        return Ok(reply::checksums(id, &algorithm, &sum.of(file, asked.offset..end).await?));
+    }
+    let blocks = end.saturating_sub(asked.offset).div_ceil(asked.block.into());
+    if asked.block < MIN_BLOCK || blocks > (MAX_SUMS / sum.clone().finish().len()) as u64 {
+        return Err(Failure::Invalid(format!(
+            "blocks need {MIN_BLOCK} bytes, and their checksums must fit into {MAX_SUMS}"
+        )));
+    }
+    let mut sums = Vec::new();
+    for start in (asked.offset..end).step_by(asked.block as usize) {
+        sums.extend(sum.clone().of(file, start..end.min(start + u64::from(asked.block))).await?);
+    }
+    Ok(reply::checksums(id, &algorithm, &sums))
+}
+
+pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: Check) -> Result<Bytes, Failure> {
+    let file = checksum::open(files, path).await?;
+    let checked = check(id, &*file, asked).await;
+    file.close().await.and(checked)
+}
+
+/// `~` and `~NAME` are the root. Other users have no home here.
+pub(super) async fn expand(files: &dyn Files, path: &[u8]) -> Result<Vec<u8>, Failure> {
+    let Some(rest) = path.strip_prefix(b"~") else { return files.real_path(path).await };
+    let (user, below) = rest.split_at(rest.iter().position(|byte| *byte == b'/').unwrap_or(rest.len()));
+    if !user.is_empty() && user != files.owner().as_bytes() {
+        return Err(Failure::NotFound);
+    }
+    files.real_path(&[b"/", below].concat()).await
+}
+
+/// The ids of the home's owner bear the user's name. The node's own accounts are nobody's business.
+pub(super) async fn names(id: u32, files: &dyn Files, users: &[u8], groups: &[u8]) -> Bytes {
+    let (uid, gid) = files.stat(b"/").await.ok().map(|home| (home.uid, home.gid)).unzip();
+    let named = |ids: &[u8], mut own: Option<u32>| {
+        let name = |id: &[u8]| own.take_if(|own| own.to_be_bytes() == id).map_or("", |_| files.owner());
+        ids.chunks(4).map(name).collect()
+    };
+    reply::owners(id, [named(users, uid), named(groups, gid)])
+}

@@ -1,0 +1,185 @@
+//! `flotilla move …`
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use flotilla_proto::admin::v1;
+use serde_json::{Value, json};
+
+use super::connect::Client;
+use super::failure::Failure;
+use super::output::{Data, Output};
+use super::progress::{self, Followed};
+use super::size;
+use super::user_fields::text_of;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum MoveCommand {
+    /// Copies a user's files to an empty home, gives the user that home, and removes the old files.
+    #[command(group = clap::ArgGroup::new("home").required(true))]
+    Start {
+        username: String,
+        /// The new home: absolute, under one of the storages.
+        #[arg(long, group = "home")]
+        home_dir: Option<String>,
+        /// JSON file that gives the user an own storage on S3, Swift or Tahoe-LAFS as the new home.
+        #[arg(long, value_name = "FILE", group = "home")]
+        filesystem_file: Option<PathBuf>,
+        /// KB/s, or with a unit: 10MiB; 0 = unlimited.
+        #[arg(long, value_parser = size::parse_rate, default_value_t = 0)]
+        bandwidth: u64,
+        /// How long the switch waits for a moment without sessions, before it cuts them. Default: 600.
+        #[arg(long)]
+        grace_seconds: Option<u32>,
+        /// The old files stay.
+        #[arg(long)]
+        keep_files: bool,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Lists the moves that are open, and the last ones that have ended.
+    List,
+    /// Shows a user's last move.
+    Show {
+        username: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Stops a move until it is resumed. What is copied stays.
+    Pause { username: String },
+    /// Lets a move go on, also one that has paused itself after an error.
+    Resume {
+        username: String,
+        /// KB/s, or with a unit: 10MiB; 0 = unlimited. It also changes a move that runs.
+        #[arg(long, value_parser = size::parse_rate)]
+        bandwidth: Option<u64>,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// The user keeps the old home, and the copies are removed.
+    Cancel {
+        username: String,
+        /// Nothing more is removed. After the switch this is the only way to cancel.
+        #[arg(long)]
+        keep_files: bool,
+        #[command(flatten)]
+        wait: Wait,
+    },
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct Wait {
+    /// Return when the move has ended, or fail when it is paused.
+    #[arg(long)]
+    wait: bool,
+    /// Seconds to wait at most. The move goes on.
+    #[arg(long, default_value_t = 86_400, requires = "wait", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
+    timeout: u64,
+}
+
+const COLUMNS: &[&str] =
+    &["username", "to", "stage", "paused", "copied_size", "total_size", "node", "waits_for", "error"];
+
+pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output, Failure> {
+    let (mut moves, request_id) = (client.moves(), client.request_id.clone());
+    let changed = |what: String, answer: Result<tonic::Response<v1::MoveChange>, tonic::Status>| {
+        let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id));
+        answer.map(|answer| Output::changed(&what, answer.into_inner().result))
+    };
+    match command {
+        MoveCommand::Start { username, home_dir, filesystem_file, bandwidth, grace_seconds, keep_files, wait } => {
+            let (home_dir, filesystem) = (
+                home_dir.unwrap_or_default(),
+                filesystem_file.as_deref().map(text_of).transpose()?.unwrap_or_default(),
+            );
+            let request = v1::StartMoveRequest {
+                username: username.clone(),
+                home_dir,
+                filesystem,
+                bandwidth,
+                grace_seconds,
+                keep_files,
+                request_id,
+            };
+            let output = changed(format!("the move of {username} has begun"), moves.start_move(request).await)?;
+            wait.follow(client, &username, output, Some("done")).await
+        }
+        MoveCommand::List => {
+            let answer = moves.list_moves(v1::ListMovesRequest {}).await?.into_inner();
+            Ok(Output::many(COLUMNS, answer.moves.iter().map(shown).collect()))
+        }
+        MoveCommand::Show { username, wait } => {
+            wait.follow(client, &username, Output::one(shown(&get(client, &username).await?)), None).await
+        }
+        MoveCommand::Pause { username } => {
+            let what = format!("the move of {username} is paused");
+            changed(what, moves.pause_move(v1::PauseMoveRequest { username, request_id }).await)
+        }
+        MoveCommand::Resume { username, bandwidth, wait } => {
+            let request = v1::ResumeMoveRequest { username: username.clone(), bandwidth, request_id };
+            let output = changed(format!("the move of {username} goes on"), moves.resume_move(request).await)?;
+            wait.follow(client, &username, output, None).await
+        }
+        MoveCommand::Cancel { username, keep_files, wait } => {
+            let request = v1::CancelMoveRequest { username: username.clone(), keep_files, request_id };
+            let output = changed(format!("the move of {username} is cancelled"), moves.cancel_move(request).await)?;
+            wait.follow(client, &username, output, None).await
+        }
+    }
+}
+
+async fn get(client: &Client, username: &str) -> Result<v1::Move, Failure> {
+    let request = v1::GetMoveRequest { username: username.to_owned() };
+    Ok(client.moves().get_move(request).await?.into_inner().r#move.unwrap_or_default())
+}
+
+impl Wait {
+    /// `wanted`: an end in another stage is a failure.
+    async fn follow(
+        &self,
+        client: &Client,
+        username: &str,
+        output: Output,
+        wanted: Option<&str>,
+    ) -> Result<Output, Failure> {
+        if !self.wait {
+            return Ok(output);
+        }
+        let what = format!("the move of {username}");
+        let told = client.moves().watch_move(v1::GetMoveRequest { username: username.to_owned() }).await?.into_inner();
+        let followed = progress::follow(&what, told, Duration::from_secs(self.timeout)).await?;
+        let row = get(client, username).await?;
+        let why = match followed {
+            Followed::Goes(_) => format!("is not done after {} s: it is {}", self.timeout, row.stage),
+            _ if row.paused && row.error.is_empty() => "is paused".to_owned(),
+            _ if row.paused => {
+                format!("has paused, until `flotilla move resume` or `cancel`: {}", super::told::seen(&row.error))
+            }
+            _ if wanted.is_some_and(|stage| stage != row.stage) => format!("is {}", row.stage),
+            _ => return Ok(output.with(Data::One(shown(&row)))),
+        };
+        Err(Failure::other(format!("{what} {why}")))
+    }
+}
+
+fn shown(row: &v1::Move) -> Value {
+    json!({
+        "username": row.username,
+        "from": row.from,
+        "to": row.to,
+        "stage": row.stage,
+        "paused": row.paused,
+        "error": row.error,
+        "waits_for": row.waits_for,
+        "node": row.node,
+        "copied_size": row.copied_size,
+        "copied_files": row.copied_files,
+        "total_size": row.total_size,
+        "total_files": row.total_files,
+        "bandwidth": row.bandwidth,
+        "grace_seconds": row.grace_seconds,
+        "keep_files": row.keep_files,
+        "started_at": row.started_at,
+    })
+}

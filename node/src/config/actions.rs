@@ -1,0 +1,59 @@
+//! `[actions]`: the operator's hook, in SFTPGo's words.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::check::Found;
+
+const KNOWN: &str =
+    "upload download delete rename mkdir rmdir symlink hardlink ssh_cmd pre-upload pre-download pre-delete";
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ActionsSection {
+    /// What the hook is called for: `upload`, `pre-upload`, `delete` and so on.
+    pub execute_on: BTreeSet<String>,
+    /// Those of them that the client waits for. It always waits for `pre-` actions.
+    pub execute_sync: BTreeSet<String>,
+    /// The absolute path of a program, or an HTTP or HTTPS URL.
+    pub hook: String,
+    /// Requests to a URL are signed with the secret in this file.
+    pub secret_file: Option<PathBuf>,
+    /// A hook that takes longer has failed. From 1 to 300.
+    pub timeout_seconds: u64,
+}
+
+impl Default for ActionsSection {
+    fn default() -> Self {
+        let (execute_on, execute_sync, hook, secret_file) = Default::default();
+        ActionsSection { execute_on, execute_sync, hook, secret_file, timeout_seconds: 30 }
+    }
+}
+
+impl ActionsSection {
+    pub fn url(&self) -> Option<http::Uri> {
+        self.hook.parse().ok().filter(|url: &http::Uri| matches!(url.scheme_str(), Some("http" | "https")))
+    }
+
+    pub(super) fn check(&self, found: &mut Found<'_>) {
+        for unknown in self.execute_on.iter().filter(|action| !KNOWN.split(' ').any(|known| known == *action)) {
+            found.note("actions.execute_on", format!("{unknown:?} is no action"), format!("choose from: {KNOWN}"));
+        }
+        for alone in self.execute_sync.difference(&self.execute_on) {
+            found.note("actions.execute_sync", format!("{alone:?} would never run"), "name it in execute_on too");
+        }
+        if !self.execute_on.is_empty() && !self.hook.starts_with('/') && self.url().is_none() {
+            found.note(
+                "actions.hook",
+                "is neither a program nor a URL",
+                "give an absolute path, or http:// or https://",
+            );
+        }
+        if !(1..=300).contains(&self.timeout_seconds) {
+            found.note("actions.timeout_seconds", "is out of range", "give 1 to 300; 30 is usual");
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! `[sftp]`: the SSH front end's settings in the units of the file. Their defaults are the front end's.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use flotilla_auth::Cidr;
+use flotilla_session::CoreConfig;
+use flotilla_ssh::{Algorithms, Limits, Listen, PenaltyRules, Program};
+use flotilla_vfs::Durability;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct SftpSection {
+    pub listen: Vec<Listen>,
+    /// Peers from which a PROXY header is believed; CIDR or addresses.
+    pub trusted_proxies: Vec<String>,
+    /// Key exchanges and MACs. `default`: with those that only older clients need, last in order. `strict`: without.
+    pub algorithms: Algorithms,
+    pub login_grace_seconds: u64,
+    /// Minutes. A session ends that has asked for nothing and transferred nothing for so long. 0: never.
+    pub idle_timeout: u32,
+    pub max_connections: usize,
+    /// Of connections without a login: from `startups_begin` on this percentage is dropped, rising to all at `startups_full`.
+    pub startups_begin: usize,
+    pub startups_percent: u32,
+    pub startups_full: usize,
+    /// Connections without a login from one address (IPv6: /64). Addresses with many of them are dropped from first.
+    pub startups_per_source: usize,
+    pub penalties: PenaltiesSection,
+    /// `close`: CLOSE is answered when the bytes are on disk. `none`: as OpenSSH does.
+    pub durability: Durability,
+    /// SFTPGo's numbers. 0: an upload is visible from its OPEN on. 1: from its CLOSE on. 2: as 1, and an interrupted one can be resumed.
+    #[schemars(range(max = 2))]
+    pub upload_mode: u8,
+    /// How long `upload_mode` 2 keeps an interrupted upload.
+    pub keep_hours: u32,
+    /// SFTPGo's numbers. 1: changes of mode, owner and times are answered with OK and not made. 0 and 2: they are made.
+    #[schemars(range(max = 2))]
+    pub setstat_mode: u8,
+    /// An upload makes the missing folders of its path, if the user may make folders.
+    pub create_missing_folders: bool,
+    /// Three or four octal digits, taken from the modes of new files and folders.
+    pub umask: Option<String>,
+    /// What clients may run over SSH.
+    pub commands: Vec<Program>,
+    /// Whether uploads, downloads and commands enter the cluster's history.
+    pub file_events: bool,
+    /// After SIGTERM or `cluster drain` transfers that run may go on for so long; then they are cut. At most an hour.
+    pub drain_seconds: u32,
+}
+
+/// Sources whose connections come to nothing are refused for a while, as with OpenSSH's `PerSourcePenalties`. Seconds.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct PenaltiesSection {
+    pub auth_failed_seconds: u64,
+    pub no_auth_seconds: u64,
+    pub grace_seconds: u64,
+    pub crash_seconds: u64,
+    /// A source is refused once its penalties come to this much.
+    pub min_seconds: u64,
+    pub max_seconds: u64,
+    /// Sources that are remembered; 0 turns penalties off.
+    pub sources: usize,
+    /// Addresses or CIDR ranges that are never refused.
+    pub exempt: Vec<String>,
+}
+
+impl Default for SftpSection {
+    fn default() -> Self {
+        let (limits, core) = (Limits::default(), CoreConfig::default());
+        SftpSection {
+            listen: Vec::new(),
+            trusted_proxies: Vec::new(),
+            algorithms: Algorithms::default(),
+            login_grace_seconds: limits.login_grace.as_secs(),
+            idle_timeout: (limits.idle.as_secs() / 60) as u32,
+            max_connections: limits.connections,
+            startups_begin: limits.startups_begin,
+            startups_percent: limits.startups_percent,
+            startups_full: limits.startups_full,
+            startups_per_source: limits.startups_per_source,
+            penalties: PenaltiesSection::default(),
+            durability: core.durability,
+            setstat_mode: 0,
+            create_missing_folders: core.create_missing_folders,
+            umask: None,
+            commands: limits.commands,
+            file_events: core.file_events,
+            upload_mode: 2,
+            keep_hours: (core.keep.as_secs() / 3_600) as u32,
+            drain_seconds: limits.drain.as_secs() as u32,
+        }
+    }
+}
+
+impl Default for PenaltiesSection {
+    fn default() -> Self {
+        let rules = PenaltyRules::default();
+        PenaltiesSection {
+            auth_failed_seconds: rules.auth_failed.as_secs(),
+            no_auth_seconds: rules.no_auth.as_secs(),
+            grace_seconds: rules.grace.as_secs(),
+            crash_seconds: rules.crashed.as_secs(),
+            min_seconds: rules.least.as_secs(),
+            max_seconds: rules.most.as_secs(),
+            sources: rules.sources,
+            exempt: PenaltyRules::LOOPBACK.map(str::to_owned).into(),
+        }
+    }
+}
+
+impl SftpSection {
+    pub fn core(&self) -> CoreConfig {
+        CoreConfig {
+            durability: self.durability,
+            in_place: self.upload_mode == 0,
+            keep: Duration::from_hours(if self.upload_mode == 2 { self.keep_hours.into() } else { 0 }),
+            ignore_attributes: self.setstat_mode == 1,
+            create_missing_folders: self.create_missing_folders,
+            file_events: self.file_events,
+            ..CoreConfig::default()
+        }
+    }
+
+    pub fn umask(&self) -> Option<u32> {
+        u32::from_str_radix(self.umask.as_ref()?, 8).ok().filter(|mask| *mask <= 0o077)
+    }
+
+    pub fn trusted_proxies(&self) -> Result<Vec<Cidr>> {
+        ranges(&self.trusted_proxies).context("sftp.trusted_proxies")
+    }
+
+    pub fn limits(&self) -> Result<Limits> {
+        Ok(Limits {
+            login_grace: Duration::from_secs(self.login_grace_seconds),
+            connections: self.max_connections,
+            idle: Duration::from_secs(u64::from(self.idle_timeout) * 60),
+            startups_begin: self.startups_begin,
+            startups_percent: self.startups_percent,
+            startups_full: self.startups_full,
+            startups_per_source: self.startups_per_source,
+            penalties: self.penalties.rules()?,
+            drain: Duration::from_secs(self.drain_seconds.into()),
+            commands: self.commands.clone(),
+            ..Limits::default()
+        })
+    }
+}
+
+impl PenaltiesSection {
+    fn rules(&self) -> Result<PenaltyRules> {
+        Ok(PenaltyRules {
+            auth_failed: Duration::from_secs(self.auth_failed_seconds),
+            no_auth: Duration::from_secs(self.no_auth_seconds),
+            grace: Duration::from_secs(self.grace_seconds),
+            crashed: Duration::from_secs(self.crash_seconds),
+            least: Duration::from_secs(self.min_seconds),
+            most: Duration::from_secs(self.max_seconds),
+            sources: self.sources,
+            exempt: ranges(&self.exempt).context("sftp.penalties.exempt")?,
+        })
+    }
+}
+
+fn ranges(texts: &[String]) -> Result<Vec<Cidr>> {
+    texts.iter().map(|text| Ok(text.parse()?)).collect()
+}

@@ -1,0 +1,81 @@
+//! Calls the operator's hook, a program or a URL, with what SFTPGo would tell it.
+
+mod facts;
+mod program;
+mod url;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use flotilla_session::StoragePaths;
+use flotilla_session::actions::{Actions, Call, Hook};
+use tokio::sync::Semaphore;
+
+use crate::config::ActionsSection;
+use facts::Facts;
+
+/// Calls that clients wait for, at one time. The wait for a place counts towards the timeout.
+const AT_ONCE: usize = 128;
+/// Before further attempts of an owed action that has not reached the hook.
+const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
+
+#[derive(Debug)]
+struct Caller {
+    program: String,
+    url: Option<url::Endpoint>,
+    paths: StoragePaths,
+    timeout: Duration,
+    places: Semaphore,
+}
+
+/// Context of an error after which the hook is known not to have acted.
+#[derive(Debug)]
+struct Unreached;
+
+impl std::fmt::Display for Unreached {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the hook was not reached")
+    }
+}
+
+pub fn actions(section: &ActionsSection, paths: &StoragePaths) -> Result<Option<Arc<Actions>>> {
+    if section.execute_on.is_empty() {
+        return Ok(None);
+    }
+    let caller = Caller {
+        program: section.hook.clone(),
+        url: section.url().map(|url| url::Endpoint::new(url, section.secret_file.as_deref())).transpose()?,
+        paths: paths.clone(),
+        timeout: Duration::from_secs(section.timeout_seconds),
+        places: Semaphore::new(AT_ONCE),
+    };
+    Ok(Some(Actions::new(Box::new(caller), section.execute_on.clone(), section.execute_sync.clone())))
+}
+
+impl Caller {
+    async fn attempt(&self, call: &Call<'_>) -> Result<()> {
+        let _place = self.places.acquire_many(call.id.is_none().into()).await?;
+        let facts = Facts::of(call, &self.paths);
+        match &self.url {
+            Some(url) => url.post(&facts).await,
+            None => program::run(&self.program, &facts).await,
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Hook for Caller {
+    async fn run(&self, call: &Call<'_>) -> Result<(), String> {
+        let mut pauses = PAUSES.into_iter();
+        loop {
+            let called = tokio::time::timeout(self.timeout, self.attempt(call)).await;
+            match (called.unwrap_or_else(|_| Err(anyhow!("the hook took over {:?}", self.timeout))), pauses.next()) {
+                (Err(error), Some(pause)) if call.id.is_some() && error.is::<Unreached>() => {
+                    tokio::time::sleep(pause).await
+                }
+                (called, _) => return called.map_err(|error| format!("{error:#}")),
+            }
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! A program as the hook. It gets no arguments and no shell, so a file's name stays text.
+
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::process::{Child, Command};
+
+use super::{Facts, Unreached};
+
+pub(super) async fn run(program: &str, facts: &Facts) -> Result<()> {
+    let mut command = Command::new(program);
+    command.env_clear().env("PATH", "/usr/local/bin:/usr/bin:/bin");
+    command.envs(facts.variables("SFTPGO")).envs(facts.variables("FLOTILLA"));
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    let mut group = Group(command.spawn().with_context(|| program.to_owned()).context(Unreached)?);
+    let status = group.0.wait().await?;
+    ensure!(status.success(), "{program} ended with {status}");
+    Ok(())
+}
+
+/// A hook that is given up goes with all that it has started.
+struct Group(Child);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            let _ = kill_process_group(leader, Signal::KILL);
+        }
+    }
+}

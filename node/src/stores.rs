@@ -1,0 +1,157 @@
+//! Opens storages on S3, Swift and Tahoe-LAFS, and encrypts any. Each error begins with the key that is wrong, and a colon.
+
+mod filesystem;
+mod of_users;
+mod reach;
+mod sftpgo_secret;
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use flotilla_stores::*;
+use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
+
+use crate::config::{StorageSection, StoresSection, secret_file};
+pub use of_users::UsersStores;
+
+pub struct Stores {
+    section: StoresSection,
+    memory: Arc<Memory>,
+    /// Made at the first use: a node without stores needs no CA certificates.
+    clients: OnceLock<std::io::Result<Clients>>,
+}
+
+struct Clients {
+    /// For what the node's configuration names.
+    anywhere: Http,
+    of_users: Http,
+}
+
+impl Stores {
+    pub fn new(section: &StoresSection) -> Self {
+        Stores {
+            section: section.clone(),
+            memory: Memory::new((section.memory_mib as usize) << 20),
+            clients: OnceLock::new(),
+        }
+    }
+
+    fn clients(&self) -> Result<&Clients, String> {
+        let make = || {
+            Ok(Clients {
+                anywhere: Http::new(|_| true)?,
+                of_users: Http::new(reach::rule(&self.section.allowed_addresses))?,
+            })
+        };
+        self.clients
+            .get_or_init(make)
+            .as_ref()
+            .map_err(|error| format!("endpoint: it needs the system's CA certificates: {error}"))
+    }
+
+    /// One that cannot be used is refused, as one that vanishes later is, and tried again: a share may come later than its nodes.
+    pub fn folders(&self, sections: &[StorageSection], umask: Option<u32>) -> Result<Vec<Arc<dyn Storage>>, String> {
+        let folder = |section: &StorageSection| {
+            let open = |counted| {
+                LocalStorage::begin(&section.name, &section.path, LocalOptions { umask, counted, ..Default::default() })
+                    as _
+            };
+            Ok(Encrypted::open(passphrase_of(section)?, &self.memory, open))
+        };
+        each(sections, StorageSection::is_folder, folder)
+    }
+
+    /// Those that are no folders. Nothing is sent yet.
+    pub fn configured(&self, sections: &[StorageSection]) -> Result<Vec<Arc<dyn Storage>>, String> {
+        if let Some(through) = &self.section.pass_through {
+            let swift =
+                Swift::new(through.swift.clone(), "", self.clients()?.anywhere.clone()).map_err(within("swift"));
+            swift.and(part_size(through.upload_part_size)).map_err(within("stores.pass_through"))?;
+        }
+        each(sections, |_| true, passphrase_of)?;
+        each(sections, |section| !section.is_folder(), |section| self.of_section(section))
+    }
+
+    fn of_section(&self, section: &StorageSection) -> Result<Arc<dyn Storage>, String> {
+        let secret = section.secret_file.as_deref().map(secret_in).transpose();
+        let secret = secret.map_err(|why| format!("secret_file: {why}"))?.unwrap_or_default();
+        let (secret, http) = (secret.as_str(), &self.clients()?.anywhere);
+        let store: Box<dyn Store> = match (&section.s3, &section.swift, &section.tahoe) {
+            (Some(s3), None, None) => {
+                let secrets = S3Secrets { access_secret: secret.to_owned(), ..S3Secrets::default() };
+                Box::new(S3::new(s3.clone(), &secrets, http.clone(), http).map_err(within("s3"))?)
+            }
+            (None, Some(swift), None) => {
+                Box::new(Swift::new(swift.clone(), secret, http.clone()).map_err(within("swift"))?)
+            }
+            (None, None, Some(tahoe)) => Box::new(Tahoe::new(tahoe, secret, http.clone()).map_err(within("tahoe"))?),
+            _ => return Err("name: give it only one of s3, swift and tahoe".into()),
+        };
+        let prefix = section.key_prefix.as_deref().unwrap_or_default();
+        self.storage(&section.name, store, prefix, section.upload_part_size, passphrase_of(section)?)
+    }
+
+    fn storage(
+        &self,
+        name: &str,
+        store: Box<dyn Store>,
+        prefix: &str,
+        part_mib: Option<u64>,
+        passphrase: Option<Passphrase>,
+    ) -> Result<Arc<dyn Storage>, String> {
+        let options = Options {
+            prefix: key_prefix(prefix)?.to_owned(),
+            part_size: part_size(part_mib)?,
+            late: self.section.late_seconds.map(|seconds| Duration::from_secs(seconds.into())),
+            rename_folders: self.section.rename_folders,
+            counted: Default::default(),
+        };
+        let open =
+            |counted| ObjectStorage::new(name, store, Options { counted, ..options }, Arc::clone(&self.memory)) as _;
+        Ok(Encrypted::open(passphrase, &self.memory, open))
+    }
+}
+
+fn each<T>(
+    sections: &[StorageSection],
+    is_meant: impl Fn(&StorageSection) -> bool,
+    make: impl Fn(&StorageSection) -> Result<T, String>,
+) -> Result<Vec<T>, String> {
+    let meant = sections.iter().enumerate().filter(|(_, section)| is_meant(section));
+    meant.map(|(number, section)| make(section).map_err(within(&format!("storage[{number}]")))).collect()
+}
+
+/// Without what editors put around it.
+fn secret_in(file: &Path) -> Result<String, String> {
+    let text = secret_file::read("it", file).map_err(|error| format!("{error:#}"))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+}
+
+pub fn passphrase_in(file: &Path) -> Result<Passphrase, String> {
+    Passphrase::new(&secret_in(file)?)
+}
+
+fn passphrase_of(section: &StorageSection) -> Result<Option<Passphrase>, String> {
+    section.passphrase_file.as_deref().map(passphrase_in).transpose().map_err(|why| format!("passphrase_file: {why}"))
+}
+
+fn within(table: &str) -> impl Fn(String) -> String {
+    move |why| format!("{table}.{why}")
+}
+
+fn part_size(mib: Option<u64>) -> Result<u64, String> {
+    match mib {
+        None | Some(0) => Ok(8 << 20),
+        Some(mib @ 5..=2000) => Ok(mib << 20),
+        Some(_) => Err("upload_part_size: give 5 to 2000 MiB".into()),
+    }
+}
+
+fn key_prefix(text: &str) -> Result<&str, String> {
+    let text = text.trim_matches('/');
+    let is_plain = text.is_empty() || text.split('/').all(|name| !matches!(name, "" | "." | ".." | ".flotilla"));
+    is_plain
+        .then_some(text)
+        .ok_or("key_prefix: give names between single slashes, none of them . or .. or .flotilla".into())
+}

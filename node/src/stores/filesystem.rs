@@ -1,0 +1,181 @@
+//! A user's `filesystem`, in SFTPGo's shape. Its JSON is what the log holds sealed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flotilla_model::{Root, StorageName};
+use flotilla_stores::*;
+use flotilla_vfs::Storage;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{Stores, key_prefix, sftpgo_secret, within};
+
+/// SFTPGo's tuning. The node's memory budget and deadlines decide these.
+const IGNORED: [&str; 5] = [
+    "upload_concurrency",
+    "download_concurrency",
+    "download_part_size",
+    "upload_part_max_time",
+    "download_part_max_time",
+];
+
+const CRYPT: &str = "cryptconfig";
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Provider {
+    S3 = 1,
+    Swift = 100,
+    Tahoe = 101,
+}
+
+impl Provider {
+    fn table(self) -> &'static str {
+        match self {
+            Provider::S3 => "s3config",
+            Provider::Swift => "swiftconfig",
+            Provider::Tahoe => "tahoeconfig",
+        }
+    }
+
+    fn secrets(self) -> &'static [&'static str] {
+        match self {
+            Provider::S3 => &["access_secret", "session_token", "sse_customer_key"],
+            Provider::Swift => &["password"],
+            Provider::Tahoe => &["root_cap"],
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Filesystem {
+    provider: Provider,
+    settings: Map<String, Value>,
+    secrets: BTreeMap<String, String>,
+    /// Empty: files are stored as they are.
+    #[serde(default)]
+    passphrase: String,
+}
+
+#[derive(Deserialize)]
+struct Common {
+    #[serde(default)]
+    key_prefix: String,
+    upload_part_size: Option<u64>,
+    #[serde(flatten)]
+    of_the_kind: Value,
+}
+
+/// All users of one place get the same name, so they share accounts as on a folder. It gives no secret away.
+pub fn root_at(kind: &str, place: &[&str], path: &str) -> Result<Root, String> {
+    let place: Vec<&str> = place.iter().map(|part| part.trim().trim_end_matches('/')).collect();
+    let name = StorageName::parse(&format!("{kind}-{}", hex::encode(&Sha256::digest(place.join("\n"))[..12])));
+    name.and_then(|name| Root::new(name, path)).map_err(|error| format!("key_prefix: {}", error.reason))
+}
+
+fn typed<T: serde::de::DeserializeOwned>(settings: &Value) -> Result<T, String> {
+    serde_path_to_error::deserialize(settings).map_err(|error| error.to_string())
+}
+
+impl Filesystem {
+    pub fn read(said: &Value, before: Option<&Filesystem>) -> Result<Self, String> {
+        let provider =
+            [Provider::S3, Provider::Swift, Provider::Tahoe].into_iter().find(|one| said["provider"] == *one as u8);
+        let provider = provider.ok_or("provider: give 0 (local), 1 (S3), 100 (Swift) or 101 (Tahoe-LAFS)")?;
+        let (table, unset) = (provider.table(), [json!(null), json!(""), json!(0), json!(false)]);
+        let mut settings = said[table].as_object().cloned().ok_or(format!("{table}: give a JSON object"))?;
+        settings.retain(|name, value| !unset.contains(value) && !IGNORED.contains(&name.as_str()));
+        if settings.contains_key("skip_tls_verify") {
+            return Err(format!("{table}.skip_tls_verify: add the store's CA to the system's instead"));
+        }
+        let passphrase = sftpgo_secret::read(&said[CRYPT]["passphrase"])
+            .and_then(|said| {
+                said.or_else(|| before?.stored_passphrase()).ok_or("none is stored, so give it with the status Plain")
+            })
+            .map_err(|why| format!("{CRYPT}.passphrase: {why}"))?;
+        // A stored secret is never sent to another server.
+        let before = before.filter(|before| {
+            ["endpoint", "auth_url"].iter().all(|key| before.settings.get(*key) == settings.get(*key))
+        });
+        let mut secrets = BTreeMap::new();
+        for &name in provider.secrets() {
+            let stored = || before?.secrets.get(name).cloned();
+            let secret = sftpgo_secret::read(&settings.remove(name).unwrap_or_default())
+                .and_then(|said| {
+                    said.or_else(stored).ok_or("none is stored for this server, so give it with the status Plain")
+                })
+                .map_err(|why| format!("{table}.{name}: {why}"))?;
+            secrets.extend((!secret.is_empty()).then(|| (name.to_owned(), secret)));
+        }
+        Ok(Filesystem { provider, settings, secrets, passphrase })
+    }
+
+    fn stored_passphrase(&self) -> Option<String> {
+        Some(self.passphrase.clone()).filter(|passphrase| !passphrase.is_empty())
+    }
+
+    /// The files of a place could not be read after such a change.
+    pub fn check_passphrase(&self, before: &Filesystem, stores: &Stores) -> Result<(), String> {
+        let place =
+            |of: &Filesystem| Filesystem { passphrase: String::new(), ..of.clone() }.open(stores).map(|open| open.0);
+        if self.passphrase == before.passphrase || place(self) != place(before) {
+            return Ok(());
+        }
+        Err(format!(
+            "{CRYPT}.passphrase: it cannot be set, changed or left out in place: move the user to another key_prefix"
+        ))
+    }
+
+    pub fn shown(&self) -> Value {
+        let mut settings = self.settings.clone();
+        settings.extend(self.secrets.keys().map(|name| (name.clone(), json!({"status": "Redacted"}))));
+        let mut shown = json!({"provider": self.provider as u8, self.provider.table(): settings});
+        if !self.passphrase.is_empty() {
+            shown[CRYPT] = json!({"passphrase": {"status": "Redacted"}});
+        }
+        shown
+    }
+
+    pub fn open(&self, stores: &Stores) -> Result<(Root, Arc<dyn Storage>), String> {
+        let passphrase = self.stored_passphrase().as_deref().map(Passphrase::new).transpose();
+        let passphrase = passphrase.map_err(|why| format!("{CRYPT}.passphrase: {why}"))?;
+        let open = |common: Common| {
+            let (home, store) = self.store(&common.of_the_kind, key_prefix(&common.key_prefix)?, stores)?;
+            let storage = stores.storage(home.storage.as_str(), store, "", common.upload_part_size, passphrase)?;
+            Ok((home, storage))
+        };
+        typed(&json!(self.settings)).and_then(open).map_err(within(self.provider.table()))
+    }
+
+    fn store(&self, settings: &Value, path: &str, stores: &Stores) -> Result<(Root, Box<dyn Store>), String> {
+        let (clients, secret) = (stores.clients()?, |name: &str| self.secrets.get(name).cloned().unwrap_or_default());
+        let http = clients.of_users.clone();
+        // One file has two sizes, with and without the layer. So users who differ in that share no account.
+        let layer = if self.passphrase.is_empty() { "" } else { "-encrypted" };
+        let root_at = |kind: &str, place: &[&str], path| root_at(&[kind, layer].concat(), place, path);
+        Ok(match self.provider {
+            Provider::S3 => {
+                let s3: S3Settings = typed(settings)?;
+                let secrets = S3Secrets {
+                    access_secret: secret("access_secret"),
+                    session_token: secret("session_token"),
+                    sse_customer_key: secret("sse_customer_key"),
+                };
+                (
+                    root_at("s3", &[&s3.endpoint, &s3.bucket], path)?,
+                    Box::new(S3::new(s3, &secrets, http, &clients.anywhere)?),
+                )
+            }
+            Provider::Swift => {
+                let swift: SwiftSettings = typed(settings)?;
+                let home = root_at("swift", &[&swift.auth_url, &swift.region, swift.tenant()], path)?;
+                (home, Box::new(Swift::new(swift, &secret("password"), http)?))
+            }
+            Provider::Tahoe => {
+                let root = secret("root_cap");
+                (root_at("tahoe", &[&root], path)?, Box::new(Tahoe::new(&typed(settings)?, root.trim(), http)?))
+            }
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Users' own storages, as the API seals them and as sessions open them.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flotilla_api::{Described, Filesystems};
+use flotilla_model::{Root, SealedSecret, UserSpec};
+use flotilla_session::{Opener, Vouched};
+use flotilla_stores::{Swift, SwiftSettings};
+use flotilla_vfs::Storage;
+use serde_json::{Value, json};
+
+use super::Stores;
+use super::filesystem::{Filesystem, root_at};
+use crate::secrets::Keyring;
+
+const LONGEST: usize = 16 << 10;
+/// Begins the storage name of a user whose password Swift checks.
+const PASSED: &str = "passed";
+
+pub struct UsersStores {
+    pub stores: Stores,
+    pub keyring: Arc<Keyring>,
+    pub cluster_id: String,
+}
+
+impl std::fmt::Debug for UsersStores {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("UsersStores")
+    }
+}
+
+impl UsersStores {
+    fn unsealed(&self, secret: &SealedSecret) -> Result<Filesystem, String> {
+        let plain = self
+            .keyring
+            .open(&self.cluster_id, secret.sealed_as(), &secret.sealed)
+            .map_err(|error| error.to_string())?;
+        serde_json::from_slice(&plain).map_err(|_| format!("secret {} is of a newer version", secret.name))
+    }
+
+    fn sealed(&self, name: &str, filesystem: &Filesystem) -> Result<Vec<u8>, String> {
+        let plain = Some(json!(filesystem).to_string()).filter(|plain| plain.len() <= LONGEST);
+        let plain = plain.ok_or("provider: its settings are longer than 16 KiB")?;
+        self.keyring.seal(&self.cluster_id, name, plain.as_bytes()).map_err(|error| error.to_string())
+    }
+}
+
+impl Filesystems for UsersStores {
+    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String> {
+        let before = before.and_then(|secret| self.unsealed(secret).ok());
+        let now = Filesystem::read(said, before.as_ref())?;
+        let sealed = (before.as_ref() != Some(&now)).then(|| self.sealed(name, &now)).transpose()?;
+        let home = now.open(&self.stores)?.0;
+        before.map_or(Ok(()), |before| now.check_passphrase(&before, &self.stores))?;
+        Ok(Described { record: home, sealed })
+    }
+
+    fn show(&self, secret: &SealedSecret) -> Result<Value, String> {
+        Ok(self.unsealed(secret)?.shown())
+    }
+
+    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, String> {
+        self.sealed(secret.sealed_as(), &self.unsealed(secret)?)
+    }
+}
+
+#[async_trait]
+impl Opener for UsersStores {
+    fn open(&self, filesystem: &SealedSecret) -> Result<Arc<dyn Storage>, String> {
+        Ok(self.unsealed(filesystem)?.open(&self.stores)?.1)
+    }
+
+    fn checks_password(&self, home: Option<&Root>) -> bool {
+        let is_passed = |home: &Root| home.path().is_empty() && home.storage.as_str().split('-').next() == Some(PASSED);
+        self.stores.section.pass_through.is_some() && home.is_none_or(is_passed)
+    }
+
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, String> {
+        let Some(through) = &self.stores.section.pass_through else { return Ok(None) };
+        let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
+        let swift = Swift::new(settings, password, self.stores.clients()?.anywhere.clone())?;
+        let Some((url, username)) = swift.identify().await.map_err(|error| error.to_string())? else { return Ok(None) };
+        // A record's name holds no colon.
+        let username = flotilla_auth::name::username(&username.replace(':', "+")).map_err(|error| error.to_string())?;
+        // By the account alone: nodes may reach it through different proxies.
+        let home = root_at(PASSED, &[url.rsplit('/').next().unwrap_or_default()], "")?;
+        let storage =
+            self.stores.storage(home.storage.as_str(), Box::new(swift), "", through.upload_part_size, None)?;
+        let spec = UserSpec {
+            max_sessions: through.max_sessions,
+            quota_size: through.quota_size,
+            quota_files: through.quota_files,
+            description: "added at its first login through Swift".into(),
+            ..UserSpec::new(home)
+        };
+        Ok(Some(Vouched { username, spec, storage }))
+    }
+}

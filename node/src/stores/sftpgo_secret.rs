@@ -1,0 +1,35 @@
+//! A secret as SFTPGo's clients and dumps write it.
+
+use aws_lc_rs::{constant_time, hkdf};
+use base64::prelude::*;
+use poly1305::{Poly1305, universal_hash::KeyInit};
+use salsa20::XSalsa20;
+use salsa20::cipher::{KeyIvInit, StreamCipher};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+/// `None`: the stored one is meant. Empty: there is none.
+pub fn read(said: &Value) -> Result<Option<String>, &'static str> {
+    let [status, payload, key, data] =
+        ["status", "payload", "key", "additional_data"].map(|name| said[name].as_str().unwrap_or_default());
+    match status {
+        "" | "Plain" => Ok(Some(said.as_str().unwrap_or(payload).to_owned())),
+        "Redacted" | "Secretbox" if key.is_empty() => Ok(None),
+        "Secretbox" if said["mode"] != 1 => open(payload, key, data.as_bytes()).map(Some).ok_or("it is damaged"),
+        _ => Err("it needs SFTPGo's master key or key service, so give it with the status Plain"),
+    }
+}
+
+/// Without a master key, a dump holds all that its NaCl box is opened with.
+fn open(payload: &str, seed: &str, data: &[u8]) -> Option<String> {
+    let (sealed, seed, mut key) = (BASE64_STANDARD.decode(payload).ok()?, hex::decode(seed).ok()?, [0; 32]);
+    let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, &seed).extract(&Sha256::digest([&seed, data, &seed].concat()));
+    secret.expand(&[data], hkdf::HKDF_SHA256).ok()?.fill(&mut key).ok()?;
+    let (nonce, tag, text) = (sealed.get(..24)?, sealed.get(24..40)?, sealed.get(40..)?);
+    // The stream's first 32 bytes are the key of the tag.
+    let mut plain = [&[0; 32], text].concat();
+    XSalsa20::new_from_slices(&key, nonce).ok()?.apply_keystream(&mut plain);
+    constant_time::verify_slices_are_equal(&Poly1305::new_from_slice(&plain[..32]).ok()?.compute_unpadded(text), tag)
+        .ok()?;
+    String::from_utf8(plain.split_off(32)).ok()
+}

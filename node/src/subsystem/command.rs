@@ -1,0 +1,102 @@
+//! `flotilla subsystem`, as sshd starts it.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, SocketAddr};
+use std::os::fd::AsFd;
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use super::Hello;
+use crate::config::SubsystemSection;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+
+#[derive(clap::Args)]
+pub struct SubsystemArgs {
+    /// The folder whose flotilla.toml names `subsystem.socket`. Where the user cannot read it, the default socket is used.
+    #[arg(short, long, default_value = "/etc/flotilla")]
+    config_dir: PathBuf,
+    /// Writes its messages to the journal too. sshd shows nobody a subsystem's standard error.
+    #[arg(short = 'j', long)]
+    log_to_journald: bool,
+    /// A user with a record gets that record's home. Without this, a record with another home than the system's is refused.
+    #[arg(short, long)]
+    preserve_home: bool,
+    /// Homes are DIR/USERNAME, not the system's. It must be the node's `subsystem.base_home_dir`.
+    #[arg(short = 'd', long, value_name = "DIR")]
+    base_home_dir: Option<PathBuf>,
+    /// Also tells when a session begins and ends.
+    #[arg(short = 'v', long)]
+    log_verbose: bool,
+}
+
+pub fn run(arguments: &SubsystemArgs) -> Result<()> {
+    relay(arguments).inspect_err(|error| arguments.journal(3, &format!("{error:#}")))
+}
+
+fn relay(arguments: &SubsystemArgs) -> Result<()> {
+    let path = arguments.socket().unwrap_or_else(|| SubsystemSection::default().socket);
+    let connected = UnixStream::connect(&path);
+    let mut socket = connected.with_context(|| format!("no node with a [subsystem] section at {}", path.display()))?;
+    let base_home_dir = arguments.base_home_dir.clone();
+    let hello = Hello { remote: client(), preserve_home: arguments.preserve_home, base_home_dir };
+    socket.write_all(format!("{}\n", serde_json::to_string(&hello)?).as_bytes())?;
+    let (mut answers, mut refusal) = (BufReader::new(socket.try_clone()?), String::new());
+    socket.set_read_timeout(Some(ANSWER_WITHIN))?;
+    answers.read_line(&mut refusal).context("the node does not answer")?;
+    ensure!(refusal == "\n", "the node has refused: {}", refusal.trim_end());
+    socket.set_read_timeout(None)?;
+    arguments.verbose("the session begins");
+    std::thread::spawn(move || {
+        let _ = carry(io::stdin(), &socket);
+        socket.shutdown(Shutdown::Write)
+    });
+    // `Stdout` would hold back what does not end a line.
+    carry(answers, File::from(io::stdout().as_fd().try_clone_to_owned()?))?;
+    arguments.verbose("the session has ended");
+    Ok(())
+}
+
+/// Not `io::copy`, whose `splice` keeps a pipe locked while it waits for the socket.
+fn carry(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
+    let mut buffer = vec![0; 256 << 10];
+    loop {
+        match from.read(&mut buffer)? {
+            0 => return Ok(()),
+            length => to.write_all(&buffer[..length])?,
+        }
+    }
+}
+
+fn client() -> Option<SocketAddr> {
+    let connection = std::env::var("SSH_CONNECTION").ok()?;
+    let mut words = connection.split(' ');
+    Some(SocketAddr::new(words.next()?.parse().ok()?, words.next()?.parse().ok()?))
+}
+
+impl SubsystemArgs {
+    fn socket(&self) -> Option<PathBuf> {
+        let file: toml::Table = std::fs::read_to_string(self.config_dir.join("flotilla.toml")).ok()?.parse().ok()?;
+        Some(file.get("subsystem")?.get("socket")?.as_str()?.into())
+    }
+
+    fn verbose(&self, text: &str) {
+        if self.log_verbose {
+            let _ = writeln!(io::stderr(), "flotilla: {text}");
+            self.journal(6, text);
+        }
+    }
+
+    fn journal(&self, priority: u8, text: &str) {
+        if self.log_to_journald {
+            let entry =
+                format!("PRIORITY={priority}\nSYSLOG_IDENTIFIER=flotilla\nMESSAGE={}\n", text.replace('\n', " "));
+            let _ = UnixDatagram::unbound()
+                .and_then(|socket| socket.send_to(entry.as_bytes(), "/run/systemd/journal/socket"));
+        }
+    }
+}

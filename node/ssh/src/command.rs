@@ -1,0 +1,104 @@
+//! The few commands that clients run over SSH. They work on the session's files, and no shell or process is involved.
+
+mod df;
+mod scp;
+mod sum;
+
+use std::io;
+use std::sync::Arc;
+
+use flotilla_session::{Failure, Session, VPath, Via};
+use tokio::io::{AsyncWriteExt, BufReader, DuplexStream};
+use tokio_util::sync::CancellationToken;
+
+const MAX_LINE: usize = 16 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Program {
+    Scp,
+    Md5sum,
+    Sha1sum,
+    Sha224sum,
+    Sha256sum,
+    Sha384sum,
+    Sha512sum,
+    Cd,
+    Pwd,
+    Df,
+}
+
+impl Program {
+    pub const ALL: [Program; 10] = {
+        use Program::*;
+        [Scp, Md5sum, Sha1sum, Sha224sum, Sha256sum, Sha384sum, Sha512sum, Cd, Pwd, Df]
+    };
+
+    fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+pub(crate) struct Command {
+    program: Program,
+    /// The letters of all options.
+    options: Vec<u8>,
+    paths: Vec<Vec<u8>>,
+}
+
+/// A command's ends of its channel.
+pub(crate) struct Streams {
+    pub input: BufReader<DuplexStream>,
+    pub output: DuplexStream,
+    /// The client has closed the channel.
+    pub gone: CancellationToken,
+}
+
+impl Command {
+    /// Takes words as a shell quotes them. `None`: it is none of the `allowed` programs.
+    pub fn parse(line: &[u8], allowed: &[Program]) -> Option<Command> {
+        let mut words = shlex::bytes::split(Some(line).filter(|line| line.len() <= MAX_LINE)?)?.into_iter().peekable();
+        let name = words.next()?;
+        let program = *allowed.iter().find(|program| program.name().as_bytes() == name)?;
+        let mut options = Vec::new();
+        while let Some(word) = words.next_if(|word| word.len() > 1 && word[0] == b'-').filter(|word| word != b"--") {
+            options.extend(&word[1..]);
+        }
+        let at_home =
+            |word: Vec<u8>| if word == b"~" || word.starts_with(b"~/") { [b"/", &word[1..]].concat() } else { word };
+        let paths: Vec<Vec<u8>> = words.map(at_home).collect();
+        // `cd DIR && more` must not seem to have worked.
+        let is_more = matches!((program, paths.len()), (Program::Cd, 2..) | (Program::Pwd, 1..));
+        (!is_more).then_some(Command { program, options, paths })
+    }
+
+    /// An error is the text for standard error. It is empty where the client has been told already.
+    pub async fn run(self, session: Arc<Session>, mut streams: Streams) -> Result<(), String> {
+        let name = self.program.name();
+        let printed = match self.program {
+            Program::Scp => return Via::Scp.scope(scp::run(&self, &session, streams)).await,
+            Program::Cd => Ok(Vec::new()),
+            Program::Pwd => Ok(b"/\n".to_vec()),
+            Program::Df => df::run(&self, &session).await,
+            _ => sum::run(&self, &session, &mut streams).await,
+        };
+        let path = self.paths.first().and_then(|path| VPath::parse(path).ok());
+        session.tell_ssh_command(&name, path.as_ref(), printed.is_ok()).await;
+        let written = async { streams.output.write_all(&printed?).await };
+        written.await.map_err(|error| format!("{name}: {error}\n"))
+    }
+
+    fn only_options(&self, known: &[u8]) -> io::Result<()> {
+        match self.options.iter().find(|letter| !known.contains(letter)) {
+            Some(letter) => Err(io::Error::other(format!("option -{} is not supported", letter.escape_ascii()))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// One line, which begins as the system's own messages do: scripts look for "No such file".
+fn about(path: &[u8], failure: &Failure) -> io::Error {
+    let mut text = failure.to_string();
+    text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+    io::Error::other(format!("{}: {text}", String::from_utf8_lossy(path)).replace(char::is_control, "?"))
+}

@@ -1,0 +1,91 @@
+//! SCP's own protocol: lines that announce times, files and folders, each answered with a byte. 0 is "go on", 1 and 2 bring a text.
+
+mod sink;
+mod source;
+
+use std::io;
+
+use flotilla_session::{Failure, Session};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+
+use super::{Command, Streams, about};
+
+const MAX_LINE: u64 = 8 << 10;
+const MAX_DEPTH: usize = 64;
+
+/// An `io::Error` ends the command. A `Failure` concerns one file, and the others go on.
+struct Scp<'a> {
+    session: &'a Session,
+    streams: Streams,
+    is_recursive: bool,
+    preserves: bool,
+    has_failed: bool,
+}
+
+pub(super) async fn run(command: &Command, session: &Session, streams: Streams) -> Result<(), String> {
+    let has = |letter| command.options.contains(&letter);
+    let mut scp = Scp { session, streams, is_recursive: has(b'r'), preserves: has(b'p'), has_failed: false };
+    let served = async {
+        command.only_options(b"tfrpdvq")?;
+        let slot = scp.streams.gone.run_until_cancelled(session.open_channel()).await;
+        slot.ok_or(io::ErrorKind::BrokenPipe)?.map_err(io::Error::other)?;
+        let served = match (has(b't'), has(b'f'), &command.paths[..]) {
+            (true, false, [target]) => scp.receive(target, has(b'd')).await,
+            (false, true, paths @ [_, ..]) => scp.send_all(paths).await,
+            _ => Err(io::Error::other("give -t and one target, or -f and files")),
+        };
+        session.end_channel();
+        session.close_channel();
+        served
+    };
+    if let Err(error) = served.await {
+        let _ = scp.complain(error).await;
+    }
+    if scp.has_failed { Err(String::new()) } else { Ok(()) }
+}
+
+impl Scp<'_> {
+    /// Without its end. `None`: the client has sent all.
+    async fn line(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let mut line = Vec::new();
+        (&mut self.streams.input).take(MAX_LINE).read_until(b'\n', &mut line).await?;
+        match line.pop() {
+            None => Ok(None),
+            Some(b'\n') => Ok(Some(line)),
+            Some(_) => Err(broken("a line without an end")),
+        }
+    }
+
+    /// Whether the client says "go on".
+    async fn is_acknowledged(&mut self) -> io::Result<bool> {
+        match self.streams.input.read_u8().await? {
+            0 => Ok(true),
+            1 => {
+                self.has_failed = true;
+                self.line().await.map(|_| false)
+            }
+            _ => Err(io::Error::other("the client has given up")),
+        }
+    }
+
+    async fn answer(&mut self, path: &[u8], outcome: Result<(), Failure>) -> io::Result<()> {
+        match outcome {
+            Ok(()) => self.streams.output.write_u8(0).await,
+            Err(failure @ Failure::SessionOver(_)) => Err(about(path, &failure)),
+            Err(failure) => self.complain(about(path, &failure)).await,
+        }
+    }
+
+    async fn complain(&mut self, error: io::Error) -> io::Result<()> {
+        self.has_failed = true;
+        self.streams.output.write_all(format!("\x01scp: {error}\n").as_bytes()).await
+    }
+}
+
+fn broken(what: &str) -> io::Error {
+    io::Error::other(format!("protocol error: {what}"))
+}
+
+fn join(folder: &[u8], name: &[u8]) -> Vec<u8> {
+    [folder.strip_suffix(b"/").unwrap_or(folder), b"/", name].concat()
+}

@@ -1,0 +1,129 @@
+//! `scp -t`: takes files from the client.
+
+use std::io;
+
+use bytes::BytesMut;
+use flotilla_session::{Failure, Files, OpenFile, OpenFlags, SetStat};
+use tokio::io::AsyncReadExt;
+
+use super::{MAX_DEPTH, Scp, about, broken, join};
+
+const AT_ONCE: u64 = 256 << 10;
+
+/// A file or folder that the client announces.
+struct Announced {
+    path: Vec<u8>,
+    mode: u32,
+    size: u64,
+    /// Set at its end.
+    attributes: SetStat,
+}
+
+impl Scp<'_> {
+    pub(super) async fn receive(&mut self, target: &[u8], must_be_folder: bool) -> io::Result<()> {
+        let is_folder = must_be_folder || target.ends_with(b"/") || self.session.takes_files(target).await;
+        self.answer(target, Ok(())).await?;
+        let (mut folders, mut times) = (Vec::<Announced>::new(), None);
+        while let Some(line) = self.line().await? {
+            match line.split_first() {
+                Some((b'T', rest)) => {
+                    times = Some(parse_times(rest).ok_or_else(|| broken("bad times"))?);
+                    self.answer(target, Ok(())).await?;
+                }
+                Some((kind @ (b'C' | b'D'), rest)) => {
+                    let (mode, size, name) = parse_entry(rest).ok_or_else(|| broken("bad mode, size or name"))?;
+                    let folder = folders.last().map(|folder| &folder.path[..]).or(is_folder.then_some(target));
+                    let path = folder.map_or_else(|| target.to_vec(), |folder| join(folder, name));
+                    let attributes =
+                        SetStat { mode: self.preserves.then_some(mode), times: times.take(), ..SetStat::default() };
+                    let entry = Announced { path, mode, size, attributes };
+                    match kind {
+                        b'C' => self.take_file(entry).await?,
+                        _ => self.enter(entry, &mut folders).await?,
+                    }
+                }
+                Some((b'E', _)) => {
+                    let Some(folder) = folders.pop() else { return self.answer(target, Ok(())).await };
+                    self.answer(&folder.path, self.session.set_stat(&folder.path, folder.attributes).await).await?;
+                }
+                Some((1, _)) => self.has_failed = true,
+                _ => return Err(broken("an unknown line")),
+            }
+        }
+        Ok(())
+    }
+
+    async fn enter(&mut self, folder: Announced, folders: &mut Vec<Announced>) -> io::Result<()> {
+        if !self.is_recursive || folders.len() >= MAX_DEPTH {
+            return Err(broken("a folder without -r, or too deep"));
+        }
+        let made = match self.session.takes_files(&folder.path).await {
+            true => Ok(()),
+            false => {
+                self.session
+                    .make_dir(&folder.path, SetStat { mode: Some(folder.mode | 0o700), ..SetStat::default() })
+                    .await
+            }
+        };
+        let path = folder.path.clone();
+        folders.extend(made.is_ok().then_some(folder));
+        self.answer(&path, made).await
+    }
+
+    /// The size is known, so a file that does not fit is refused before its data.
+    async fn take_file(&mut self, Announced { path, mode, size, attributes }: Announced) -> io::Result<()> {
+        let flags = OpenFlags { write: true, create: true, truncate: true, ..OpenFlags::default() };
+        let announced = SetStat { size: Some(size), mode: Some(mode), ..SetStat::default() };
+        let file = match self.session.open(&path, flags, announced).await {
+            Ok(file) => file,
+            Err(failure) => return self.answer(&path, Err(failure)).await,
+        };
+        let taken = self.take_data(&*file, &path, size).await;
+        if !matches!(taken, Ok(Ok(()))) {
+            file.abandon().await;
+            return self.answer(&path, taken?).await;
+        }
+        let dressed = file.set_stat(attributes).await;
+        self.answer(&path, file.close().await.and(dressed)).await
+    }
+
+    /// The client sends all of the data, whatever becomes of it.
+    async fn take_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), Failure>> {
+        self.answer(path, Ok(())).await?;
+        let (mut offset, mut written) = (0, Ok(()));
+        while offset < size {
+            let wanted = (size - offset).min(AT_ONCE);
+            let mut data = BytesMut::with_capacity(wanted as usize);
+            let length = (&mut self.streams.input).take(wanted).read_buf(&mut data).await? as u64;
+            match &written {
+                _ if length == 0 => return Err(broken("the data ends early")),
+                Ok(()) => written = file.write(offset, data.freeze()).await,
+                Err(failure @ Failure::SessionOver(_)) => return Err(about(path, failure)),
+                Err(_) => {}
+            }
+            offset += length;
+        }
+        if self.is_acknowledged().await? {
+            return Ok(written);
+        }
+        // A client that cannot read its file sends filler, which nobody may resume behind.
+        let _ = file.set_stat(SetStat { size: Some(0), ..SetStat::default() }).await;
+        Ok(Err(Failure::Invalid("the client could not send all of it".into())))
+    }
+}
+
+/// `MTIME 0 ATIME 0`, as access and modification time.
+fn parse_times(line: &[u8]) -> Option<(i64, i64)> {
+    let numbers: Vec<i64> =
+        str::from_utf8(line).ok()?.split(' ').map(|word| word.parse().ok()).collect::<Option<_>>()?;
+    if let [modified, _, accessed, _] = numbers[..] { Some((accessed, modified)) } else { None }
+}
+
+/// `MODE SIZE NAME`. The name stays in its folder.
+fn parse_entry(line: &[u8]) -> Option<(u32, u64, &[u8])> {
+    let mut words = line.splitn(3, |byte| *byte == b' ');
+    let mut number = |radix| u64::from_str_radix(str::from_utf8(words.next()?).ok()?, radix).ok();
+    let (mode, size) = ((number(8)? & 0o777) as u32, number(10)?);
+    let name = words.next().filter(|name| !matches!(*name, b"" | b"." | b"..") && !name.contains(&b'/'))?;
+    Some((mode, size, name))
+}

@@ -1,0 +1,129 @@
+//! `scp -f`: sends files to the client.
+
+use std::io;
+
+use flotilla_model::rights::fits;
+use flotilla_session::{Failure, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat, VPath};
+use flotilla_sftp::checksum::next_piece;
+use tokio::io::AsyncWriteExt;
+
+use super::{MAX_DEPTH, Scp, about, join};
+
+const ENTRIES_AT_ONCE: usize = 128;
+
+impl Scp<'_> {
+    pub(super) async fn send_all(&mut self, paths: &[Vec<u8>]) -> io::Result<()> {
+        self.is_acknowledged().await?;
+        for sent in paths {
+            let path = VPath::parse(sent).map_err(|failure| about(sent, &failure))?;
+            // Clients count on a shell for wildcards. The last name may have them.
+            let pattern = str::from_utf8(path.name()).ok().filter(|name| name.contains(['*', '?', '[']));
+            if let Some(pattern) = pattern
+                && self.session.lstat(sent).await.is_err()
+            {
+                let is_meant =
+                    |name: &[u8]| fits(pattern, name) && (pattern.starts_with('.') || !name.starts_with(b"."));
+                if self.send_entries(&path.parent().absolute(), &is_meant, &[]).await? > 0 {
+                    continue;
+                }
+            }
+            let name = if path.is_root() { self.session.owner().as_bytes() } else { path.name() };
+            self.send(sent, name, &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// `above`: the folders that it is sent in.
+    async fn send(&mut self, path: &[u8], name: &[u8], above: &[FileStat]) -> io::Result<()> {
+        let refusal = match self.session.stat(path).await {
+            _ if name.contains(&b'\n') => "a name with a line break cannot be sent",
+            Ok(found) if found.kind != FileKind::Directory => return self.send_file(path, name).await,
+            // A user may download without the right to list.
+            Err(_) => return self.send_file(path, name).await,
+            Ok(_) if !self.is_recursive => "not a regular file",
+            Ok(found) if above.len() >= MAX_DEPTH || above.iter().any(|one| one.inode == found.inode) => {
+                "too deep, or a link to a folder above"
+            }
+            Ok(found) => {
+                if self.announce('D', &FileStat { size: 0, ..found }, name).await? {
+                    Box::pin(self.send_entries(path, &|_| true, &[above, &[found]].concat())).await?;
+                    self.say(b"E").await?;
+                }
+                return Ok(());
+            }
+        };
+        self.answer(path, Err(Failure::Invalid(refusal.into()))).await
+    }
+
+    /// Returns how many were meant.
+    async fn send_entries(
+        &mut self,
+        folder: &[u8],
+        is_meant: &(dyn Fn(&[u8]) -> bool + Sync),
+        above: &[FileStat],
+    ) -> io::Result<usize> {
+        let mut listing = match self.session.open_dir(folder).await {
+            Ok(listing) => listing,
+            Err(failure) => return self.answer(folder, Err(failure)).await.map(|()| 0),
+        };
+        let mut meant = 0;
+        loop {
+            let entries = listing.next(ENTRIES_AT_ONCE).await.map_err(|failure| about(folder, &failure))?;
+            if entries.is_empty() {
+                return Ok(meant);
+            }
+            for entry in entries {
+                if is_meant(&entry.name) {
+                    meant += 1;
+                    self.send(&join(folder, &entry.name), &entry.name, above).await?;
+                }
+            }
+        }
+    }
+
+    async fn send_file(&mut self, path: &[u8], name: &[u8]) -> io::Result<()> {
+        let file =
+            match self.session.open(path, OpenFlags { read: true, ..OpenFlags::default() }, SetStat::default()).await {
+                Ok(file) => file,
+                Err(failure) => return self.answer(path, Err(failure)).await,
+            };
+        let sent = self.send_data(&*file, path, name).await;
+        match sent {
+            Ok(true) => _ = file.close().await,
+            _ => file.abandon().await,
+        }
+        sent.map(drop)
+    }
+
+    /// Whether the client has all of it.
+    async fn send_data(&mut self, file: &dyn OpenFile, path: &[u8], name: &[u8]) -> io::Result<bool> {
+        let found = file.stat().await.map_err(|failure| about(path, &failure))?;
+        if !self.announce('C', &found, name).await? {
+            return Ok(false);
+        }
+        let mut range = 0..found.size;
+        while let Ok(Some(data)) = next_piece(file, &mut range).await {
+            self.streams.output.write_all(&data).await?;
+        }
+        if !range.is_empty() {
+            // The client would take any text for data. It does notice the end of the stream.
+            self.streams.output.shutdown().await?;
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.answer(path, Ok(())).await?;
+        self.is_acknowledged().await
+    }
+
+    async fn announce(&mut self, kind: char, found: &FileStat, name: &[u8]) -> io::Result<bool> {
+        let times = format!("T{} 0 {} 0", found.mtime.0.max(0), found.atime.0.max(0));
+        if self.preserves && !self.say(times.as_bytes()).await? {
+            return Ok(false);
+        }
+        self.say(&[format!("{kind}{:04o} {} ", found.mode & 0o777, found.size).as_bytes(), name].concat()).await
+    }
+
+    async fn say(&mut self, line: &[u8]) -> io::Result<bool> {
+        self.streams.output.write_all(&[line, b"\n"].concat()).await?;
+        self.is_acknowledged().await
+    }
+}

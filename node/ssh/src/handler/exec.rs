@@ -1,0 +1,58 @@
+//! `exec`: runs one of our own commands as a task, with a bounded pipe each way.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use flotilla_sftp::Out;
+use russh::ChannelId;
+use russh::server::Session;
+use tokio::io::{AsyncReadExt, BufReader, DuplexStream, duplex};
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use super::channels::Stage;
+use super::outlet::Outlet;
+use super::running::Running;
+use super::{Ended, Handler};
+use crate::command::{Command, Streams};
+
+const PIPE: usize = 256 << 10;
+
+impl Handler {
+    pub(super) fn start_command(&mut self, id: ChannelId, line: &[u8], session: &mut Session) -> Result<(), Ended> {
+        let command = Command::parse(line, &self.peer.shared.config.limits.commands);
+        let (Some(command), Some(files), Some(Stage::Open(outlet))) =
+            (command, self.login.session(), self.channels.stages.get(&id))
+        else {
+            return self.refuse_command(id, session);
+        };
+        let (files, outlet, gone) = (Arc::clone(files), Arc::clone(outlet), CancellationToken::new());
+        let ((fed, input), (output, printed)) = (duplex(PIPE), duplex(PIPE));
+        let _ends = [outlet.reader(), gone.clone().drop_guard()];
+        self.channels
+            .stages
+            .insert(id, Stage::Running(Running { input: Some(fed), outlet: Arc::clone(&outlet), _ends }));
+        session.channel_success(id)?;
+        let streams = Streams { input: BufReader::new(input), output, gone };
+        let served = async move {
+            let (outcome, ()) = tokio::join!(command.run(files, streams), forward(printed, &outlet));
+            let status = u32::from(outcome.is_err());
+            if let Some(text) = outcome.err().filter(|text| !text.is_empty()) {
+                outlet.say(text).await;
+            }
+            outlet.end(status).await;
+        };
+        tokio::spawn(served.in_current_span());
+        Ok(())
+    }
+}
+
+async fn forward(mut printed: DuplexStream, outlet: &Outlet) {
+    let mut data = BytesMut::new();
+    loop {
+        data.reserve(PIPE / 2);
+        if !matches!(printed.read_buf(&mut data).await, Ok(1..)) || outlet.send(data.split().freeze()).await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! SFTP over a unix socket, for a client whom another SSH server has let in. Cuts and bandwidth hold as on our own connections.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use flotilla_session::{Files, Session};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::UnixStream;
+
+use crate::throttle::Throttle;
+
+/// Serves until the client leaves, is cut, or has rested for `idle` (zero: never).
+pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla_sftp::Config, idle: Duration) {
+    if session.open_channel().await.is_err() {
+        return;
+    }
+    let half = || Half { session, socket, throttle: Throttle::new() };
+    let ends = async {
+        tokio::select! {
+            _ = session.connection().gate().closed() => {}
+            () = rest(session, idle), if !idle.is_zero() => session.finish("idle for too long"),
+        }
+        let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
+        std::future::pending().await
+    };
+    tokio::select! {
+        _ = flotilla_sftp::serve_stream(Arc::clone(session) as Arc<dyn Files>, config, half(), half()) => {}
+        () = ends => {}
+    }
+    session.close_channel();
+}
+
+async fn rest(session: &Session, idle: Duration) {
+    while let Some(left) = idle.checked_sub(session.connection().rest()) {
+        tokio::time::sleep(left).await;
+    }
+}
+
+struct Half<'a> {
+    session: &'a Session,
+    socket: &'a UnixStream,
+    throttle: Throttle,
+}
+
+impl AsyncRead for Half<'_> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let rate = self.session.bandwidth().upload.saturating_mul(1_000);
+        let allowed = ready!(self.throttle.poll_allowed(cx, rate, buffer.remaining()));
+        let length = loop {
+            ready!(self.socket.poll_read_ready(cx))?;
+            match self.socket.try_read(buffer.initialize_unfilled_to(allowed)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                read => break read?,
+            }
+        };
+        buffer.advance(length);
+        self.throttle.spend(rate, length);
+        self.session.connection().note_received();
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Half<'_> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        let rate = self.session.bandwidth().download.saturating_mul(1_000);
+        let allowed = ready!(self.throttle.poll_allowed(cx, rate, data.len()));
+        loop {
+            ready!(self.socket.poll_write_ready(cx))?;
+            match self.session.connection().gate().write(|| self.socket.try_write(&data[..allowed])) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                written => return Poll::Ready(written.inspect(|length| self.throttle.spend(rate, *length))),
+            }
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}

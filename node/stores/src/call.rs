@@ -1,0 +1,267 @@
+//! A request to a store, repeated where that is safe, with the guard checked before each attempt.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, Stopped, VfsError, VfsResult};
+use http::{Method, Request, Response};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use tokio::time::{Instant, sleep};
+
+use crate::http::{Http, LONGEST_ANSWER, unsure};
+use crate::store::{Attributes, CHANGED, Draft, Object};
+
+/// Their pauses come to some 3 s.
+const ATTEMPTS: u32 = 7;
+/// No attempt begins later than this after the first.
+const REPEATED_FOR: Duration = Duration::from_secs(90);
+const IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const IN_PATHS: &AsciiSet = &IN_VALUES.remove(b'/');
+
+pub fn escaped(path: &str) -> String {
+    utf8_percent_encode(path, IN_PATHS).to_string()
+}
+
+#[async_trait]
+pub trait Server: Sync {
+    fn http(&self) -> &Http;
+    /// Adds the address and the credentials.
+    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>>;
+    /// May correct the status. `true`: the credentials had expired, and the next attempt gets new ones.
+    async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool>;
+}
+
+pub struct Call {
+    method: Method,
+    target: String,
+    headers: Vec<(String, String)>,
+    body: Bytes,
+    is_once: bool,
+    longest: usize,
+}
+
+impl Call {
+    pub fn new(method: Method, key: &str) -> Self {
+        let target = if key.is_empty() { String::new() } else { format!("/{}", escaped(key)) };
+        Call { method, target, headers: Vec::new(), body: Bytes::new(), is_once: false, longest: LONGEST_ANSWER }
+    }
+
+    pub fn query(mut self, name: &str, value: impl ToString) -> Self {
+        let joint = if self.target.contains('?') { '&' } else { '?' };
+        self.target += &format!("{joint}{name}={}", utf8_percent_encode(&value.to_string(), IN_VALUES));
+        self
+    }
+
+    pub fn query_unless_empty(self, name: &str, value: &str) -> Self {
+        if value.is_empty() { self } else { self.query(name, value) }
+    }
+
+    /// An empty one is left out.
+    pub fn header(mut self, name: &str, value: &str) -> Self {
+        self.headers.extend((!value.is_empty()).then(|| (name.to_owned(), value.to_owned())));
+        self
+    }
+
+    /// Adds what `Answer::object` reads.
+    pub fn describe(mut self, draft: &Draft, meta: &str) -> Self {
+        self.headers.extend_from_slice(&draft.attributes.foreign);
+        let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
+        self.header(&[meta, "flotilla"].concat(), &draft.stamp).header(&[meta, "mtime"].concat(), &time)
+    }
+
+    pub fn range(self, name: &str, range: &Range<u64>) -> Self {
+        self.header(name, &format!("bytes={}-{}", range.start, range.end - 1))
+    }
+
+    /// A longer answer is an error.
+    pub fn reading(self, range: &Range<u64>) -> Self {
+        Call { longest: ((range.end - range.start) as usize).max(1 << 16), ..self }.range("range", range)
+    }
+
+    pub fn body(self, body: impl Into<Bytes>) -> Self {
+        Call { body: body.into(), ..self }
+    }
+
+    /// It is not repeated once it may have had its effect.
+    pub fn once(self) -> Self {
+        Call { is_once: true, ..self }
+    }
+
+    pub fn at(&self, base: &str) -> VfsResult<Request<Bytes>> {
+        let has_path = self.target.starts_with('/') || base.matches('/').count() > 2;
+        let url = [base, if has_path { "" } else { "/" }, &self.target].concat();
+        let mut request = Request::builder().method(&self.method).uri(url).header("user-agent", "flotilla");
+        if [Method::PUT, Method::POST].contains(&self.method) {
+            request = request.header("content-length", self.body.len());
+        }
+        let request = self.headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+        request.body(self.body.clone()).map_err(|_| VfsError::Invalid("a setting of the store cannot be sent in HTTP"))
+    }
+
+    pub async fn send(self, server: &dyn Server, guard: &GuardRef) -> VfsResult<Answer> {
+        let (begun, mut attempts) = (Instant::now(), 0);
+        loop {
+            attempts += 1;
+            let mut outcome = self.attempt(server, guard).await?;
+            let is_renewed = match &mut outcome {
+                Ok(answer) => server.review(&self.method, answer).await? && attempts < 3,
+                Err(_) => false,
+            };
+            let (result, again) = match outcome.as_ref().map(|answer| answer.status) {
+                Ok(429 | 498) | Err(VfsError::StorageRefused(_)) => ("refused", true),
+                Ok(408 | 500 | 502..=504) | Err(_) => ("unknown", !self.is_once),
+                Ok(_) => ("answered", is_renewed),
+            };
+            metrics::counter!("flotilla_store_requests_total", "result" => result).increment(1);
+            if !again || attempts == ATTEMPTS || begun.elapsed() > REPEATED_FOR {
+                if result != "answered" {
+                    // Clients are not told why.
+                    let error = outcome.as_ref().map_or_else(ToString::to_string, Answer::said);
+                    tracing::warn!(sender = "storage", method = %self.method, attempts, error, "request to a store failed");
+                }
+                return outcome;
+            }
+            pause(attempts).await;
+        }
+    }
+
+    /// The outer error ends all attempts.
+    async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<Answer>> {
+        let request = server.address(self).await?;
+        guard.check()?;
+        // A change is awaited also after a cut, or it might arrive after its session has cleared up.
+        let check = || if self.method.is_safe() { guard.check() } else { guard.check_lease() };
+        match unless_stopped(check, server.http().send(request, self.longest)).await {
+            Err(stopped) if self.is_once => Err(unsure(stopped)),
+            answer => Ok(answer?.map(Answer::from)),
+        }
+    }
+
+    /// A range of the content that has this ETag.
+    pub async fn read(
+        self,
+        range: Range<u64>,
+        tag: Option<&str>,
+        server: &dyn Server,
+        guard: &GuardRef,
+    ) -> VfsResult<Bytes> {
+        let length = (range.end - range.start) as usize;
+        let answer = self.reading(&range).send(server, guard).await?;
+        let is_same =
+            |answer: &Answer| tag.is_none_or(|tag| tag.trim_matches('"') == answer.header("etag").trim_matches('"'));
+        answer
+            .unless(&[404, 416])?
+            .filter(is_same)
+            .map(|answer| answer.body)
+            .filter(|data| data.len() == length)
+            .ok_or(CHANGED)
+    }
+}
+
+pub async fn pause(attempts: u32) {
+    sleep(Duration::from_millis(rand::random_range(15..35) << attempts.min(6))).await;
+}
+
+pub async fn unless_stopped<T>(
+    check: impl Fn() -> Result<(), Stopped>,
+    work: impl Future<Output = T>,
+) -> Result<T, Stopped> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        match tokio::time::timeout(Duration::from_millis(200), &mut work).await {
+            Ok(done) => return Ok(done),
+            Err(_) => check()?,
+        }
+    }
+}
+
+pub struct Answer {
+    pub status: u16,
+    /// The store's own word for an error.
+    pub code: String,
+    headers: http::HeaderMap,
+    pub body: Bytes,
+}
+
+impl From<Response<Bytes>> for Answer {
+    fn from(answer: Response<Bytes>) -> Self {
+        let (head, body) = answer.into_parts();
+        Answer { status: head.status.as_u16(), code: String::new(), headers: head.headers, body }
+    }
+}
+
+impl Answer {
+    fn said(&self) -> String {
+        format!("the store answered {} {}", self.status, self.code).trim_end().to_owned()
+    }
+
+    pub fn ok(self) -> VfsResult<Answer> {
+        Err(match self.status {
+            200..300 => return Ok(self),
+            401 | 403 => VfsError::Denied,
+            404 => VfsError::NotFound,
+            413 | 507 => VfsError::NoSpace,
+            408 | 500 | 502.. => unsure(self.said()),
+            _ => VfsError::StorageRefused(self.said()),
+        })
+    }
+
+    /// As `ok`, but these statuses give `None`.
+    pub fn unless(self, statuses: &[u16]) -> VfsResult<Option<Answer>> {
+        if statuses.contains(&self.status) { Ok(None) } else { self.ok().map(Some) }
+    }
+
+    pub fn header(&self, name: &str) -> &str {
+        self.headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok()).unwrap_or_default()
+    }
+
+    pub fn size(&self) -> VfsResult<u64> {
+        self.header("content-length").parse().map_err(|_| unsure("the store does not tell the file's size"))
+    }
+
+    pub fn json<T: serde::de::DeserializeOwned>(&self) -> VfsResult<T> {
+        serde_json::from_slice(&self.body).map_err(|_| unsure("the store's answer is not the expected JSON"))
+    }
+
+    /// What a HEAD says, where the names of metadata begin with `meta`.
+    pub fn object(&self, key: &str, meta: &str) -> VfsResult<Object> {
+        let (size, tag, time) = (self.size()?, self.header("etag"), self.header("last-modified"));
+        let own = |name: &str| self.header(&[meta, name].concat());
+        let is_kept = |name: &&str| match name.strip_prefix(meta) {
+            // rclone's sum would be wrong for a new version.
+            Some(name) => !["flotilla", "mtime", "md5chksum"].contains(&name),
+            None => ["content-type", "content-encoding", "content-disposition", "cache-control"].contains(name),
+        };
+        let foreign = self.headers.keys().map(|name| name.as_str()).filter(is_kept);
+        Ok(Object {
+            key: key.to_owned(),
+            is_folder: size == 0 && is_folder_type(self.header("content-type")),
+            size,
+            modified: chrono::DateTime::parse_from_rfc2822(time).map_or(0, |time| time.timestamp()),
+            tag: tag.to_owned(),
+            stamp: match own("flotilla") {
+                "" => format!("{key} {tag} {time}"),
+                stamp => stamp.to_owned(),
+            },
+            attributes: Attributes {
+                time: own("mtime").parse::<f64>().ok().map(|time| time as i64),
+                no_write: false,
+                foreign: foreign.map(|name| (name.to_owned(), self.header(name).to_owned())).collect(),
+            },
+            ..Object::default()
+        })
+    }
+}
+
+pub fn is_folder_type(content_type: &str) -> bool {
+    ["application/directory", "application/x-directory", "httpd/unix-directory"]
+        .iter()
+        .any(|one| content_type.starts_with(one))
+}
+
+/// Of a time in UTC as listings write it.
+pub fn listed_time(text: &str) -> chrono::DateTime<chrono::Utc> {
+    chrono::NaiveDateTime::parse_and_remainder(text, "%FT%T%.f").unwrap_or_default().0.and_utc()
+}

@@ -1,0 +1,104 @@
+//! A layer that encrypts the content of files on any storage (`docs/protocol.md` 14). All sizes above it are those of the content.
+
+mod format;
+mod reader;
+mod root;
+mod runs;
+mod sizes;
+mod staged;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flotilla_vfs::*;
+
+use crate::memory::Memory;
+pub use format::Passphrase;
+use root::EncryptedRoot;
+
+#[derive(Clone)]
+pub struct Encrypted {
+    inner: Arc<dyn Storage>,
+    passphrase: Passphrase,
+    memory: Arc<Memory>,
+}
+
+impl Encrypted {
+    /// The storage that `open` gives, under the layer if there is a passphrase.
+    pub fn open(
+        passphrase: Option<Passphrase>,
+        memory: &Arc<Memory>,
+        open: impl FnOnce(Counted) -> Arc<dyn Storage>,
+    ) -> Arc<dyn Storage> {
+        let Some(passphrase) = passphrase else { return open(Counted::default()) };
+        Arc::new(Encrypted { inner: open(Counted(format::content_size)), passphrase, memory: Arc::clone(memory) })
+    }
+}
+
+#[async_trait]
+impl Storage for Encrypted {
+    fn name(&self) -> &str {
+        self.inner.name()
+    }
+
+    fn capability(&self) -> &Capability {
+        self.inner.capability()
+    }
+
+    fn anew(&self) -> Option<Arc<dyn Storage>> {
+        Some(Arc::new(Encrypted { inner: self.inner.anew()?, ..self.clone() }))
+    }
+
+    fn late(&self) -> Duration {
+        self.inner.late()
+    }
+
+    /// Nodes with different passphrases would store files that the others cannot read.
+    async fn read_marker(&self) -> VfsResult<Option<Marker>> {
+        let Some(marker) = self.inner.read_marker().await? else { return Ok(None) };
+        let why = match marker.storage_id.split_once(Marker::ENCRYPTED) {
+            Some((id, proof)) if proof == self.passphrase.proof(id) => {
+                return Ok(Some(Marker { storage_id: id.to_owned(), ..marker }));
+            }
+            Some(_) => "its files are encrypted with another passphrase than this node's",
+            None => "its files are not encrypted: take passphrase_file away, and move the users to a new storage",
+        };
+        Err(VfsError::StorageRefused(why.into()))
+    }
+
+    async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
+        let storage_id = [&marker.storage_id, Marker::ENCRYPTED, &self.passphrase.proof(&marker.storage_id)].concat();
+        self.inner.write_marker(&Marker { storage_id, ..marker.clone() }).await
+    }
+
+    async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        let inner = self.inner.open_root_as(path, account, owner).await?;
+        Ok(Arc::new(EncryptedRoot { inner, passphrase: self.passphrase.clone(), memory: Arc::clone(&self.memory) }))
+    }
+
+    async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
+        self.inner.is_root_used(path).await
+    }
+
+    async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.fence(path, account, epoch, guard).await
+    }
+
+    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+        self.inner.sweep(path, account, is_over, guard).await
+    }
+
+    async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.forget(account, guard).await
+    }
+
+    async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
+        self.inner.scan(path, account, guard).await
+    }
+
+    async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
+        self.inner.scan_in_use(path, account, guard).await
+    }
+}

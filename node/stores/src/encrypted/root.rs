@@ -1,0 +1,172 @@
+//! A root whose files are encrypted. Names, folders and attributes pass through.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flotilla_vfs::*;
+
+use super::format::{Passphrase, stored_size};
+use super::reader::{IN_PLACE, Reader};
+use super::sizes::{self, Stored};
+use super::staged::Upload;
+use super::writer::Writer;
+use crate::memory::Memory;
+use crate::store::CHANGED;
+
+pub struct EncryptedRoot {
+    pub inner: Arc<dyn Root>,
+    pub passphrase: Passphrase,
+    pub memory: Arc<Memory>,
+}
+
+type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+
+impl EncryptedRoot {
+    /// A `base` gives the content that it begins with.
+    fn upload(&self, inner: Arc<dyn Staged>, base: Option<Reader>) -> Arc<dyn Staged> {
+        let is_version_in_folder = base.is_some() && self.inner.objects().is_none();
+        let writer = Writer::new(Arc::clone(&inner), self.passphrase.clone(), Arc::clone(&self.memory), base);
+        Upload::new(inner, writer, is_version_in_folder)
+    }
+
+    /// The file that was seen and charged for.
+    async fn base(&self, path: &[u8], seen: &FileStat, guard: &GuardRef) -> VfsResult<Reader> {
+        let file = self.inner.open(path, OpenHow { read: true, ..OpenHow::default() }, guard).await?;
+        let base = Reader::open(file, &self.passphrase, guard).await?;
+        if (base.inode(), base.size) == (seen.inode, seen.size) { Ok(base) } else { Err(CHANGED) }
+    }
+}
+
+fn as_stored(seen: &FileStat) -> FileStat {
+    FileStat { size: stored_size(seen.size), ..seen.clone() }
+}
+
+#[async_trait]
+impl Root for EncryptedRoot {
+    fn objects(&self) -> Option<&dyn Objects> {
+        self.inner.objects().and(Some(self))
+    }
+
+    fn has_versions(&self) -> bool {
+        true
+    }
+
+    async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        self.inner.stat(path, follow, guard).await.map(sizes::stat)
+    }
+
+    async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        if wanted.size.is_some() { Err(IN_PLACE) } else { self.inner.set_stat(path, wanted, guard).await }
+    }
+
+    async fn set_link_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.set_link_stat(path, wanted, guard).await
+    }
+
+    async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
+        Ok(Box::new(Stored(self.inner.open_dir(path, guard).await?)))
+    }
+
+    async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.make_dir(path, mode, durability, guard).await
+    }
+
+    async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.remove_dir(path, durability, guard).await
+    }
+
+    async fn symlink(&self, path: &[u8], target: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.symlink(path, target, durability, guard).await
+    }
+
+    async fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.inner.read_link(path, guard).await
+    }
+
+    async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.inner.real_path(path, guard).await
+    }
+
+    /// EXCL makes an empty file, which is stored empty.
+    async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
+        if how.write && !how.exclusive {
+            return Err(IN_PLACE);
+        }
+        let file = Reader::open(self.inner.open(path, how, guard).await?, &self.passphrase, guard).await;
+        Ok(Arc::new(file.map_err(|error| if how.exclusive { VfsError::Made(error.into()) } else { error })?))
+    }
+
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+        Ok(self.upload(self.inner.stage(path, mode, epoch, guard).await?, None))
+    }
+
+    async fn stage_as(
+        &self,
+        path: &[u8],
+        begin: Begin<'_>,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn Staged>> {
+        match begin {
+            Begin::Exclusive => Ok(self.upload(self.inner.stage_as(path, begin, epoch, guard).await?, None)),
+            Begin::Version(of) => {
+                let base = self.base(path, of, guard).await?;
+                let inner = match self.inner.has_versions() {
+                    true => self.inner.stage_as(path, Begin::Version(&as_stored(of)), epoch, guard).await?,
+                    false => self.inner.stage(path, of.mode & 0o777, epoch, guard).await?,
+                };
+                Ok(self.upload(inner, Some(base)))
+            }
+            // The key is not bound to the name, so the stored bytes are copied and nothing is written here.
+            Begin::Move { from, of, replaces } => {
+                let begin = Begin::Move { from, of: &as_stored(of), replaces };
+                Ok(self.upload(self.inner.stage_as(path, begin, epoch, guard).await?, None))
+            }
+        }
+    }
+
+    async fn remove(&self, path: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+        self.inner.remove(path, epoch, how, guard).await.map(sizes::caught).map_err(sizes::error)
+    }
+
+    async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.rename(from, to, durability, guard).await
+    }
+
+    async fn rename_over(&self, from: &[u8], to: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> Replaced {
+        sizes::replaced(self.inner.rename_over(from, to, epoch, how, guard).await)
+    }
+
+    async fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.hard_link(from, to, durability, guard).await
+    }
+
+    async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
+        self.inner.space(guard).await
+    }
+}
+
+impl EncryptedRoot {
+    fn store(&self) -> &dyn Objects {
+        self.inner.objects().expect("only a root in a store offers objects")
+    }
+}
+
+#[async_trait]
+impl Objects for EncryptedRoot {
+    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName> {
+        self.store().folder_name(path)
+    }
+
+    fn keeps(&self, wanted: &SetStat) -> bool {
+        self.store().keeps(wanted)
+    }
+
+    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        self.store().judge_move(from, to, replaces, guard).await.map(sizes::stat)
+    }
+
+    async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {
+        self.store().move_folder(from, to, guard).await
+    }
+}

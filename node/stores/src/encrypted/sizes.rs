@@ -1,0 +1,48 @@
+//! Turns the stored sizes in a storage's answers into those of the content.
+
+use async_trait::async_trait;
+use flotilla_vfs::*;
+
+use super::format::content_size;
+
+pub fn stat(stored: FileStat) -> FileStat {
+    if stored.kind == FileKind::File { FileStat { size: content_size(stored.size), ..stored } } else { stored }
+}
+
+pub fn caught(stored: Box<dyn Caught>) -> Box<dyn Caught> {
+    Box::new(Stored(stored))
+}
+
+/// An error may carry a caught file too.
+pub fn error(error: VfsError) -> VfsError {
+    match error {
+        VfsError::Taken { caught: stored, after } => VfsError::Taken { caught: caught(stored), after },
+        other => other,
+    }
+}
+
+pub fn replaced(stored: VfsResult<Option<Box<dyn Caught>>>) -> VfsResult<Option<Box<dyn Caught>>> {
+    Ok(stored.map_err(error)?.map(caught))
+}
+
+pub struct Stored<T>(pub T);
+
+#[async_trait]
+impl Caught for Stored<Box<dyn Caught>> {
+    fn is_stored(&self) -> bool {
+        self.0.is_stored()
+    }
+
+    async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>> {
+        let claim = self.0.measure_and_unlink(guard).await?;
+        Ok(claim.map(|claim| CreditClaim { bytes: content_size(claim.bytes), ..claim }))
+    }
+}
+
+#[async_trait]
+impl Dir for Stored<Box<dyn Dir>> {
+    async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
+        let entries = self.0.next(max, guard).await?.into_iter();
+        Ok(entries.map(|entry| DirEntry { stat: stat(entry.stat), ..entry }).collect())
+    }
+}

@@ -1,0 +1,181 @@
+//! An encrypted upload, from OPEN to its end.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::*;
+use tokio::sync::{Mutex, MutexGuard};
+
+use super::sizes;
+use super::writer::Writer;
+use crate::objects::Gone;
+use crate::store::{CHANGED, OVER};
+
+pub struct Upload {
+    inner: Arc<dyn Staged>,
+    /// A folder knows no versions, so this layer sees to it that only the base is replaced.
+    is_version_in_folder: bool,
+    state: Mutex<State>,
+    size: AtomicU64,
+    /// It was closed without a change, and the base stays.
+    is_dropped: AtomicBool,
+}
+
+struct State {
+    writer: Writer,
+    /// Times are set again at the end, behind the last block's write.
+    wanted: SetStat,
+    /// It has failed, or was published or discarded. It is set during a write too, whose caller may go away.
+    is_over: bool,
+}
+
+/// Lets an upload replace the file that its OPEN was judged for. A file that it has just made needs no right to overwrite.
+struct OverBase(GuardRef);
+
+impl Guard for OverBase {
+    fn check(&self) -> Result<(), Stopped> {
+        self.0.check()
+    }
+
+    fn check_lease(&self) -> Result<(), Stopped> {
+        self.0.check_lease()
+    }
+}
+
+type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+
+impl Upload {
+    pub fn new(inner: Arc<dyn Staged>, writer: Writer, is_version_in_folder: bool) -> Arc<Self> {
+        let (size, state) = (writer.size.into(), State { writer, wanted: SetStat::default(), is_over: false }.into());
+        Arc::new(Upload { inner, is_version_in_folder, state, size, is_dropped: AtomicBool::new(false) })
+    }
+
+    async fn state(&self) -> VfsResult<MutexGuard<'_, State>> {
+        Some(self.state.lock().await).filter(|state| !state.is_over).ok_or(OVER)
+    }
+
+    async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> Replaced {
+        let base = state.writer.base.as_ref().ok_or(CHANGED)?;
+        if !state.writer.is_changed {
+            base.set_stat(state.wanted, guard).await?;
+            self.inner.discard().await?;
+            self.is_dropped.store(true, Ordering::Release);
+            return Ok(Some(Gone::unstored(base.size)));
+        }
+        // The sync comes first, so that little time lies between the look and the rename.
+        self.inner.sync(guard).await?;
+        if self.inner.in_the_way(guard).await?.is_none_or(|found| found.inode != base.inode()) {
+            return Err(CHANGED);
+        }
+        sizes::replaced(self.inner.publish(durability, &(Arc::new(OverBase(Arc::clone(guard))) as GuardRef)).await)
+    }
+}
+
+#[async_trait]
+impl File for Upload {
+    fn inode(&self) -> InodeName {
+        self.inner.inode()
+    }
+
+    fn read_now(&self, _offset: u64, _len: usize, _out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
+        None
+    }
+
+    async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+        self.state.lock().await.writer.read(offset, len, guard).await
+    }
+
+    async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let mut state = self.state().await?;
+        (state.is_over, state.wanted.times) = (true, None);
+        state.writer.write(offset, &data, guard).await?;
+        state.is_over = false;
+        self.size.store(state.writer.size, Ordering::Release);
+        Ok(())
+    }
+
+    async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
+        if self.is_version_in_folder
+            && let Writer { is_changed: false, base: Some(base), .. } = &self.state.lock().await.writer
+        {
+            return base.stat(guard).await;
+        }
+        Ok(FileStat { size: self.size.load(Ordering::Acquire), ..self.inner.stat(guard).await? })
+    }
+
+    async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        let mut state = self.state().await?;
+        if let Some(size) = wanted.size.filter(|size| *size != state.writer.size) {
+            state.writer.resize(size, guard).await?;
+            state.wanted.times = None;
+            self.size.store(size, Ordering::Release);
+        }
+        self.inner.set_stat(SetStat { size: None, ..wanted }, guard).await?;
+        let SetStat { mode, owner, times, .. } = state.wanted;
+        let (mode, owner, times) = (wanted.mode.or(mode), wanted.owner.or(owner), wanted.times.or(times));
+        state.wanted = SetStat { size: None, mode, owner, times };
+        Ok(())
+    }
+
+    async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
+        if self.is_dropped.load(Ordering::Acquire) { Ok(()) } else { self.inner.sync(guard).await }
+    }
+}
+
+#[async_trait]
+impl Staged for Upload {
+    fn target(&self) -> (InodeName, Vec<u8>) {
+        self.inner.target()
+    }
+
+    fn name(&self) -> &str {
+        self.inner.name()
+    }
+
+    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        Ok(self.inner.in_the_way(guard).await?.map(sizes::stat))
+    }
+
+    async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        if self.is_version_in_folder {
+            return Err(VfsError::Unsupported("renaming this file before its CLOSE"));
+        }
+        self.inner.retarget(path, guard).await
+    }
+
+    async fn publish(&self, durability: Durability, guard: &GuardRef) -> Replaced {
+        let mut state = self.state().await?;
+        state.is_over = true;
+        if state.writer.is_changed {
+            state.writer.finish(guard).await?;
+            if let times @ Some(_) = state.wanted.times {
+                self.inner.set_stat(SetStat { times, ..SetStat::default() }, guard).await?;
+            }
+        }
+        if self.is_version_in_folder {
+            return self.publish_in_folder(&state, durability, guard).await;
+        }
+        sizes::replaced(self.inner.publish(durability, guard).await)
+    }
+
+    fn is_published(&self) -> bool {
+        self.is_dropped.load(Ordering::Acquire) || self.inner.is_published()
+    }
+
+    async fn remove_source(&self, guard: &GuardRef) -> Replaced {
+        sizes::replaced(self.inner.remove_source(guard).await)
+    }
+
+    async fn unstored(&self) -> Option<SetStat> {
+        self.inner.unstored().await
+    }
+
+    async fn discard(&self) -> VfsResult<()> {
+        let mut state = self.state.lock().await;
+        state.is_over = true;
+        state.writer.stop();
+        self.inner.discard().await
+    }
+}

@@ -1,0 +1,181 @@
+//! Turns WRITEs into sealed blocks, each of them once. What is not written of a version comes from its base.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flotilla_vfs::{File, GuardRef, SetStat, Staged, VfsError, VfsResult};
+
+use super::format::{BLOCK, FileKey, Passphrase, is_last, start_of};
+use super::reader::{Reader, Wanted};
+use super::runs::Runs;
+use crate::memory::Memory;
+use crate::part::{GAP, Part};
+
+const SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
+/// Blocks that are written in part: 16 MiB, and 1 MiB while the node's budget is full.
+const MOST_OPEN: usize = 256;
+const FEW_OPEN: usize = 16;
+const MOST_RUNS: usize = 1024;
+/// A block of the base is sealed once the WRITEs are this far ahead: 8 MiB, which is within a store's window.
+const BEHIND: u64 = 128;
+/// Sealed bytes that go to the storage in one write.
+const BATCH: usize = 1 << 20;
+
+pub struct Writer {
+    inner: Arc<dyn Staged>,
+    passphrase: Passphrase,
+    memory: Arc<Memory>,
+    key: FileKey,
+    pub size: u64,
+    pub base: Option<Reader>,
+    /// So many bytes of the base are part of the file.
+    inherited: u64,
+    /// It has no base, or no longer that content.
+    pub is_changed: bool,
+    /// The last block is never among them before the end, since only then is it known to be the last.
+    sealed: Runs,
+    open: BTreeMap<u64, Part>,
+    /// Sealed bytes that are not written yet, and where they belong.
+    batch: (u64, Vec<u8>),
+}
+
+impl Writer {
+    pub fn new(inner: Arc<dyn Staged>, passphrase: Passphrase, memory: Arc<Memory>, base: Option<Reader>) -> Self {
+        let (key, size, is_changed) =
+            (FileKey::new(&passphrase), base.as_ref().map_or(0, |base| base.size), base.is_none());
+        let (sealed, open, batch) = Default::default();
+        Writer { inner, passphrase, memory, key, size, base, inherited: size, is_changed, sealed, open, batch }
+    }
+
+    pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        if !self.is_changed {
+            self.begin_anew(guard).await?;
+        }
+        while !data.is_empty() {
+            let (number, at) = (offset / BLOCK, (offset % BLOCK) as usize);
+            let (here, rest) = data.split_at(data.len().min(BLOCK as usize - at));
+            if self.sealed.contains(number) {
+                return Err(SEALED);
+            }
+            self.open
+                .entry(number)
+                .or_insert_with(|| Part::new(BLOCK as usize, self.memory.hold(0)))
+                .write(at, here)?;
+            (offset, data) = (offset + here.len() as u64, rest);
+            self.size = self.size.max(offset);
+        }
+        self.seal_whole_blocks(guard).await?;
+        let most_open = if self.memory.is_full() { FEW_OPEN } else { MOST_OPEN };
+        if self.open.len() > most_open || self.sealed.count() > MOST_RUNS { Err(GAP) } else { Ok(()) }
+    }
+
+    /// Growth must still be written.
+    pub async fn resize(&mut self, size: u64, guard: &GuardRef) -> VfsResult<()> {
+        if size == 0 || !self.is_changed {
+            self.begin_anew(guard).await?;
+        } else if size <= self.sealed.end() * BLOCK {
+            return Err(SEALED);
+        }
+        self.open.retain(|number, part| {
+            part.truncate(size.saturating_sub(number * BLOCK) as usize);
+            number * BLOCK < size
+        });
+        (self.size, self.inherited) = (size, self.inherited.min(size));
+        Ok(())
+    }
+
+    /// Empties the stored file. In a store's own version it has the base's bytes, which are under another key.
+    async fn begin_anew(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.set_stat(SetStat { size: Some(0), ..SetStat::default() }, guard).await?;
+        (self.key, self.sealed, self.is_changed) = (FileKey::new(&self.passphrase), Runs::default(), true);
+        Ok(())
+    }
+
+    /// Seals the rest. Then only the publishing is left.
+    pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        self.seal_below(self.size.div_ceil(BLOCK), guard).await?;
+        self.write_batch(guard).await
+    }
+
+    /// Frees the memory.
+    pub fn stop(&mut self) {
+        (self.open, self.batch) = Default::default();
+    }
+
+    async fn seal_whole_blocks(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        let is_ready = |(number, part): &(&u64, &Part)| part.is_whole(BLOCK) && !is_last(**number, self.size);
+        let ready: Vec<u64> = self.open.iter().filter(is_ready).map(|(number, _)| *number).collect();
+        for number in ready {
+            self.seal_below(number.saturating_sub(BEHIND).min(self.inherited.div_ceil(BLOCK)), guard).await?;
+            self.seal(number, guard).await?;
+        }
+        self.write_batch(guard).await
+    }
+
+    async fn seal_below(&mut self, end: u64, guard: &GuardRef) -> VfsResult<()> {
+        while self.sealed.first_missing() < end {
+            self.seal(self.sealed.first_missing(), guard).await?;
+        }
+        Ok(())
+    }
+
+    async fn seal(&mut self, number: u64, guard: &GuardRef) -> VfsResult<()> {
+        let (length, inherited) = (share(self.size, number), share(self.inherited, number));
+        let block = match self.open.get(&number) {
+            Some(part) if part.is_whole(length as u64) => None,
+            part if inherited == length || part.is_some_and(|part| part.has(inherited..length)) => {
+                Some(self.unsealed(number, guard).await?)
+            }
+            _ => return Err(GAP),
+        };
+        let at = if number == 0 { 0 } else { start_of(number) };
+        if self.batch.0 + self.batch.1.len() as u64 != at || self.batch.1.len() >= BATCH {
+            self.write_batch(guard).await?;
+            self.batch.0 = at;
+        }
+        if number == 0 {
+            self.batch.1.extend_from_slice(&self.key.header);
+        }
+        let part = self.open.remove(&number);
+        let block = block.as_deref().or(part.as_ref().map(Part::as_ref)).unwrap_or_default();
+        self.key.seal(number, is_last(number, self.size), block, &mut self.batch.1);
+        self.sealed.insert(number);
+        Ok(())
+    }
+
+    async fn write_batch(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        let (at, data) = std::mem::take(&mut self.batch);
+        if data.is_empty() { Ok(()) } else { self.inner.write(at, data.into(), guard).await }
+    }
+
+    /// What was written of a block, over what the base has there, over zeros.
+    async fn unsealed(&self, number: u64, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        let mut block = match &self.base {
+            Some(base) => base.read(number * BLOCK, share(self.inherited, number), guard).await?.into(),
+            None => Vec::new(),
+        };
+        block.resize(share(self.size, number), 0);
+        if let Some(part) = self.open.get(&number) {
+            part.lay_over(&mut block);
+        }
+        Ok(block)
+    }
+
+    pub async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+        let Some(wanted) = Wanted::new(offset, len, self.size) else { return Ok(Bytes::new()) };
+        let mut content = Vec::new();
+        for number in wanted.blocks() {
+            match Wanted::new(number * BLOCK, BLOCK as usize, self.size).filter(|_| self.sealed.contains(number)) {
+                Some(block) => content.extend_from_slice(&block.read(&*self.inner, &self.key, guard).await?),
+                None => content.extend(self.unsealed(number, guard).await?),
+            }
+        }
+        Ok(Bytes::copy_from_slice(&content[wanted.within_blocks()]))
+    }
+}
+
+/// How many of a file's first bytes lie in this block.
+fn share(bytes: u64, number: u64) -> usize {
+    bytes.saturating_sub(number * BLOCK).min(BLOCK) as usize
+}

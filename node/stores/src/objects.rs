@@ -1,0 +1,119 @@
+//! The storage traits over any `Store`.
+
+mod fence;
+mod home;
+mod listing;
+mod publish;
+mod reader;
+mod remove;
+mod root;
+mod staged;
+mod writer;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flotilla_vfs::*;
+use tokio::time::Instant;
+
+use crate::memory::Memory;
+use crate::store::{OURS, Store};
+pub use home::Options;
+use home::{Home, Shared};
+pub(crate) use remove::Gone;
+
+/// The node asks for the marker every 1.5 s, and requests cost money.
+const MARKER_KEPT: Duration = Duration::from_secs(30);
+
+pub struct ObjectStorage {
+    name: String,
+    shared: Arc<Shared>,
+    marker: Mutex<Option<(Instant, Marker)>>,
+}
+
+impl ObjectStorage {
+    /// Sends nothing yet.
+    pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<Memory>) -> Arc<Self> {
+        let shared = Arc::new(Shared { store, options, memory, unsure_since: Mutex::default() });
+        Arc::new(ObjectStorage { name: name.to_owned(), shared, marker: Mutex::default() })
+    }
+
+    fn home(&self, path: &str, account: u64) -> VfsResult<Home> {
+        Home::new(Arc::clone(&self.shared), path, account)
+    }
+
+    fn marker_key(&self) -> VfsResult<String> {
+        Ok(format!("{}{OURS}/marker", self.home("", 0)?.prefix))
+    }
+}
+
+#[async_trait]
+impl Storage for ObjectStorage {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn capability(&self) -> &Capability {
+        &Capability::NONE
+    }
+
+    fn late(&self) -> Duration {
+        self.shared.options.late.unwrap_or(self.shared.store.nature().late)
+    }
+
+    async fn read_marker(&self) -> VfsResult<Option<Marker>> {
+        let kept = || self.marker.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, marker)) = kept().as_ref().filter(|(read, _)| read.elapsed() < MARKER_KEPT) {
+            return Ok(Some(marker.clone()));
+        }
+        let Some(text) = self.shared.store.load(&self.marker_key()?, &NoGuard::shared()).await? else {
+            return Ok(None);
+        };
+        let marker: Marker = serde_json::from_slice(&text).map_err(|_| VfsError::Invalid("it is damaged"))?;
+        *kept() = Some((Instant::now(), marker.clone()));
+        Ok(Some(marker))
+    }
+
+    async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
+        let (store, guard) = (&self.shared.store, &NoGuard::shared());
+        if self.read_marker().await?.is_some() {
+            return Err(VfsError::Exists);
+        }
+        store.save(&self.marker_key()?, serde_json::json!(marker).to_string().into(), guard).await
+    }
+
+    async fn open_root_as(&self, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        let (home, guard) = (self.home(path, account)?, &NoGuard::shared());
+        // Wrong keys and a missing bucket show at the login.
+        if home.peek(&home.prefix, guard).await?.is_empty() {
+            home.store.prepare(&home.prefix, guard).await?;
+        }
+        Ok(Arc::new(home))
+    }
+
+    async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
+        let home = self.home(path, 0)?;
+        Ok(!home.peek(&home.prefix, &NoGuard::shared()).await?.is_empty())
+    }
+
+    async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.home(path, account)?.fence(epoch, guard).await
+    }
+
+    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+        Ok(self.home(path, account)?.staged_keys(guard).await?.into_keys().filter(|epoch| is_over(*epoch)).collect())
+    }
+
+    async fn forget(&self, _account: u64, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
+
+    async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
+        self.home(path, account)?.count(guard).await
+    }
+
+    async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
+        Ok(UsageInUse { all: self.scan(path, account, guard).await?, staged: Usage::default() })
+    }
+}

@@ -1,0 +1,51 @@
+//! Destroys the drafts of a dead epoch, and ends its renames (`docs/protocol.md` 13.1, 13.5).
+
+use std::collections::BTreeMap;
+
+use flotilla_vfs::{GuardRef, VfsResult};
+
+use super::home::Home;
+use super::listing::Pages;
+use crate::store::{Draft, split};
+
+impl Home {
+    /// By epoch.
+    pub async fn staged_keys(&self, guard: &GuardRef) -> VfsResult<BTreeMap<u64, Vec<String>>> {
+        let (mut pages, mut found) = (Pages::new(self, self.staging(), true), BTreeMap::<_, Vec<_>>::new());
+        while let Some(objects) = pages.next(guard).await? {
+            for object in objects {
+                if let Some(Ok(epoch)) = split(&object.key).1.split('.').next().map(str::parse) {
+                    found.entry(epoch).or_default().push(object.key);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    pub async fn fence(&self, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        for key in self.staged_keys(guard).await?.remove(&epoch).unwrap_or_default() {
+            if let Some(draft) = self.load_draft(&key, guard).await? {
+                self.store.abort(&draft, guard).await?;
+                if draft.source.is_some() && self.stands(&draft, guard).await? {
+                    self.remove_source(&draft, guard).await?;
+                }
+            }
+            self.store.erase(&key, guard).await?;
+        }
+        Ok(())
+    }
+
+    /// Others may write to the root, so a record counts only for keys within it.
+    async fn load_draft(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Draft>> {
+        let text = if key.ends_with(Draft::STAGED) { None } else { self.store.load(key, guard).await? };
+        let Some(Ok(draft)) = text.map(|text| serde_json::from_slice::<Draft>(&text)) else { return Ok(None) };
+        let is_within = |key: &str| key.starts_with(&self.prefix) && key.split(['/', '\\']).all(|name| name != "..");
+        let counts =
+            draft.stamp == split(key).1 && is_within(&draft.key) && draft.source.iter().all(|(key, _)| is_within(key));
+        Ok(counts.then(|| Draft { record: key.to_owned(), ..draft }))
+    }
+
+    pub async fn stands(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<bool> {
+        Ok(self.store.head(&draft.key, guard).await?.is_some_and(|found| found.stamp == draft.stamp))
+    }
+}

@@ -1,0 +1,150 @@
+//! An account's root in a store: its keys, and what is at them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flotilla_vfs::{Counted, FileKind, FileStat, GuardRef, Use, VfsError, VfsResult};
+use tokio::time::Instant;
+
+use crate::memory::Memory;
+use crate::store::{Conditions, Listing, OURS, Object, Store, split};
+
+const LONGEST_KEY: usize = 1024;
+/// A page may be empty and not the last, where a bucket keeps many deleted versions.
+const SHORT_PAGES: usize = 100;
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// All roots lie below it.
+    pub prefix: String,
+    pub part_size: u64,
+    /// `None`: as usual for the kind of store.
+    pub late: Option<Duration>,
+    pub rename_folders: bool,
+    pub counted: Counted,
+}
+
+pub struct Shared {
+    pub store: Box<dyn Store>,
+    pub options: Options,
+    pub memory: Arc<Memory>,
+    /// By account: since when this node has published without conditions, and asked for no scan.
+    pub unsure_since: Mutex<HashMap<u64, Instant>>,
+}
+
+#[derive(Clone)]
+pub struct Home {
+    shared: Arc<Shared>,
+    pub prefix: String,
+    pub account: u64,
+}
+
+impl std::ops::Deref for Home {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+/// At any depth, since a root may lie in another.
+pub fn is_ours(path: &str) -> bool {
+    path.split('/').any(|name| name.eq_ignore_ascii_case(OURS))
+}
+
+pub fn below(key: &str) -> String {
+    if key.is_empty() { String::new() } else { format!("{key}/") }
+}
+
+impl Home {
+    pub fn new(shared: Arc<Shared>, path: &str, account: u64) -> VfsResult<Self> {
+        let prefix = below(&shared.options.prefix) + &below(path);
+        if is_ours(&prefix) { Err(VfsError::Denied) } else { Ok(Home { shared, prefix, account }) }
+    }
+
+    pub fn key(&self, path: &[u8]) -> VfsResult<String> {
+        let path = str::from_utf8(path).map_err(|_| VfsError::Invalid("this storage takes only names in UTF-8"))?;
+        self.store.check_spelling(path)?;
+        match [&self.prefix, path].concat().trim_end_matches('/') {
+            _ if is_ours(path) => Err(VfsError::Denied),
+            key if key.len() >= LONGEST_KEY => Err(VfsError::NameTooLong),
+            key => Ok(key.to_owned()),
+        }
+    }
+
+    pub fn path<'a>(&self, key: &'a str) -> &'a str {
+        key.strip_prefix(&self.prefix).unwrap_or_default()
+    }
+
+    pub fn judge(&self, key: &str, how: Use, guard: &GuardRef) -> VfsResult<()> {
+        let (folder, name) = split(self.path(key));
+        guard.may_use(name.as_bytes(), how, &mut || Ok(folder.into()))
+    }
+
+    /// The key of a path that the guard allows.
+    pub fn reach(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
+        let key = self.key(path)?;
+        self.judge(&key, Use::Operate, guard).map(|()| key)
+    }
+
+    pub fn staging(&self) -> String {
+        format!("{}{OURS}/{}/", self.prefix, self.account)
+    }
+
+    pub async fn conditions(&self, guard: &GuardRef) -> VfsResult<Conditions> {
+        self.store.conditions(&format!("{}{OURS}/", self.prefix), guard).await
+    }
+
+    /// The first entries of a folder, its own marker included.
+    pub async fn peek(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+        let (mut found, mut after) = (Vec::new(), String::new());
+        for _ in 0..SHORT_PAGES {
+            let page = self.store.list(Listing { prefix, is_deep: false, after: &after, most: 2 }, guard).await?;
+            found.extend(page.objects);
+            let Some(next) = page.next.filter(|_| found.len() < 2) else { return Ok(found) };
+            after = next;
+        }
+        Err(crate::http::unsure("the store lists only empty pages"))
+    }
+
+    pub async fn is_empty(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        Ok(self.peek(&below(key), guard).await?.iter().all(|entry| entry.key == key))
+    }
+
+    /// Of a file and a folder with one name it finds the folder.
+    pub async fn find(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
+        let prefix = below(key);
+        if prefix == self.prefix {
+            return Ok(Some(Object::folder(key)));
+        }
+        // An answer to HEAD has no text, so the listing's error goes first.
+        let (inside, found) = tokio::join!(self.peek(&prefix, guard), self.store.head(key, guard));
+        if inside?.is_empty() { found } else { Ok(Some(Object::folder(key))) }
+    }
+
+    pub async fn file(&self, key: &str, guard: &GuardRef) -> VfsResult<Object> {
+        let found = match self.path(key) {
+            "" => None,
+            _ => self.store.head(key, guard).await?,
+        };
+        let found = if found.is_some() { found } else { self.find(key, guard).await? };
+        Some(found.ok_or(VfsError::NotFound)?).filter(|found| !found.is_folder).ok_or(VfsError::IsDirectory)
+    }
+
+    pub async fn folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.find(key, guard).await?.ok_or(VfsError::NotFound)?.is_folder.then_some(()).ok_or(VfsError::NotDirectory)
+    }
+
+    pub fn stat_of(&self, object: &Object) -> FileStat {
+        let (kind, mode) = match (object.is_folder, object.attributes.no_write) {
+            (true, _) => (FileKind::Directory, 0o040_755),
+            (false, true) => (FileKind::File, 0o100_444),
+            (false, false) => (FileKind::File, 0o100_644),
+        };
+        let time = (object.attributes.time.filter(|_| self.store.nature().keeps_times).unwrap_or(object.modified), 0);
+        let (size, links) = (object.size, 1 + u64::from(object.is_shared));
+        let ctime = (object.modified, 0);
+        FileStat { kind, size, mode, uid: 0, gid: 0, atime: time, mtime: time, ctime, links, inode: object.name() }
+    }
+}

@@ -1,0 +1,81 @@
+//! Listings for clients and walks for scans, one page at a time.
+
+use std::collections::HashSet;
+
+use async_trait::async_trait;
+use flotilla_vfs::{Dir, DirEntry, GuardRef, Usage, VfsResult};
+
+use super::home::{Home, below, is_ours};
+use crate::http::unsure;
+use crate::store::{Listing, Object};
+
+pub struct Pages {
+    home: Home,
+    prefix: String,
+    is_deep: bool,
+    /// `None`: at the end.
+    after: Option<String>,
+}
+
+impl Pages {
+    pub fn new(home: &Home, prefix: String, is_deep: bool) -> Self {
+        Pages { home: home.clone(), prefix, is_deep, after: Some(String::new()) }
+    }
+
+    pub async fn next(&mut self, guard: &GuardRef) -> VfsResult<Option<Vec<Object>>> {
+        let Some(after) = &self.after else { return Ok(None) };
+        let listing = Listing { prefix: &self.prefix, is_deep: self.is_deep, after, most: 1_000 };
+        let mut page = self.home.store.list(listing, guard).await?;
+        if page.next == self.after {
+            return Err(unsure("the store's listing does not advance"));
+        }
+        self.after = page.next;
+        page.objects.retain(|object| object.key.starts_with(&self.prefix));
+        Ok(Some(page.objects))
+    }
+}
+
+pub struct Folder {
+    pub pages: Pages,
+    pub ready: std::vec::IntoIter<DirEntry>,
+}
+
+#[async_trait]
+impl Dir for Folder {
+    async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
+        while self.ready.len() == 0 {
+            let Some(mut objects) = self.pages.next(guard).await? else { break };
+            let (home, start) = (&self.pages.home, self.pages.prefix.len());
+            // Others may store any key, and a client would write such a name outside its own folder.
+            let is_name =
+                |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && !is_ours(name);
+            objects.retain(|object| is_name(&object.key[start..]));
+            objects.sort_by(|one, other| (&one.key, !one.is_folder).cmp(&(&other.key, !other.is_folder)));
+            objects.dedup_by(|later, first| later.key == first.key);
+            let entry = |object: &Object| DirEntry { name: object.key[start..].into(), stat: home.stat_of(object) };
+            self.ready = home.store.show(objects, guard).await?.iter().map(entry).collect::<Vec<_>>().into_iter();
+        }
+        Ok(self.ready.by_ref().take(max).collect())
+    }
+}
+
+impl Home {
+    pub async fn count(&self, guard: &GuardRef) -> VfsResult<Usage> {
+        // Folders of a grid may contain each other.
+        let (mut usage, mut open, mut visited) = (Usage::default(), vec![self.prefix.clone()], HashSet::new());
+        while let Some(prefix) = open.pop() {
+            let mut pages = Pages::new(self, prefix, true);
+            while let Some(objects) = pages.next(guard).await? {
+                for object in objects.into_iter().filter(|object| !is_ours(&object.key)) {
+                    if !object.is_folder {
+                        let bytes = usage.bytes.saturating_add(self.options.counted.0(object.size));
+                        usage = Usage { bytes, files: usage.files + 1 };
+                    } else if object.tag.is_empty() || visited.insert(object.tag) {
+                        open.push(below(&object.key));
+                    }
+                }
+            }
+        }
+        Ok(usage)
+    }
+}

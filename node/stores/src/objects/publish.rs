@@ -1,0 +1,123 @@
+//! Gives an upload its name (`docs/protocol.md` 13.2, 13.4).
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flotilla_vfs::{Caught, FileKind, GuardRef, Use, VfsError, VfsResult};
+use tokio::time::Instant;
+
+use super::home::Home;
+use super::remove::Gone;
+use super::writer::Writer;
+use crate::call::pause;
+use crate::part::SMALL;
+use crate::store::{CHANGED, Object};
+
+/// Each lost race has a winner, so this many uploads to one name all succeed.
+pub const ATTEMPTS: u32 = 16;
+const UNANSWERED: u32 = 5;
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+
+/// What an upload may replace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Over {
+    Nothing,
+    AnyFile,
+    ItsBase,
+}
+
+pub struct Publishing<'a> {
+    pub writer: &'a mut Writer,
+    pub over: Over,
+    pub guard: &'a GuardRef,
+    /// Requests that may have published, and got no answer.
+    pub unanswered: u32,
+}
+
+type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+
+impl Publishing<'_> {
+    pub async fn run(&mut self) -> Replaced {
+        let draft = &self.writer.draft;
+        if self.over == Over::ItsBase && self.writer.unchanged().is_some_and(|base| base.attributes == draft.attributes)
+        {
+            return Ok(Some(Gone::unstored(self.writer.size)));
+        }
+        let conditions = self.writer.home.conditions(self.guard).await?;
+        if conditions.create && self.over != Over::ItsBase && self.create().await? {
+            return Ok(None);
+        }
+        self.writer.finish(self.guard).await?;
+        self.check_source().await?;
+        let replaced = self.commit().await?;
+        Ok(replaced
+            .or_else(|| (!(conditions.free && conditions.same) && self.writer.home.is_scan_due()).then(Gone::unknown)))
+    }
+
+    /// Never repeated: the first file may have been removed and credited, and a second one would not be charged.
+    async fn create(&mut self) -> VfsResult<bool> {
+        let Writer { home, draft, size, .. } = &*self.writer;
+        let Some(data) = self.writer.content().filter(|_| *size <= SMALL && draft.source.is_none()) else {
+            return Ok(false);
+        };
+        match home.store.create(draft, Bytes::copy_from_slice(data), self.guard).await {
+            Err(lost @ VfsError::Io(_)) => {
+                self.unanswered += 1;
+                home.stands(draft, self.guard).await?.then_some(true).ok_or(lost)
+            }
+            created => created,
+        }
+    }
+
+    /// The parts could be of another file, and of more than was charged. A name that is still there was there all along.
+    async fn check_source(&self) -> VfsResult<()> {
+        let Some(source) = self.writer.base.as_ref().filter(|_| self.over != Over::ItsBase) else { return Ok(()) };
+        self.writer.home.file(&source.key, self.guard).await?.is(source).then_some(()).ok_or(CHANGED)
+    }
+
+    async fn commit(&mut self) -> Replaced {
+        let Writer { home, draft, tags, .. } = &*self.writer;
+        for attempt in 0..ATTEMPTS {
+            let old = home.store.head(&draft.key, self.guard).await?;
+            if old.as_ref().is_some_and(|old| old.stamp == draft.stamp) {
+                return Ok(Some(Gone::unknown()));
+            }
+            self.may_replace(old.as_ref())?;
+            match home.store.commit(draft, tags, old.as_ref(), self.guard).await {
+                // A store answers a repeat as it answered the first, whatever is at the name by now.
+                Ok(true) if self.unanswered > 0 => return Ok(Some(Gone::unknown())),
+                Ok(true) => return Ok(old.as_ref().map(Gone::of)),
+                Ok(false) => {}
+                Err(lost @ VfsError::Io(_)) => {
+                    self.unanswered += 1;
+                    if !home.store.nature().commits_once || self.unanswered == UNANSWERED {
+                        return home.stands(draft, self.guard).await?.then(|| Some(Gone::unknown())).ok_or(lost);
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+            pause(attempt / 2).await;
+        }
+        Err(CHANGED)
+    }
+
+    fn may_replace(&self, old: Option<&Object>) -> VfsResult<()> {
+        match (self.over, old) {
+            (Over::ItsBase, Some(old)) if self.writer.base.as_ref().is_some_and(|base| base.is(old)) => Ok(()),
+            (Over::ItsBase, _) => Err(CHANGED),
+            (_, None) => Ok(()),
+            (Over::Nothing, Some(_)) => Err(VfsError::Exists),
+            (Over::AnyFile, Some(old)) if old.is_folder => Err(VfsError::IsDirectory),
+            (Over::AnyFile, Some(old)) => self.writer.home.judge(&old.key, Use::Replace(FileKind::File), self.guard),
+        }
+    }
+}
+
+impl Home {
+    /// Without conditions two uploads may both find a name free. Only a scan notices the one that was replaced.
+    fn is_scan_due(&self) -> bool {
+        let mut all = self.unsure_since.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry(self.account).or_insert_with(Instant::now).elapsed() > DAY && all.remove(&self.account).is_some()
+    }
+}

@@ -1,0 +1,149 @@
+//! Reads one content of an object in blocks, and ahead while the client reads in order.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
+use tokio::sync::OnceCell;
+
+use super::home::Home;
+use crate::memory::Held;
+use crate::store::Object;
+
+/// OPEN fetches it, and many clients look only at a file's head.
+const FIRST: u64 = 256 << 10;
+const BLOCK: u64 = 4 << 20;
+const AHEAD: u64 = 3;
+/// A client's requests overtake each other, so some blocks stay behind.
+const KEPT: usize = 7;
+
+pub struct Reader {
+    source: Arc<(Home, Object)>,
+    blocks: Mutex<BTreeMap<u64, Arc<Block>>>,
+}
+
+struct Block {
+    source: Arc<(Home, Object)>,
+    range: Range<u64>,
+    data: OnceCell<Bytes>,
+    _held: Held,
+}
+
+impl Block {
+    async fn fetch(&self, guard: &GuardRef) -> VfsResult<&Bytes> {
+        let (home, object) = &*self.source;
+        self.data.get_or_try_init(|| home.store.read(object, self.range.clone(), guard)).await
+    }
+
+    fn within(&self, wanted: &Range<u64>) -> Range<usize> {
+        (wanted.start - self.range.start) as usize..(wanted.end.min(self.range.end) - self.range.start) as usize
+    }
+}
+
+fn number_at(offset: u64) -> u64 {
+    offset.saturating_add(BLOCK - FIRST) / BLOCK
+}
+
+impl Reader {
+    pub fn new(home: &Home, object: Object) -> Self {
+        Reader { source: Arc::new((home.clone(), object)), blocks: Mutex::default() }
+    }
+
+    /// A small file costs one request.
+    pub async fn open(home: &Home, key: &str, guard: &GuardRef) -> VfsResult<Self> {
+        let reads_ahead = !home.path(key).is_empty() && !home.memory.is_full();
+        let found = if reads_ahead { home.store.head_with(key, FIRST, guard).await? } else { None };
+        let Some((object, data)) = found.filter(|(object, _)| !object.is_folder) else {
+            return Ok(Reader::new(home, home.file(key, guard).await?));
+        };
+        let (source, _held) = (Arc::new((home.clone(), object)), home.memory.hold(data.len()));
+        let first = Block { source: Arc::clone(&source), range: 0..data.len() as u64, data: data.into(), _held };
+        Ok(Reader { source, blocks: Mutex::new([(0, Arc::new(first))].into()) })
+    }
+
+    fn wanted(&self, offset: u64, len: usize) -> Range<u64> {
+        offset..offset.saturating_add(len as u64).min(self.source.1.size)
+    }
+
+    /// `None`: the node has no memory to spare.
+    fn block(&self, number: u64, guard: &GuardRef) -> Option<Arc<Block>> {
+        let ((home, object), mut blocks) = (&*self.source, self.blocks.lock().unwrap_or_else(PoisonError::into_inner));
+        let ahead = if number > 0 && blocks.contains_key(&(number - 1)) { AHEAD } else { 0 };
+        if home.memory.is_full() {
+            blocks.retain(|kept, _| *kept >= number);
+        }
+        for next in number..=number + ahead {
+            let end = FIRST + next * BLOCK;
+            let range = end.saturating_sub(BLOCK)..end.min(object.size);
+            if !range.is_empty() && !blocks.contains_key(&next) && !home.memory.is_full() {
+                let _held = home.memory.hold((range.end - range.start) as usize);
+                let block = Arc::new(Block { source: Arc::clone(&self.source), range, data: OnceCell::new(), _held });
+                blocks.insert(next, Arc::clone(&block));
+                if next > number {
+                    let guard = Arc::clone(guard);
+                    tokio::spawn(async move { block.fetch(&guard).await.map(drop) });
+                }
+            }
+        }
+        while blocks.len() > KEPT {
+            let farthest = *blocks.keys().max_by_key(|kept| kept.abs_diff(number))?;
+            blocks.remove(&farthest);
+        }
+        blocks.get(&number).cloned()
+    }
+}
+
+#[async_trait]
+impl File for Reader {
+    fn inode(&self) -> InodeName {
+        self.source.1.name()
+    }
+
+    /// The first read of each later block is left to `read`, which fetches ahead.
+    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
+        let wanted = self.wanted(offset, len);
+        if wanted.is_empty() {
+            return Some(Ok(0));
+        }
+        let block = self.blocks.lock().ok()?.get(&number_at(offset)).cloned()?;
+        let data = block
+            .data
+            .get()
+            .filter(|_| (offset == 0 || block.range.start < offset) && wanted.end <= block.range.end)?;
+        out.extend_from_slice(&data[block.within(&wanted)]);
+        Some(Ok(block.within(&wanted).len()))
+    }
+
+    async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+        let ((home, object), mut wanted, mut pieces) = (&*self.source, self.wanted(offset, len), Vec::new());
+        while !wanted.is_empty() {
+            let piece = match self.block(number_at(wanted.start), guard) {
+                Some(block) => block.fetch(guard).await?.slice(block.within(&wanted)),
+                None => home.store.read(object, wanted.clone(), guard).await?,
+            };
+            wanted.start += piece.len() as u64;
+            pieces.push(piece);
+        }
+        // A copy, since an answer that waits must not keep a whole block.
+        Ok(pieces.concat().into())
+    }
+
+    async fn write(&self, _offset: u64, _data: Bytes, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("writing in place"))
+    }
+
+    async fn stat(&self, _guard: &GuardRef) -> VfsResult<FileStat> {
+        Ok(self.source.0.stat_of(&self.source.1))
+    }
+
+    async fn set_stat(&self, _wanted: SetStat, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
+
+    async fn sync(&self, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! Removes a file, and says what may be credited (`docs/protocol.md` 13.3, 13.4).
+
+use async_trait::async_trait;
+use flotilla_vfs::{Caught, CreditClaim, GuardRef, VfsError, VfsResult};
+
+use super::home::Home;
+use crate::call::pause;
+use crate::store::{Draft, Object};
+
+const ATTEMPTS: u32 = 5;
+
+/// A file that is gone.
+pub struct Gone(Option<CreditClaim>);
+
+impl Gone {
+    pub fn of(object: &Object) -> Box<dyn Caught> {
+        let claim = CreditClaim { bytes: object.size, files: 1, inode: object.name(), handle: None };
+        Box::new(Gone((!object.is_shared).then_some(claim)))
+    }
+
+    /// A version that changes nothing leaves its base in place. It is charged like any upload, so it is credited at once.
+    pub fn unstored(size: u64) -> Box<dyn Caught> {
+        Gone::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
+    }
+
+    /// It earns no credit, and marks the account.
+    pub fn unknown() -> Box<dyn Caught> {
+        Box::new(Gone(None))
+    }
+}
+
+#[async_trait]
+impl Caught for Gone {
+    fn is_stored(&self) -> bool {
+        false
+    }
+
+    async fn measure_and_unlink(self: Box<Self>, _guard: &GuardRef) -> VfsResult<Option<CreditClaim>> {
+        Ok(self.0)
+    }
+}
+
+impl Home {
+    /// `None`: another was quicker.
+    pub async fn remove_file(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+        match self.store.delete(object, guard).await {
+            Err(VfsError::Io(_)) => match self.remove_again(object, guard).await {
+                Ok(()) => Ok(Some(Gone::unknown())),
+                Err(after) => Err(VfsError::Taken { caught: Gone::unknown(), after: Box::new(after) }),
+            },
+            done => Ok(done?.then(|| Gone::of(object))),
+        }
+    }
+
+    /// After a DELETE without an answer. A blind repeat could remove a newer file.
+    async fn remove_again(&self, object: &Object, guard: &GuardRef) -> VfsResult<()> {
+        let mut attempts = 1;
+        while self.store.head(&object.key, guard).await?.is_some_and(|now| now.is(object)) {
+            attempts += 1;
+            match self.store.delete(object, guard).await {
+                Err(VfsError::Io(_)) if attempts < ATTEMPTS => pause(attempts).await,
+                done => return done.map(drop),
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn remove_source(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+        let Some((key, name)) = &draft.source else { return Ok(None) };
+        self.conditions(guard).await?;
+        for _ in 0..ATTEMPTS {
+            let found = self.store.head(key, guard).await?;
+            let Some(source) = found.filter(|found| found.name().inode == *name) else { return Ok(None) };
+            if let gone @ Some(_) = self.remove_file(&source, guard).await? {
+                return Ok(gone);
+            }
+        }
+        Err(VfsError::Invalid("the file is copied, and the store keeps its old name too"))
+    }
+}

@@ -1,0 +1,163 @@
+//! What a session can do in its root.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flotilla_vfs::*;
+
+use super::home::{Home, below};
+use super::listing::{Folder, Pages};
+use super::publish::{ATTEMPTS, Over};
+use super::reader::Reader;
+use super::staged::Upload;
+use crate::store::{CHANGED, Object, name_of};
+
+/// A store tells no size. This is 1 PiB, under which the quota shows.
+const ENDLESS: u64 = 1 << 50;
+
+#[async_trait]
+impl Root for Home {
+    fn objects(&self) -> Option<&dyn Objects> {
+        Some(self)
+    }
+
+    async fn stat(&self, path: &[u8], _follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        Ok(self.stat_of(&self.find(&self.reach(path, guard)?, guard).await?.ok_or(VfsError::NotFound)?))
+    }
+
+    /// Clients take an error here for a failed upload, so what a store does not keep is ignored.
+    async fn set_stat(&self, path: &[u8], _wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        self.reach(path, guard).map(drop)
+    }
+
+    async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
+        let key = self.key(path)?;
+        guard.may_use(b"", Use::Operate, &mut || Ok(path.to_vec()))?;
+        self.folder(&key, guard).await?;
+        Ok(Box::new(Folder { pages: Pages::new(self, below(&key), false), ready: Default::default() }))
+    }
+
+    async fn make_dir(&self, path: &[u8], _mode: u32, _durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        let key = self.reach(path, guard)?;
+        match self.find(&key, guard).await? {
+            Some(_) => Err(VfsError::Exists),
+            None => self.store.make_folder(&key, guard).await,
+        }
+    }
+
+    async fn remove_dir(&self, path: &[u8], _durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+        let key = self.reach(path, guard)?;
+        self.folder(&key, guard).await?;
+        if self.is_empty(&key, guard).await? {
+            self.store.remove_folder(&key, guard).await
+        } else {
+            Err(VfsError::NotEmpty)
+        }
+    }
+
+    async fn real_path(&self, path: &[u8], _guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        Ok(path.to_vec())
+    }
+
+    async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
+        if how.write {
+            return Err(VfsError::Unsupported("writing in place"));
+        }
+        Ok(Arc::new(Reader::open(self, &self.reach(path, guard)?, guard).await?))
+    }
+
+    async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+        let key = self.reach(path, guard)?;
+        self.store.check_key(&key)?;
+        let is_protected = |found: Object| found.attributes.no_write;
+        if self.store.nature().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
+            return Err(VfsError::Denied);
+        }
+        Ok(Arc::new(Upload::new(self, key, epoch, Over::AnyFile, None)))
+    }
+
+    async fn stage_as(
+        &self,
+        path: &[u8],
+        begin: Begin<'_>,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn Staged>> {
+        let key = self.reach(path, guard)?;
+        self.store.check_key(&key)?;
+        let (over, base) = match begin {
+            Begin::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
+            Begin::Exclusive => (Over::Nothing, None),
+            Begin::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
+                return Err(VfsError::Unsupported("changing a stored file: upload it whole"));
+            }
+            Begin::Version(of) => (Over::ItsBase, Some(self.still(&key, of, guard).await?)),
+            Begin::Move { from, of, replaces } => (
+                if replaces { Over::AnyFile } else { Over::Nothing },
+                Some(self.still(&self.key(from)?, of, guard).await?),
+            ),
+        };
+        Ok(Arc::new(Upload::new(self, key, epoch, over, base)))
+    }
+
+    async fn remove(&self, path: &[u8], _epoch: u64, _: Durability, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+        let key = self.reach(path, guard)?;
+        self.conditions(guard).await?;
+        for _ in 0..ATTEMPTS {
+            if let Some(gone) = self.remove_file(&self.file(&key, guard).await?, guard).await? {
+                return Ok(gone);
+            }
+        }
+        Err(CHANGED)
+    }
+
+    async fn space(&self, _guard: &GuardRef) -> VfsResult<Space> {
+        let [total_bytes, free_bytes, available_bytes, total_files, free_files] = [ENDLESS; 5];
+        Ok(Space { block_size: 4096, total_bytes, free_bytes, available_bytes, total_files, free_files, name_max: 255 })
+    }
+}
+
+#[async_trait]
+impl Objects for Home {
+    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName> {
+        Ok(name_of(&self.key(path)?))
+    }
+
+    fn keeps(&self, wanted: &SetStat) -> bool {
+        let nature = self.store.nature();
+        (nature.keeps_times && wanted.times.is_some()) || (nature.keeps_no_write && wanted.mode.is_some())
+    }
+
+    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        let (from, to) = (self.reach(from, guard)?, self.reach(to, guard)?);
+        let (source, target) = tokio::try_join!(self.find(&from, guard), self.find(&to, guard))?;
+        let source = self.stat_of(&source.ok_or(VfsError::NotFound)?);
+        [&from, &to].into_iter().try_for_each(|key| self.judge(key, Use::Move(source.kind), guard))?;
+        match target {
+            _ if to.starts_with(&below(&from)) => Err(VfsError::Invalid("nothing can be moved into itself")),
+            Some(_) if !replaces || source.kind == FileKind::Directory => Err(VfsError::Exists),
+            Some(target) if target.is_folder => Err(VfsError::IsDirectory),
+            _ => Ok(source),
+        }
+    }
+
+    async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {
+        let (from, to) = (self.key(from)?, self.key(to)?);
+        if self.store.move_folder(&from, &to, guard).await? {
+            return Ok(true);
+        }
+        if !self.options.rename_folders && !self.is_empty(&from, guard).await? {
+            return Err(VfsError::Unsupported("renaming a folder that is not empty"));
+        }
+        self.store.make_folder(&to, guard).await.map(|()| false)
+    }
+}
+
+impl Home {
+    /// The file that was seen and charged for.
+    async fn still(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
+        Some(self.file(key, guard).await?)
+            .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))
+            .ok_or(CHANGED)
+    }
+}

@@ -1,0 +1,218 @@
+//! An upload to a store, from OPEN to its end.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::UNIX_EPOCH;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::*;
+
+use super::home::Home;
+use super::publish::{Over, Publishing};
+use super::reader::Reader;
+use super::writer::Writer;
+use crate::store::{Draft, OVER, Object, name_of, split};
+
+pub struct Upload {
+    home: Home,
+    stamp: String,
+    over: Over,
+    /// As its session sees it.
+    shown: Mutex<Object>,
+    writer: tokio::sync::Mutex<Writer>,
+    base: Option<Reader>,
+    /// It has failed, or was published or discarded.
+    is_over: AtomicBool,
+    is_published: AtomicBool,
+}
+
+impl Upload {
+    /// A `base` at another key is renamed.
+    pub fn new(home: &Home, key: String, epoch: u64, over: Over, base: Option<Object>) -> Self {
+        let stamp = format!("{epoch}.{:032x}", rand::random::<u128>());
+        let Object { size, attributes, .. } = base.clone().unwrap_or_default();
+        let draft = Draft {
+            key: key.clone(),
+            stamp: stamp.clone(),
+            source: base.as_ref().filter(|base| base.key != key).map(|base| (base.key.clone(), base.name().inode)),
+            record: home.staging() + &stamp,
+            attributes: attributes.clone(),
+            ..Draft::default()
+        };
+        let modified = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
+        Upload {
+            home: home.clone(),
+            shown: Mutex::new(Object { key, size, modified, stamp: stamp.clone(), attributes, ..Object::default() }),
+            stamp,
+            over,
+            writer: Writer::new(home.clone(), draft, base.clone()).into(),
+            base: base.map(|base| Reader::new(home, base)),
+            is_over: AtomicBool::new(false),
+            is_published: AtomicBool::new(false),
+        }
+    }
+
+    fn shown(&self) -> MutexGuard<'_, Object> {
+        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn writer(&self) -> VfsResult<tokio::sync::MutexGuard<'_, Writer>> {
+        Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(OVER)
+    }
+
+    /// A store takes attributes only with the beginning of a draft.
+    fn change(&self, writer: &mut Writer, change: impl FnOnce(&mut Object)) {
+        let mut shown = self.shown();
+        change(&mut shown);
+        if !writer.is_begun {
+            writer.draft.attributes.clone_from(&shown.attributes);
+        }
+    }
+
+    /// A new content is not as old as its base.
+    fn touch(&self, writer: &mut Writer) -> VfsResult<()> {
+        match writer.unchanged() {
+            Some(base) if base.attributes.no_write => return Err(VfsError::Denied),
+            Some(_) => self.change(writer, |shown| shown.attributes.time = None),
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn erase_record(&self, writer: &mut Writer, guard: &GuardRef) -> VfsResult<()> {
+        if std::mem::take(&mut writer.is_begun) {
+            self.home.store.erase(&writer.draft.record, guard).await
+        } else {
+            Ok(())
+        }
+    }
+}
+
+#[async_trait]
+impl File for Upload {
+    fn inode(&self) -> InodeName {
+        name_of(&self.stamp)
+    }
+
+    fn read_now(&self, _offset: u64, _len: usize, _out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
+        None
+    }
+
+    async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+        let writer = self.writer().await?;
+        if let Some(base) = writer.unchanged().and(self.base.as_ref()) {
+            return base.read(offset, len, guard).await;
+        }
+        let content = writer.content().ok_or(VfsError::Unsupported("reading a large upload before its CLOSE"))?;
+        let rest = content.get(offset as usize..).unwrap_or_default();
+        Ok(Bytes::copy_from_slice(&rest[..len.min(rest.len())]))
+    }
+
+    async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let mut writer = self.writer().await?;
+        self.touch(&mut writer)?;
+        writer.write(offset, &data, guard).await.inspect_err(|_| self.is_over.store(true, Ordering::Release))?;
+        self.shown().size = writer.size;
+        Ok(())
+    }
+
+    async fn stat(&self, _guard: &GuardRef) -> VfsResult<FileStat> {
+        Ok(self.home.stat_of(&self.shown()))
+    }
+
+    async fn set_stat(&self, wanted: SetStat, _guard: &GuardRef) -> VfsResult<()> {
+        let (mut writer, nature) = (self.writer().await?, self.home.store.nature());
+        if let Some(size) = wanted.size.filter(|size| *size != writer.size) {
+            self.touch(&mut writer)?;
+            writer.resize(size)?;
+            self.shown().size = size;
+        }
+        if let Some((_, time)) = wanted.times.filter(|_| nature.keeps_times) {
+            self.change(&mut writer, |shown| shown.attributes.time = Some(time));
+        }
+        if let Some(mode) = wanted.mode.filter(|_| nature.keeps_no_write) {
+            self.change(&mut writer, |shown| shown.attributes.no_write = mode & 0o200 == 0);
+        }
+        Ok(())
+    }
+
+    async fn sync(&self, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Staged for Upload {
+    fn target(&self) -> (InodeName, Vec<u8>) {
+        let key = &self.shown().key;
+        (name_of(split(key).0), self.home.path(key).into())
+    }
+
+    fn name(&self) -> &str {
+        &self.stamp
+    }
+
+    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        let key = self.shown().key.clone();
+        Ok(self.home.store.head(&key, guard).await?.map(|found| self.home.stat_of(&found)))
+    }
+
+    async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        let (mut writer, key) = (self.writer().await?, self.home.reach(path, guard)?);
+        self.home.store.check_key(&key)?;
+        if writer.is_begun || writer.base.is_some() {
+            return Err(VfsError::Unsupported("renaming this file before its CLOSE"));
+        }
+        if self.home.find(&key, guard).await?.is_some_and(|found| found.is_folder) {
+            return Err(VfsError::IsDirectory);
+        }
+        (self.shown().key, writer.draft.key) = (key.clone(), key);
+        Ok(())
+    }
+
+    async fn publish(&self, _durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+        let mut writer = self.writer().await?;
+        self.is_over.store(true, Ordering::Release);
+        let mut publishing = Publishing { writer: &mut writer, over: self.over, guard, unanswered: 0 };
+        let replaced = publishing.run().await;
+        let is_sure = publishing.unanswered == 0;
+        self.is_published.store(replaced.is_ok() || !is_sure, Ordering::Release);
+        writer.stop().await;
+        // What cannot be cleared now is left to the fence, and so is a rename that may be half done.
+        let free = &NoGuard::shared();
+        let is_spent = is_sure || !writer.is_begun || self.home.store.abort(&writer.draft, free).await.is_ok();
+        if self.is_published() && is_spent && writer.draft.source.is_none() {
+            let _ = self.erase_record(&mut writer, free).await;
+        }
+        replaced
+    }
+
+    fn is_published(&self) -> bool {
+        self.is_published.load(Ordering::Acquire)
+    }
+
+    async fn remove_source(&self, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+        let mut writer = self.writer.lock().await;
+        let removed = self.home.remove_source(&writer.draft, guard).await;
+        let _ = self.erase_record(&mut writer, guard).await;
+        removed
+    }
+
+    async fn unstored(&self) -> Option<SetStat> {
+        let (writer, shown) = (self.writer.lock().await, self.shown());
+        let (times, mode) = (shown.attributes.time.map(|time| (time, time)), Some(self.home.stat_of(&shown).mode));
+        (writer.draft.attributes != shown.attributes).then_some(SetStat { times, mode, ..SetStat::default() })
+    }
+
+    async fn discard(&self) -> VfsResult<()> {
+        let (mut writer, guard) = (self.writer.lock().await, &NoGuard::shared());
+        self.is_over.store(true, Ordering::Release);
+        writer.stop().await;
+        if writer.is_begun && !self.is_published() {
+            self.home.store.abort(&writer.draft, guard).await?;
+            self.erase_record(&mut writer, guard).await?;
+        }
+        Ok(())
+    }
+}

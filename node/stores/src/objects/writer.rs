@@ -1,0 +1,221 @@
+//! Turns WRITEs into the parts of a draft. What is not written of a version comes from its base.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use tokio::task::JoinSet;
+
+use super::home::Home;
+use crate::call::unless_stopped;
+use crate::http::unsure;
+use crate::memory::Turn;
+use crate::part::{GAP, Part, SMALL};
+use crate::store::{Draft, Object};
+
+/// A WRITE may begin this far behind the first unsent part. OpenSSH has 16 MiB under way.
+const WINDOW: u64 = 16 << 20;
+/// Bytes that are sent together, unless two parts are larger.
+const UNDER_WAY: u64 = 16 << 20;
+/// S3 copies no range of a smaller object.
+const LEAST_FOR_RANGES: u64 = 5 << 20;
+/// Parts of a plain copy take no memory.
+const COPIED_PART: u64 = 256 << 20;
+const SENT: VfsError = VfsError::Unsupported("going back to what an upload has sent on");
+
+pub struct Writer {
+    pub home: Home,
+    pub draft: Draft,
+    /// The store may have the draft.
+    pub is_begun: bool,
+    pub size: u64,
+    pub base: Option<Object>,
+    /// So many bytes of the base are part of the file.
+    inherited: u64,
+    part_size: u64,
+    /// One for each part that has left. It is empty until the part has arrived.
+    pub tags: Vec<String>,
+    open: BTreeMap<usize, Part>,
+    sending: JoinSet<VfsResult<(usize, String)>>,
+    turn: Option<Turn>,
+}
+
+impl Writer {
+    pub fn new(home: Home, draft: Draft, base: Option<Object>) -> Self {
+        let (size, part_size) = (base.as_ref().map_or(0, |base| base.size), home.options.part_size);
+        let (tags, open, sending) = Default::default();
+        Writer { home, draft, is_begun: false, size, base, inherited: size, part_size, tags, open, sending, turn: None }
+    }
+
+    /// The base, while the content is still the same.
+    pub fn unchanged(&self) -> Option<&Object> {
+        let is_unwritten = self.tags.is_empty() && self.open.is_empty();
+        self.base.as_ref().filter(|base| is_unwritten && base.size == self.inherited && base.size == self.size)
+    }
+
+    /// Parts double in size after each quarter of the store's number.
+    fn span(&self, number: usize) -> Range<u64> {
+        let nature = self.home.store.nature();
+        let (number, step) = (number as u64, if nature.equal_parts { u64::MAX } else { nature.most_parts as u64 / 4 });
+        let size = self.part_size << (number / step);
+        let start = (size - self.part_size) * step + size * (number % step);
+        start..start + size
+    }
+
+    fn front(&self) -> Range<u64> {
+        self.span(self.tags.len())
+    }
+
+    fn check(&self, change: Range<u64>) -> VfsResult<()> {
+        if change.end > self.span(self.home.store.nature().most_parts).start {
+            return Err(VfsError::Unsupported("a file of so many parts: raise the storage's upload_part_size"));
+        }
+        if change.start < self.front().start { Err(SENT) } else { Ok(()) }
+    }
+
+    pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        let end = offset + data.len() as u64;
+        self.check(offset..end.max(self.size))?;
+        if end > SMALL && self.home.memory.is_full() && self.turn.as_ref().is_none_or(Turn::is_closed) {
+            self.turn = unless_stopped(|| guard.check(), self.home.memory.take_turn()).await?;
+        }
+        while offset >= self.front().end + WINDOW {
+            self.send_front(guard).await?;
+        }
+        let mut number = self.tags.len();
+        while !data.is_empty() {
+            let span = self.span(number);
+            if span.contains(&offset) {
+                let (here, rest) = data.split_at(data.len().min((span.end - offset) as usize));
+                self.part(number, guard).await?.write((offset - span.start) as usize, here)?;
+                (offset, data, self.size) = (span.end, rest, self.size.max(end));
+            }
+            number += 1;
+        }
+        while self.is_front_done() {
+            self.send_front(guard).await?;
+        }
+        Ok(())
+    }
+
+    /// A part that the base fills may still be written to, so it leaves only when the window moves on.
+    fn is_front_done(&self) -> bool {
+        let Range { start, end } = self.front();
+        start >= self.inherited && self.open.get(&self.tags.len()).is_some_and(|part| part.is_whole(end - start))
+    }
+
+    async fn part(&mut self, number: usize, guard: &GuardRef) -> VfsResult<&mut Part> {
+        let part = self.take_part(number, guard).await?;
+        Ok(self.open.entry(number).or_insert(part))
+    }
+
+    async fn take_part(&mut self, number: usize, guard: &GuardRef) -> VfsResult<Part> {
+        if let Some(part) = self.open.remove(&number) {
+            return Ok(part);
+        }
+        let Range { start, end } = self.span(number);
+        let mut part = Part::new((end - start) as usize, self.home.memory.hold(0));
+        if let Some(base) = self.base.as_ref().filter(|_| start < self.inherited) {
+            part.write(0, &self.home.store.read(base, start..end.min(self.inherited), guard).await?)?;
+        }
+        Ok(part)
+    }
+
+    /// Growth must still be written.
+    pub fn resize(&mut self, size: u64) -> VfsResult<()> {
+        self.check(size..size)?;
+        for (number, mut part) in std::mem::take(&mut self.open) {
+            part.truncate(size.saturating_sub(self.span(number).start) as usize);
+            self.open.insert(number, part);
+        }
+        (self.size, self.inherited) = (size, self.inherited.min(size));
+        Ok(())
+    }
+
+    /// All of the file, if its first part holds it.
+    pub fn content(&self) -> Option<&[u8]> {
+        let first = self.open.get(&0).filter(|part| part.is_whole(self.size));
+        first.map(Part::as_ref).or((self.size == 0).then_some(&[]))
+    }
+
+    /// The record comes before any part, so a draft without one holds nothing.
+    async fn begin(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        if !self.is_begun {
+            self.draft.id = self.home.store.begin(&self.draft, guard).await?;
+            self.is_begun = true;
+            self.home.store.save(&self.draft.record, serde_json::json!(self.draft).to_string().into(), guard).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_front(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        self.send(self.front(), guard).await?;
+        if self.home.memory.is_full() {
+            self.await_parts(0).await?;
+        }
+        self.turn = None;
+        Ok(())
+    }
+
+    async fn send(&mut self, range: Range<u64>, guard: &GuardRef) -> VfsResult<()> {
+        let (number, length) = (self.tags.len(), range.end - range.start);
+        let is_inherited = length > 0 && range.end <= self.inherited && !self.open.contains_key(&number);
+        let is_copied = is_inherited && self.home.store.nature().copies;
+        let source =
+            self.base.clone().filter(|base| is_copied && (base.size == length || base.size > LEAST_FOR_RANGES));
+        let data = match source {
+            Some(_) => Bytes::new(),
+            None => {
+                Some(self.take_part(number, guard).await?).filter(|part| part.is_whole(length)).ok_or(GAP)?.into_bytes()
+            }
+        };
+        self.begin(guard).await?;
+        let lanes = (UNDER_WAY as usize / data.len().max(1)).max(2).min(self.home.store.nature().lanes);
+        self.await_parts(lanes - 1).await?;
+        let (home, draft, guard) = (self.home.clone(), self.draft.clone(), Arc::clone(guard));
+        self.tags.push(String::new());
+        self.sending.spawn(async move {
+            let tag = match source {
+                Some(source) => home.store.copy_part(&draft, number, &source, range, &guard).await,
+                None => home.store.send_part(&draft, number, data, &guard).await,
+            };
+            Ok((number, tag?))
+        });
+        Ok(())
+    }
+
+    async fn await_parts(&mut self, left: usize) -> VfsResult<()> {
+        while self.sending.len() > left {
+            let Some(sent) = self.sending.join_next().await else { break };
+            let (number, tag) = sent.map_err(unsure)??;
+            self.tags[number] = tag;
+        }
+        Ok(())
+    }
+
+    /// Sends the rest. Then only the commit is left.
+    pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        if let Some(link) = self.unchanged().and_then(|base| self.home.store.link(base)) {
+            self.begin(guard).await?;
+            self.tags.push(link);
+            return self.home.store.seal(&self.draft, &self.tags, guard).await;
+        }
+        if self.unchanged().is_some() && self.home.store.nature().copies {
+            self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.nature().most_parts as u64));
+        }
+        self.draft.is_single = self.tags.is_empty() && self.size <= self.part_size;
+        while self.tags.is_empty() || self.front().start < self.size {
+            self.send(self.front().start..self.front().end.min(self.size), guard).await?;
+        }
+        self.await_parts(0).await?;
+        self.home.store.seal(&self.draft, &self.tags, guard).await
+    }
+
+    /// Frees the memory. Parts under way get their answers first, or they might arrive after the draft's abort.
+    pub async fn stop(&mut self) {
+        (self.open, self.turn) = Default::default();
+        while self.sending.join_next().await.is_some() {}
+    }
+}

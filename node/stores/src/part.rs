@@ -1,0 +1,82 @@
+//! A part of an upload that is being filled, in any order.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use flotilla_vfs::{VfsError, VfsResult};
+
+use crate::memory::Held;
+
+pub const GAP: VfsError = VfsError::Unsupported("gaps in a file, and writes far out of order");
+/// An upload of up to this size never waits for memory, and may be stored by one request.
+pub const SMALL: u64 = 1 << 20;
+const MOST_GAPS: usize = 1024;
+
+pub struct Part {
+    data: Vec<u8>,
+    capacity: usize,
+    /// What has not been written of `data`.
+    gaps: Vec<Range<usize>>,
+    held: Held,
+}
+
+impl Part {
+    pub fn new(capacity: usize, held: Held) -> Self {
+        Part { data: Vec::new(), capacity, gaps: Vec::new(), held }
+    }
+
+    pub fn write(&mut self, at: usize, data: &[u8]) -> VfsResult<()> {
+        let end = at + data.len();
+        if end as u64 > SMALL {
+            self.data.reserve_exact(self.capacity - self.data.len());
+        }
+        if at > self.data.len() {
+            self.gaps.push(self.data.len()..at);
+            self.data.resize(at, 0);
+        }
+        let (over, beyond) = data.split_at(data.len().min(self.data.len() - at));
+        self.data[at..at + over.len()].copy_from_slice(over);
+        self.data.extend_from_slice(beyond);
+        self.held.raise_to(self.data.len());
+        self.close_gaps(at..end);
+        if self.gaps.len() > MOST_GAPS { Err(GAP) } else { Ok(()) }
+    }
+
+    pub fn truncate(&mut self, length: usize) {
+        self.data.truncate(length);
+        self.close_gaps(length..usize::MAX);
+    }
+
+    fn close_gaps(&mut self, by: Range<usize>) {
+        let rests = self.gaps.iter().flat_map(|gap| [gap.start..gap.end.min(by.start), gap.start.max(by.end)..gap.end]);
+        self.gaps = rests.filter(|rest| !rest.is_empty()).collect();
+    }
+
+    pub fn is_whole(&self, length: u64) -> bool {
+        self.gaps.is_empty() && self.data.len() as u64 == length
+    }
+
+    pub fn has(&self, range: Range<usize>) -> bool {
+        range.end <= self.data.len() && self.gaps.iter().all(|gap| gap.end <= range.start || gap.start >= range.end)
+    }
+
+    /// Copies what was written, and leaves the rest of `under` as it is.
+    pub fn lay_over(&self, under: &mut [u8]) {
+        let (end, mut from) = (self.data.len(), 0);
+        for gap in self.gaps.iter().chain([&(end..end)]) {
+            under[from..gap.start].copy_from_slice(&self.data[from..gap.start]);
+            from = gap.end;
+        }
+    }
+
+    /// It counts as held until the last request has let go of it.
+    pub fn into_bytes(self) -> Bytes {
+        Bytes::from_owner(self)
+    }
+}
+
+impl AsRef<[u8]> for Part {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}

@@ -1,0 +1,169 @@
+//! S3 and compatibles. A draft is a multipart upload, which any node can abort by its id.
+
+mod client;
+mod credentials;
+mod probe;
+mod settings;
+mod xml;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use futures::{StreamExt, TryStreamExt};
+use http::Method;
+
+use crate::call::{Call, escaped};
+use crate::store::{CHANGED, Conditions, Draft, Listing, Nature, Object, Page, Store};
+pub use client::S3;
+pub use settings::{Credentials, S3Secrets, S3Settings};
+
+#[async_trait]
+impl Store for S3 {
+    fn nature(&self) -> Nature {
+        Nature {
+            late: Duration::from_secs(60),
+            most_parts: 10_000,
+            lanes: 4,
+            equal_parts: self.settings.equal_parts,
+            commits_once: true,
+            // SeaweedFS copies parts under a customer's key without an error, and garbles them.
+            copies: self.customer_key.is_none(),
+            keeps_times: self.settings.keep_times,
+            keeps_no_write: false,
+        }
+    }
+
+    async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions> {
+        self.probed.get_or_try_init(|| self.probe(scratch, guard)).await.copied()
+    }
+
+    /// SeaweedFS takes a backslash for a slash.
+    fn check_spelling(&self, path: &str) -> VfsResult<()> {
+        if path.contains('\\') { Err(VfsError::Invalid("this storage takes no backslash in a name")) } else { Ok(()) }
+    }
+
+    async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
+        let answer = self.keyed(Method::HEAD, key).send(self, guard).await?;
+        // Keys that may not list the whole bucket can get 403 for what is missing.
+        let first = Listing { prefix: key, is_deep: true, after: "", most: 1 };
+        if answer.status == 403 && self.list(first, guard).await?.objects.iter().all(|found| found.key != key) {
+            return Ok(None);
+        }
+        answer.unless(&[404])?.map(|answer| answer.object(key, "x-amz-meta-")).transpose()
+    }
+
+    async fn head_with(&self, key: &str, most: u64, guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
+        let answer = self.keyed(Method::GET, key).reading(&(0..most)).send(self, guard).await?;
+        let Some(answer) = answer.unless(&[403, 404, 416])? else { return Ok(None) };
+        let size = answer.header("content-range").rsplit_once('/').and_then(|(_, size)| size.parse::<u64>().ok());
+        let Some(size) = size.filter(|size| most.min(*size) == answer.body.len() as u64) else { return Ok(None) };
+        Ok(Some((Object { size, ..answer.object(key, "x-amz-meta-")? }, answer.body)))
+    }
+
+    async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
+        let call = Call::new(Method::GET, "").query("list-type", 2).query("encoding-type", "url");
+        let call = call.query("max-keys", listing.most).query("prefix", listing.prefix);
+        let call = if listing.is_deep { call } else { call.query("delimiter", "/") };
+        let answer = call.query_unless_empty("continuation-token", listing.after).send(self, guard).await?;
+        let mut page = xml::page(&answer.ok()?)?;
+        page.objects.retain(|object| !(listing.is_deep && object.is_folder));
+        Ok(page)
+    }
+
+    async fn show(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+        let with_time = |listed: Object| async move {
+            let is_asked = self.settings.keep_times && !listed.is_folder;
+            Ok(if is_asked { self.head(&listed.key, guard).await?.unwrap_or(listed) } else { listed })
+        };
+        futures::stream::iter(objects).map(with_time).buffered(32).try_collect().await
+    }
+
+    async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
+        self.keyed(Method::GET, &object.key).read(range, Some(&object.tag), self, guard).await
+    }
+
+    async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
+        Ok(self.keyed(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+    }
+
+    async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        self.storing(Method::PUT, key).body(data).send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[404]).map(drop)
+    }
+
+    async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let marker = self.storing(Method::PUT, &format!("{key}/")).header("content-type", "application/x-directory");
+        marker.send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn remove_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.erase_markers(key, guard).await
+    }
+
+    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<bool> {
+        let call = self.describing(Method::PUT, draft).header("if-none-match", "*").body(data).once();
+        Ok(call.send(self, guard).await?.unless(&[409, 412])?.is_some())
+    }
+
+    async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
+        let answer = self.describing(Method::POST, draft).query("uploads", "").send(self, guard).await?;
+        xml::said(&answer.ok()?).upload_id.ok_or_else(xml::unexpected)
+    }
+
+    async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
+        Ok(self.part(draft, number).body(data).send(self, guard).await?.ok()?.header("etag").to_owned())
+    }
+
+    async fn copy_part(
+        &self,
+        draft: &Draft,
+        number: usize,
+        source: &Object,
+        range: Range<u64>,
+        guard: &GuardRef,
+    ) -> VfsResult<String> {
+        let call = self.part(draft, number);
+        let call = call.header("x-amz-copy-source", &escaped(&format!("/{}/{}", self.settings.bucket, source.key)));
+        let call = if range == (0..source.size) { call } else { call.range("x-amz-copy-source-range", &range) };
+        // Without a condition: SeaweedFS fails it for every source that was uploaded in parts.
+        let answer = call.send(self, guard).await?;
+        xml::said(&answer.unless(&[404, 416])?.ok_or(CHANGED)?).e_tag.ok_or_else(xml::unexpected)
+    }
+
+    async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+        let call = match (self.completing(draft, tags).once(), old) {
+            (call, None) if self.checks().free => call.header("if-none-match", "*"),
+            (call, Some(old)) if self.checks().same => call.header("if-match", &old.tag),
+            (call, _) => call,
+        };
+        match call.send(self, guard).await? {
+            answer if answer.code == "NoSuchUpload" => Err(VfsError::Fenced),
+            answer => Ok(answer.unless(&[404, 409, 412])?.is_some()),
+        }
+    }
+
+    async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        // Without an id, some stores would remove the file itself.
+        if draft.id.is_empty() {
+            return Ok(());
+        }
+        Call::new(Method::DELETE, &draft.key)
+            .query("uploadId", &draft.id)
+            .send(self, guard)
+            .await?
+            .unless(&[404])
+            .map(drop)
+    }
+
+    async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
+        let call = Call::new(Method::DELETE, &object.key)
+            .header("if-match", if self.checks().delete { &object.tag } else { "" });
+        Ok(call.once().send(self, guard).await?.unless(&[404, 409, 412])?.is_some())
+    }
+}

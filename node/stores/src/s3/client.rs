@@ -1,0 +1,127 @@
+//! Builds and signs a bucket's requests, and reads its errors.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use base64::prelude::*;
+use bytes::Bytes;
+use flotilla_vfs::{VfsError, VfsResult};
+use http::{Method, Request};
+use reqsign_aws_v4::Credential;
+use reqsign_core::{Context, Signer};
+use sha2::{Digest, Sha256};
+use tokio::sync::OnceCell;
+
+use super::settings::{S3Secrets, S3Settings};
+use super::{credentials, xml};
+use crate::call::{Answer, Call, Server};
+use crate::http::Http;
+use crate::store::{Conditions, Draft};
+
+pub struct S3 {
+    pub(super) settings: S3Settings,
+    pub(super) probed: OnceCell<Conditions>,
+    url: String,
+    http: Http,
+    context: Context,
+    signer: Mutex<Option<Signer<Credential>>>,
+    pub(super) customer_key: Option<[u8; 32]>,
+}
+
+impl S3 {
+    /// `for_keys` reaches the services that the node's environment names for credentials.
+    pub fn new(settings: S3Settings, secrets: &S3Secrets, http: Http, for_keys: &Http) -> Result<Self, String> {
+        let (url, context) = (settings.url()?, credentials::context(for_keys));
+        let signer = Mutex::new(credentials::signer(&settings, secrets, &context)?);
+        // As SFTPGo derives it, so that its files can be read.
+        let derive = |key: &[u8]| key.try_into().unwrap_or_else(|_| Sha256::digest(key).into());
+        let customer_key = Some(secrets.sse_customer_key.as_bytes()).filter(|key| !key.is_empty()).map(derive);
+        let probed = OnceCell::new_with(settings.no_conditions.then(Conditions::default));
+        Ok(S3 { settings, probed, url, http, context, signer, customer_key })
+    }
+
+    fn signer(&self) -> MutexGuard<'_, Option<Signer<Credential>>> {
+        self.signer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn checks(&self) -> Conditions {
+        self.probed.get().copied().unwrap_or_default()
+    }
+
+    pub(super) fn keyed(&self, method: Method, key: &str) -> Call {
+        let call = Call::new(method, key);
+        let Some(key) = self.customer_key else { return call };
+        let name = |end| format!("x-amz-server-side-encryption-customer-{end}");
+        let call = call.header(&name("algorithm"), "AES256").header(&name("key"), &BASE64_STANDARD.encode(key));
+        call.header(&name("key-md5"), &BASE64_STANDARD.encode(md5::Md5::digest(key)))
+    }
+
+    /// A bucket's policy may demand these of every object.
+    pub(super) fn storing(&self, method: Method, key: &str) -> Call {
+        self.keyed(method, key)
+            .header("x-amz-acl", &self.settings.acl)
+            .header("x-amz-server-side-encryption", &self.settings.encryption)
+            .header("x-amz-server-side-encryption-aws-kms-key-id", &self.settings.kms_key_id)
+    }
+
+    pub(super) fn describing(&self, method: Method, draft: &Draft) -> Call {
+        self.storing(method, &draft.key)
+            .header("x-amz-storage-class", &self.settings.storage_class)
+            .describe(draft, "x-amz-meta-")
+    }
+
+    pub(super) fn part(&self, draft: &Draft, number: usize) -> Call {
+        self.keyed(Method::PUT, &draft.key).query("partNumber", number + 1).query("uploadId", &draft.id)
+    }
+
+    pub(super) fn completing(&self, draft: &Draft, tags: &[String]) -> Call {
+        self.keyed(Method::POST, &draft.key).query("uploadId", &draft.id).body(xml::parts(tags))
+    }
+}
+
+#[async_trait]
+impl Server for S3 {
+    fn http(&self) -> &Http {
+        &self.http
+    }
+
+    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
+        let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer().clone());
+        if let Some(signer) = signer {
+            let signed = signer.sign(&mut head, None).await;
+            signed.map_err(|error| VfsError::StorageRefused(format!("no credentials for the store: {error}")))?;
+        }
+        Ok(Request::from_parts(head, body))
+    }
+
+    async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool> {
+        // A copy or a complete may fail behind its status of 200. The body of a good GET is a user's file.
+        if answer.status >= 300 || method != Method::GET {
+            answer.code = xml::said(answer)
+                .code
+                .unwrap_or_default()
+                .chars()
+                .filter(char::is_ascii_alphanumeric)
+                .take(64)
+                .collect();
+        }
+        let refused = |why: &str| Err(VfsError::StorageRefused(format!("{why} ({})", answer.code)));
+        match answer.code.as_str() {
+            "NoSuchBucket" => return refused("the bucket does not exist"),
+            "InvalidAccessKeyId" | "SignatureDoesNotMatch" => return refused("the access key or its secret is wrong"),
+            "RequestTimeTooSkewed" => return refused("this machine's clock and the store's differ too much"),
+            "PermanentRedirect" | "AuthorizationHeaderMalformed" => return refused("the bucket is in another region"),
+            "SlowDown" => answer.status = 429,
+            "RequestTimeout" => answer.status = 408,
+            "PreconditionFailed" => answer.status = 412,
+            code if !code.is_empty() && answer.status == 200 => answer.status = 500,
+            _ => {}
+        }
+        // HEAD is answered without a code.
+        let has_expired = answer.code == "ExpiredToken" || (answer.status == 400 && method == Method::HEAD);
+        if let Some(signer) = self.signer().as_mut().filter(|_| has_expired) {
+            *signer = signer.clone().with_context(self.context.clone());
+        }
+        Ok(has_expired)
+    }
+}

@@ -1,0 +1,71 @@
+//! Tries each condition by itself, since servers ignore or refuse different ones.
+
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, NoGuard, VfsError, VfsResult};
+use futures::future::join_all;
+use http::Method;
+
+use super::client::S3;
+use crate::call::Call;
+use crate::store::{Conditions, Draft, Store};
+
+const WRONG_TAG: &str = "\"00000000000000000000000000000000\"";
+/// Each is between two requests. SeaweedFS takes over 10 s for eight at one key.
+const RACES: usize = 4;
+
+impl S3 {
+    pub(super) async fn probe(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions> {
+        let key = format!("{scratch}probe-{:016x}", rand::random::<u64>());
+        let found = self.try_conditions(&key, guard).await;
+        let _ = self.erase(&key, &NoGuard::shared()).await;
+        let (bucket, conditions) = (&self.settings.bucket, found?);
+        tracing::info!(sender = "storage", bucket, ?conditions, "conditions of the store probed");
+        Ok(conditions)
+    }
+
+    async fn try_conditions(&self, key: &str, guard: &GuardRef) -> VfsResult<Conditions> {
+        let races = join_all((0..RACES).map(|number| self.has_one_winner(format!("{key}-{number}"), guard))).await;
+        let create = races.into_iter().try_fold(true, |all, race| race.map(|has_one| all && has_one))?;
+        // Swift refuses the right tag at a DELETE only if the object was uploaded in parts.
+        self.complete(key, "", "", guard).await?;
+        let free = self.complete(key, "if-none-match", "*", guard).await? == 412;
+        let same = self.complete(key, "if-match", WRONG_TAG, guard).await? == 412
+            && self.complete(key, "if-match", &self.tag(key, guard).await?, guard).await? == 200;
+        let remove = |tag: &str| self.status(Call::new(Method::DELETE, key).header("if-match", tag), guard);
+        let delete = remove(WRONG_TAG).await? == 412 && remove(&self.tag(key, guard).await?).await? < 300;
+        // A store with several winners may pass one race by luck. The one that is known cannot compare contents either.
+        Ok(Conditions { create: create && same, free, same, delete })
+    }
+
+    async fn has_one_winner(&self, key: String, guard: &GuardRef) -> VfsResult<bool> {
+        let put = || self.status(self.storing(Method::PUT, &key).header("if-none-match", "*").body("x"), guard);
+        let (one, other) = tokio::join!(put(), put());
+        let late = put().await;
+        let _ = self.erase(&key, &NoGuard::shared()).await;
+        Ok((one? == 200) != (other? == 200) && late? == 412)
+    }
+
+    async fn tag(&self, key: &str, guard: &GuardRef) -> VfsResult<String> {
+        Ok(self.head(key, guard).await?.ok_or(VfsError::NotFound)?.tag)
+    }
+
+    async fn complete(&self, key: &str, header: &str, value: &str, guard: &GuardRef) -> VfsResult<u16> {
+        let mut draft = Draft { key: key.to_owned(), ..Draft::default() };
+        draft.id = self.begin(&draft, guard).await?;
+        let status = match self.send_part(&draft, 0, Bytes::from_static(b"x"), guard).await {
+            Ok(tag) => self.status(self.completing(&draft, &[tag]).header(header, value), guard).await,
+            Err(error) => Err(error),
+        };
+        if !matches!(status, Ok(200)) {
+            self.abort(&draft, &NoGuard::shared()).await?;
+        }
+        status
+    }
+
+    /// A store that is in trouble says nothing of its conditions.
+    async fn status(&self, call: Call, guard: &GuardRef) -> VfsResult<u16> {
+        let answer = call.send(self, guard).await?;
+        let status = answer.status;
+        answer.unless(&[400, 409, 412, 501]).map(|_| status)
+    }
+}

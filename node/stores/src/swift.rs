@@ -1,0 +1,187 @@
+//! OpenStack Swift. A key begins with its container. A draft is a staged object or static manifest, and a copy publishes it.
+
+mod client;
+mod keystone;
+mod listing;
+mod segments;
+mod settings;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use http::Method;
+use serde_json::json;
+
+use crate::call::{Call, escaped};
+use crate::store::{CHANGED, Conditions, Draft, Layout, Listing, Nature, Object, Page, Store};
+pub use client::Swift;
+use segments::{part_key, segments_of};
+pub use settings::SwiftSettings;
+
+const META: &str = "x-object-meta-";
+
+/// Any replica answers otherwise, also one that is behind.
+fn newest(method: Method, key: &str) -> Call {
+    Call::new(method, key).header("x-newest", "true")
+}
+
+#[async_trait]
+impl Store for Swift {
+    fn nature(&self) -> Nature {
+        Nature {
+            late: Duration::from_secs(600),
+            most_parts: 1_000,
+            lanes: 4,
+            equal_parts: false,
+            commits_once: false,
+            copies: true,
+            keeps_times: false,
+            keeps_no_write: false,
+        }
+    }
+
+    async fn conditions(&self, _scratch: &str, _guard: &GuardRef) -> VfsResult<Conditions> {
+        Ok(Conditions::default())
+    }
+
+    async fn prepare(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
+        match prefix.split_once('/') {
+            Some((container, _)) if self.head(container, guard).await?.is_none() => {
+                self.make_folder(container, guard).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_key(&self, key: &str) -> VfsResult<()> {
+        key.contains('/').then_some(()).ok_or(VfsError::Unsupported("a file outside a container"))
+    }
+
+    async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
+        let Some(answer) = newest(Method::HEAD, key).send(self, guard).await?.unless(&[404])? else { return Ok(None) };
+        if !key.contains('/') {
+            return Ok(self.has_policy(&answer).then(|| Object::folder(key)));
+        }
+        let (layout, is_shared) = segments::layout(&answer);
+        Ok(Some(Object { layout, is_shared, ..answer.object(key, META)? }))
+    }
+
+    async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
+        self.page(listing, guard).await
+    }
+
+    async fn show(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+        self.with_manifests(objects, guard).await
+    }
+
+    async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
+        // Without `If-Match`: Swift judges it wrongly for the copy of a large file.
+        newest(Method::GET, &object.key).read(range, Some(&object.tag), self, guard).await
+    }
+
+    async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
+        Ok(newest(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+    }
+
+    async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let put = || Call::new(Method::PUT, key).body(data.clone()).send(self, guard);
+        if put().await?.unless(&[404])?.is_none() {
+            self.prepare(key, guard).await?;
+            put().await?.ok()?;
+        }
+        Ok(())
+    }
+
+    async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[404, 409]).map(drop)
+    }
+
+    async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let call = match key.contains('/') {
+            true => Call::new(Method::PUT, &format!("{key}/")).header("content-type", "application/directory"),
+            false => Call::new(Method::PUT, key).header("x-storage-policy", &self.settings.storage_policy),
+        };
+        call.send(self, guard).await?.unless(&[409])?.map(drop).ok_or(VfsError::Exists)
+    }
+
+    async fn remove_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        if key.contains('/') {
+            return self.erase_markers(key, guard).await;
+        }
+        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[409])?.map(drop).ok_or(VfsError::NotEmpty)
+    }
+
+    /// A scan leaves out containers of another policy, so nothing is stored there.
+    async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
+        self.check_policy(&draft.key, guard).await.map(|()| String::new())
+    }
+
+    async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
+        let answer = Call::new(Method::PUT, &part_key(draft, number)).body(data).send(self, guard).await?;
+        Ok(answer.ok()?.header("etag").to_owned())
+    }
+
+    async fn copy_part(
+        &self,
+        draft: &Draft,
+        number: usize,
+        source: &Object,
+        range: Range<u64>,
+        guard: &GuardRef,
+    ) -> VfsResult<String> {
+        let call = newest(Method::PUT, &part_key(draft, number)).header("x-copy-from", &escaped(&source.key));
+        let call = call.header("x-fresh-metadata", "true").range("range", &range);
+        Ok(call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.header("etag").to_owned())
+    }
+
+    async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
+        if draft.is_single {
+            return Ok(());
+        }
+        let segment =
+            |(number, tag): (usize, &String)| json!({"path": part_key(draft, number), "etag": tag.trim_matches('"')});
+        let manifest = json!(tags.iter().enumerate().map(segment).collect::<Vec<_>>()).to_string();
+        let call = Call::new(Method::PUT, &draft.staged()).query("multipart-manifest", "put").body(manifest);
+        call.send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn commit(&self, draft: &Draft, _tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+        let mut spent = self.segments(old, guard).await?;
+        let call = newest(Method::PUT, &draft.key).query("multipart-manifest", "get").describe(draft, META);
+        // Not for a manifest: its type holds the size that listings show and scans count.
+        let detects = draft.is_single && draft.attributes.foreign.is_empty();
+        let call = call.header("x-detect-content-type", if detects { "true" } else { "" });
+        let answer = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
+        // Nothing was stored, because what is there has a later time.
+        if answer.unless(&[202])?.is_none() {
+            return Ok(false);
+        }
+        spent.push(draft.staged());
+        self.clear(spent).await;
+        Ok(true)
+    }
+
+    /// The staged object goes first. Then no commit can come to need the segments.
+    async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        self.erase(&draft.staged(), guard).await?;
+        if self.head(&draft.key, guard).await?.is_none_or(|found| found.stamp != draft.stamp) {
+            let parts = Object { layout: Layout::DynamicManifest(segments_of(draft)), ..Object::default() };
+            self.clear(self.segments(Some(&parts), guard).await?).await;
+        }
+        Ok(())
+    }
+
+    async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
+        self.check_policy(&object.key, guard).await?;
+        let spent = self.segments(Some(object), guard).await?;
+        let is_gone =
+            Call::new(Method::DELETE, &object.key).once().send(self, guard).await?.unless(&[404, 409])?.is_some();
+        if is_gone {
+            self.clear(spent).await;
+        }
+        Ok(is_gone)
+    }
+}

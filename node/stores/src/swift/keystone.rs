@@ -1,0 +1,66 @@
+//! A login at Keystone, versions 2 and 3.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use super::settings::SwiftSettings;
+use crate::call::{Answer, Call};
+
+/// What a login gives.
+#[derive(Clone)]
+pub struct Pass {
+    pub url: String,
+    pub token: String,
+    /// The login's name in the service's own spelling. Others may lead to the same user.
+    pub username: String,
+}
+
+pub fn request(settings: &SwiftSettings, password: &str) -> Call {
+    let (tenant, user) = settings.names();
+    let named = |text: &str| match text.rsplit_once(&settings.domain_separator) {
+        Some((name, domain)) if !domain.eq_ignore_ascii_case("default") => {
+            json!({"name": name, "domain": {"name": domain}})
+        }
+        split => json!({"name": split.map_or(text, |(name, _)| name), "domain": {"id": "default"}}),
+    };
+    let (path, mut auth, scope) = if settings.auth_version == 2 {
+        (
+            "tokens",
+            json!({"passwordCredentials": {"username": user, "password": password}}),
+            ("tenantName", json!(tenant)),
+        )
+    } else {
+        let mut user = named(user);
+        user["password"] = password.into();
+        let identity = json!({"identity": {"methods": ["password"], "password": {"user": user}}});
+        ("auth/tokens", identity, ("scope", json!({"project": named(tenant)})))
+    };
+    if !tenant.is_empty() {
+        auth[scope.0] = scope.1;
+    }
+    Call::new(Method::POST, path).header("content-type", "application/json").body(json!({"auth": auth}).to_string())
+}
+
+/// `None`: the catalog has no such endpoint.
+pub fn pass(settings: &SwiftSettings, answer: &Answer) -> Option<Pass> {
+    let body: Value = answer.json().ok()?;
+    let (token, catalog, tenant, user) = match (&body["access"], &body["token"]) {
+        (Value::Null, said) => (answer.header("x-subject-token"), &said["catalog"], &said["project"], &said["user"]),
+        (said, _) => (said["token"]["id"].as_str()?, &said["serviceCatalog"], &said["token"]["tenant"], &said["user"]),
+    };
+    let services = catalog.as_array()?.iter().filter(|service| service["type"] == settings.service_type);
+    let endpoints = services.filter_map(|service| service["endpoints"].as_array()).flatten();
+    let kind = settings.endpoint_type.trim_end_matches("URL");
+    let url = endpoints
+        .filter(|one| settings.region.is_empty() || one["region"] == settings.region)
+        .find_map(|one| if one["interface"] == kind { &one["url"] } else { &one[format!("{kind}URL")] }.as_str())?;
+    let spelt = |one: &Value| match one["domain"]["name"].as_str().filter(|_| one["domain"]["id"] != "default") {
+        Some(domain) => Some([one["name"].as_str()?, domain].join(&settings.domain_separator)),
+        None => one["name"].as_str().map(str::to_owned),
+    };
+    Some(Pass {
+        url: url.into(),
+        token: token.into(),
+        username: [spelt(tenant)?, spelt(user)?].join(&settings.tenant_separator),
+    })
+}

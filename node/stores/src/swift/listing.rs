@@ -1,0 +1,78 @@
+//! Lists an account's containers and a container's objects.
+
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use futures::{StreamExt, TryStreamExt};
+use http::Method;
+use serde::Deserialize;
+
+use super::client::Swift;
+use crate::call::{Answer, Call, is_folder_type, listed_time};
+use crate::store::{Layout, Listing, Object, Page, Store};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Entry {
+    #[serde(alias = "subdir")]
+    name: String,
+    bytes: u64,
+    content_type: String,
+    last_modified: String,
+}
+
+impl Entry {
+    fn object(self, container: &str) -> Object {
+        let (key, time) = (format!("{container}/{}", self.name), listed_time(&self.last_modified));
+        if key.ends_with('/') || (self.bytes == 0 && is_folder_type(&self.content_type)) {
+            return Object::folder(&key);
+        }
+        // HEAD rounds up.
+        let modified = time.timestamp() + i64::from(time.timestamp_subsec_nanos() > 0);
+        Object { key, size: self.bytes, modified, ..Object::default() }
+    }
+}
+
+impl Swift {
+    pub(super) fn has_policy(&self, container: &Answer) -> bool {
+        let wanted = &self.settings.storage_policy;
+        wanted.is_empty() || container.header("x-storage-policy").eq_ignore_ascii_case(wanted)
+    }
+
+    pub(super) async fn check_policy(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        match key.split('/').next().filter(|_| !self.settings.storage_policy.is_empty()) {
+            Some(container) => self.head(container, guard).await?.map(drop).ok_or(VfsError::NotFound),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn page(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
+        let (container, prefix) = listing.prefix.split_once('/').unwrap_or_default();
+        let call = Call::new(Method::GET, container).header("x-newest", "true").query("format", "json");
+        let call = call.query("limit", listing.most).query("prefix", prefix).query("marker", listing.after);
+        let call = if listing.is_deep { call } else { call.query("delimiter", "/") };
+        let answer = call.send(self, guard).await?.unless(&[204, 404])?;
+        let answer = answer.filter(|answer| container.is_empty() || self.has_policy(answer));
+        let entries: Vec<Entry> = answer.map_or(Ok(Vec::new()), |answer| answer.json())?;
+        let next = entries.last().filter(|_| entries.len() >= listing.most).map(|last| last.name.clone());
+        if container.is_empty() {
+            return Ok(Page { objects: entries.iter().map(|entry| Object::folder(&entry.name)).collect(), next });
+        }
+        let objects = entries.into_iter().map(|entry| entry.object(container));
+        Ok(Page { objects: objects.filter(|object| !(listing.is_deep && object.is_folder)).collect(), next })
+    }
+
+    /// A listing shows a dynamic manifest as empty, and no container's policy.
+    pub(super) async fn with_manifests(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+        let look = |listed: Object| async move {
+            let may_be_hidden = !listed.key.contains('/') && !self.settings.storage_policy.is_empty();
+            let may_be_manifest = !listed.is_folder && listed.size == 0;
+            if may_be_hidden || may_be_manifest { self.head(&listed.key, guard).await } else { Ok(Some(listed)) }
+        };
+        let found: Vec<_> = futures::stream::iter(objects).map(look).buffered(32).try_collect().await?;
+        let parts = |object: &Object| match &object.layout {
+            Layout::DynamicManifest(prefix) if self.settings.hide_part_dir => Some(Object::folder(prefix).key),
+            _ => None,
+        };
+        let hidden: Vec<String> = found.iter().flatten().filter_map(parts).collect();
+        Ok(found.into_iter().flatten().filter(|object| !(object.is_folder && hidden.contains(&object.key))).collect())
+    }
+}

@@ -1,0 +1,72 @@
+//! The segments of large files: ours, and those of sftp-cloudfs and the `swift` command.
+
+use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
+use futures::StreamExt;
+use http::Method;
+use serde_json::Value;
+
+use super::client::Swift;
+use crate::call::{Answer, Call};
+use crate::store::{Draft, Layout, Listing, OURS, Object, Store, split};
+
+/// Beside the account's staging folder, since they outlive the draft.
+pub fn segments_of(draft: &Draft) -> String {
+    format!("{}/segments/{}/", split(split(&draft.record).0).0, draft.stamp)
+}
+
+pub fn part_key(draft: &Draft, number: usize) -> String {
+    if draft.is_single { draft.staged() } else { format!("{}{number:06}", segments_of(draft)) }
+}
+
+/// Also whether the file's bytes may be counted under other names.
+pub fn layout(head: &Answer) -> (Layout, bool) {
+    let prefix = percent_encoding::percent_decode_str(head.header("x-object-manifest")).decode_utf8_lossy();
+    if !head.header("content-location").is_empty() {
+        // A symlink: all else that the answer says is of its target.
+        (Layout::Plain, true)
+    } else if head.header("x-static-large-object").eq_ignore_ascii_case("true") {
+        (Layout::StaticManifest, head.header("x-object-meta-flotilla").is_empty())
+    } else if prefix.is_empty() {
+        (Layout::Plain, false)
+    } else {
+        (Layout::DynamicManifest(format!("{}/", prefix.trim_end_matches('/'))), true)
+    }
+}
+
+/// A manifest may also name files in their own right. Those stay.
+fn is_segment(key: &str) -> bool {
+    let is_in_container = key.split('/').next().is_some_and(|container| container.ends_with("_segments"));
+    is_in_container || split(key).0.ends_with(".part") || key.contains(&format!("{OURS}/segments/"))
+}
+
+impl Swift {
+    /// The keys that are of no use once the file is gone.
+    pub(super) async fn segments(&self, file: Option<&Object>, guard: &GuardRef) -> VfsResult<Vec<String>> {
+        let mut keys: Vec<String> = match file.map(|file| (&file.layout, &file.key)) {
+            Some((Layout::DynamicManifest(prefix), _)) => {
+                let page = self.page(Listing { prefix, is_deep: true, after: "", most: 10_000 }, guard).await?;
+                page.objects.into_iter().map(|segment| segment.key).collect()
+            }
+            Some((Layout::StaticManifest, key)) => {
+                let answer = Call::new(Method::GET, key).query("multipart-manifest", "get").send(self, guard).await?;
+                // A plain file that has just taken the name must not be read as a list of what to remove.
+                let manifest =
+                    answer.unless(&[404])?.filter(|answer| matches!(layout(answer).0, Layout::StaticManifest));
+                let listed: Vec<Value> = manifest.map_or(Ok(Vec::new()), |manifest| manifest.json())?;
+                listed.iter().filter_map(|one| Some(one["name"].as_str()?.trim_start_matches('/').to_owned())).collect()
+            }
+            _ => Vec::new(),
+        };
+        keys.retain(|key| is_segment(key));
+        Ok(keys)
+    }
+
+    /// The change itself is done, so a failure here is only logged.
+    pub(super) async fn clear(&self, keys: Vec<String>) {
+        let erase = |key: String| async move {
+            let erased = self.erase(&key, &NoGuard::shared()).await;
+            erased.inspect_err(|error| tracing::warn!(sender = "storage", key, %error, "unused segments stay")).is_ok()
+        };
+        futures::stream::iter(keys).map(erase).buffer_unordered(8).all(std::future::ready).await;
+    }
+}

@@ -1,0 +1,189 @@
+//! Tahoe-LAFS, through a gateway's web API. A draft is a link in the staging folder, and a relink publishes it.
+//!
+//! Every URL holds a capability, and the gateway repeats them in its errors. So neither is ever shown.
+
+mod gateway;
+mod node;
+mod stream;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use http::Method;
+
+use crate::call::Call;
+use crate::store::{Conditions, Draft, Layout, Listing, Nature, Object, Page, Store, split};
+pub use gateway::{Tahoe, TahoeSettings};
+use stream::Stream;
+
+#[async_trait]
+impl Store for Tahoe {
+    fn nature(&self) -> Nature {
+        Nature {
+            late: Duration::from_secs(60),
+            most_parts: 1 << 24,
+            lanes: 1,
+            equal_parts: true,
+            commits_once: false,
+            copies: false,
+            keeps_times: false,
+            keeps_no_write: true,
+        }
+    }
+
+    /// No relink compares contents. Versions are served all the same, as Tahoe's own frontend serves them.
+    async fn conditions(&self, _scratch: &str, _guard: &GuardRef) -> VfsResult<Conditions> {
+        Ok(Conditions { free: true, same: true, ..Conditions::default() })
+    }
+
+    async fn prepare(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
+        let mut folder = String::new();
+        for name in prefix.split_terminator('/') {
+            folder += name;
+            if self.head(&folder, guard).await?.is_none() {
+                self.try_make_folder(&folder, guard).await?;
+            }
+            folder += "/";
+        }
+        Ok(())
+    }
+
+    /// The gateway composes names, and trims those that it gets as arguments.
+    fn check_spelling(&self, path: &str) -> VfsResult<()> {
+        let is_trimmed =
+            |name: &str| name.trim_matches(|letter: char| letter.is_whitespace() || letter.is_control()) == name;
+        let is_plain = unicode_normalization::is_nfc(path) && path.split('/').all(is_trimmed);
+        is_plain
+            .then_some(())
+            .ok_or(VfsError::Invalid("this storage takes only names in NFC, without spaces at their ends"))
+    }
+
+    async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
+        Ok(self.children(split(key).0, |child| child == key, guard).await?.pop())
+    }
+
+    async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
+        Ok(Page { objects: self.children(listing.prefix.trim_end_matches('/'), |_| true, guard).await?, next: None })
+    }
+
+    async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
+        Call::new(Method::GET, &object.tag).read(range, None, self, guard).await
+    }
+
+    async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
+        Ok(self.call(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+    }
+
+    /// The PUT would make missing folders itself, but two at once would replace each other's.
+    async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        if self.head(split(key).0, guard).await?.is_none() {
+            self.prepare(split(key).0, guard).await?;
+        }
+        self.call(Method::PUT, key).body(data).send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.call(Method::DELETE, key).send(self, guard).await?.unless(&[404]).map(drop)
+    }
+
+    async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.prepare(split(key).0, guard).await?;
+        self.try_make_folder(key, guard).await?.then_some(()).ok_or(VfsError::Exists)
+    }
+
+    async fn remove_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.call(Method::DELETE, key).once().send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn move_folder(&self, from: &str, to: &str, guard: &GuardRef) -> VfsResult<bool> {
+        self.relink(from, to, None, guard).await?.then_some(true).ok_or(VfsError::Exists)
+    }
+
+    async fn begin(&self, _draft: &Draft, _guard: &GuardRef) -> VfsResult<String> {
+        Ok(String::new())
+    }
+
+    async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
+        if draft.is_single {
+            return node::capability(Call::new(Method::PUT, "").body(data).send(self, guard).await?);
+        }
+        let stream = match self.streams().remove(&draft.stamp) {
+            None if number == 0 => Stream::open(&self.http, Call::new(Method::PUT, "").at(&self.url)?),
+            open => open.ok_or(VfsError::Fenced)?,
+        };
+        stream.send(data, guard).await?;
+        self.streams().insert(draft.stamp.clone(), stream);
+        Ok(String::new())
+    }
+
+    fn link(&self, source: &Object) -> Option<String> {
+        Some(source.tag.clone())
+    }
+
+    async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
+        let stream = self.streams().remove(&draft.stamp);
+        let capability = match stream {
+            Some(stream) => node::capability(stream.finish(guard).await?)?,
+            None => Some(tags.concat()).filter(|tag| !tag.is_empty()).ok_or(VfsError::Fenced)?,
+        };
+        let call = self.call(Method::POST, split(&draft.record).0).query("t", "set_children");
+        call.body(node::link(draft, &capability)).send(self, guard).await?.ok().map(drop)
+    }
+
+    async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+        match old {
+            Some(mutable) if mutable.is_shared && draft.source.is_none() && tags[0] != mutable.tag => {
+                self.overwrite(mutable, draft, guard).await.map(|()| true)
+            }
+            _ => self.relink(&draft.staged(), &draft.key, old, guard).await,
+        }
+    }
+
+    async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        self.streams().remove(&draft.stamp);
+        self.erase(&draft.staged(), guard).await
+    }
+
+    async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
+        let call = Call::new(Method::DELETE, &format!("{}/{}", folder_of(object)?, split(&object.key).1));
+        Ok(call.once().send(self, guard).await?.unless(&[404])?.is_some())
+    }
+}
+
+/// What was seen is changed through its folder's capability. By its path, a renamed folder would keep a file that is credited.
+fn folder_of(object: &Object) -> VfsResult<&str> {
+    if let Layout::LinkIn(folder) = &object.layout { Ok(folder) } else { Err(VfsError::Denied) }
+}
+
+impl Tahoe {
+    /// `false`: the name is taken.
+    async fn relink(&self, from: &str, to: &str, old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+        let ((from_folder, from_name), (to_folder, to_name)) = (split(from), split(to));
+        let call = self.call(Method::POST, from_folder).query("t", "relink").query("from_name", from_name);
+        let call = match old {
+            Some(old) => call.query("to_dir", folder_of(old)?).query("replace", "only-files"),
+            None => call.query("to_dir", self.path(to_folder)).query("replace", "false"),
+        };
+        Ok(call.query("to_name", to_name).once().send(self, guard).await?.unless(&[409])?.is_some())
+    }
+
+    async fn try_make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        let call = self.call(Method::POST, split(key).0).query("t", "mkdir").query("name", split(key).1);
+        Ok(call.query("replace", "false").send(self, guard).await?.unless(&[409])?.is_some())
+    }
+
+    /// A mutable file keeps its capability, which others may hold.
+    async fn overwrite(&self, mutable: &Object, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        const STEP: u64 = 8 << 20;
+        let staged = self.head(&draft.staged(), guard).await?.ok_or(VfsError::Fenced)?;
+        let stream = Stream::open(&self.http, Call::new(Method::PUT, &mutable.tag).at(&self.url)?);
+        for start in (0..staged.size).step_by(STEP as usize) {
+            stream.send(self.read(&staged, start..staged.size.min(start + STEP), guard).await?, guard).await?;
+        }
+        self.erase(&staged.key, guard).await?;
+        stream.finish(guard).await?.ok().map(drop)
+    }
+}

@@ -1,0 +1,93 @@
+//! A gateway and a root capability.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use http::{Method, Request};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::node;
+use super::stream::Stream;
+use crate::call::{Answer, Call, Server};
+use crate::http::{Http, base_url};
+use crate::store::Object;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct TahoeSettings {
+    /// The web API of a gateway. All nodes must use the same one, since it orders the changes of a folder.
+    pub endpoint: String,
+}
+
+pub struct Tahoe {
+    pub(super) url: String,
+    pub(super) http: Http,
+    root: String,
+    /// By their drafts' stamps.
+    streams: Mutex<HashMap<String, Stream>>,
+}
+
+impl Tahoe {
+    pub fn new(settings: &TahoeSettings, root: &str, http: Http) -> Result<Self, String> {
+        let url = base_url("endpoint", &settings.endpoint)? + "/uri";
+        if !root.starts_with("URI:DIR2")
+            || !root.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":-".contains(&byte))
+        {
+            return Err("root_cap: give the capability of a folder, URI:DIR2:...".into());
+        }
+        Ok(Tahoe { url, http, root: root.to_owned(), streams: Mutex::default() })
+    }
+
+    pub(super) fn streams(&self) -> MutexGuard<'_, HashMap<String, Stream>> {
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn path(&self, key: &str) -> String {
+        if key.is_empty() { self.root.clone() } else { format!("{}/{key}", self.root) }
+    }
+
+    pub(super) fn call(&self, method: Method, key: &str) -> Call {
+        Call::new(method, &self.path(key))
+    }
+
+    /// Those whose keys are wanted. What is no folder has none.
+    pub(super) async fn children(
+        &self,
+        key: &str,
+        is_wanted: impl Fn(&str) -> bool,
+        guard: &GuardRef,
+    ) -> VfsResult<Vec<Object>> {
+        let missing: &[u16] = if key.is_empty() { &[] } else { &[400, 404] };
+        let answer = self.call(Method::GET, key).query("t", "json").send(self, guard).await?.unless(missing)?;
+        let mut children = answer.map_or(Ok(Vec::new()), |answer| node::children(key, &answer))?;
+        children.retain(|child| is_wanted(&child.key));
+        // A folder does not know the sizes of its mutable files.
+        for mutable in children.iter_mut().filter(|child| child.is_shared) {
+            mutable.size = Call::new(Method::HEAD, &mutable.tag).send(self, guard).await?.ok()?.size()?;
+        }
+        Ok(children)
+    }
+}
+
+#[async_trait]
+impl Server for Tahoe {
+    fn http(&self) -> &Http {
+        &self.http
+    }
+
+    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
+        call.at(&self.url)
+    }
+
+    async fn review(&self, _method: &Method, answer: &mut Answer) -> VfsResult<bool> {
+        match answer.status {
+            410 => Err(crate::http::unsure("the grid has too few shares of it")),
+            500 if String::from_utf8_lossy(&answer.body).contains("NotWriteableError") => Err(VfsError::Denied),
+            _ => Ok(false),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Files and folders in the gateway's JSON.
+
+use std::collections::BTreeMap;
+
+use flotilla_vfs::VfsResult;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use crate::call::Answer;
+use crate::store::{Attributes, Draft, Layout, Object, split};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Node {
+    rw_uri: Option<String>,
+    ro_uri: Option<String>,
+    size: Value,
+    mutable: bool,
+    metadata: Map<String, Value>,
+    children: BTreeMap<String, (String, Node)>,
+}
+
+pub fn children(key: &str, answer: &Answer) -> VfsResult<Vec<Object>> {
+    let (_, folder): (String, Node) = answer.json()?;
+    let layout = folder.rw_uri.map_or(Layout::Plain, Layout::LinkIn);
+    let holder = folder.ro_uri.unwrap_or_default();
+    let child = |(name, (kind, mut node)): (String, (String, Node))| {
+        let [stamp, no_write, own] =
+            ["flotilla", "no-write", "tahoe"].map(|key| node.metadata.remove(key).unwrap_or_default());
+        let (is_folder, linked) = (kind == "dirnode", own["linkmotime"].as_f64().unwrap_or_default());
+        let no_write = no_write == true || (node.mutable && node.rw_uri.is_none());
+        let foreign = node.metadata.into_iter().map(|(name, value)| (name, value.to_string())).collect();
+        Some(Object {
+            stamp: stamp.as_str().map_or_else(|| format!("{holder} {name} {linked}"), str::to_owned),
+            key: if key.is_empty() { name } else { format!("{key}/{name}") },
+            is_folder,
+            size: node.size.as_u64().unwrap_or(0),
+            modified: linked as i64,
+            tag: node.rw_uri.or(node.ro_uri)?,
+            is_shared: node.mutable && !is_folder,
+            attributes: Attributes { time: None, no_write, foreign },
+            layout: layout.clone(),
+        })
+    };
+    Ok(folder.children.into_iter().filter_map(child).collect())
+}
+
+/// The body that links a file as the draft's staged one.
+pub fn link(draft: &Draft, capability: &str) -> String {
+    let mut metadata = json!({"flotilla": draft.stamp, "no-write": draft.attributes.no_write});
+    for (name, value) in &draft.attributes.foreign {
+        metadata[name] = serde_json::from_str(value).unwrap_or_default();
+    }
+    json!({split(&draft.staged()).1: ["filenode", {"rw_uri": capability, "metadata": metadata}]}).to_string()
+}
+
+pub fn capability(uploaded: Answer) -> VfsResult<String> {
+    Ok(String::from_utf8_lossy(&uploaded.ok()?.body).trim().to_owned())
+}

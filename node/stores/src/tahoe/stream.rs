@@ -1,0 +1,54 @@
+//! One PUT whose body comes part by part, since a gateway takes a file only whole.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsResult};
+use http::Request;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::call::{Answer, unless_stopped};
+use crate::http::{Http, broken, collect, unsure};
+
+/// The gateway encodes and spreads the file after its last byte.
+const SPREADING: Duration = Duration::from_secs(6 * 3_600);
+
+/// Dropped, it breaks the request off, and the gateway stores nothing.
+pub struct Stream {
+    /// `None` ends the body.
+    parts: mpsc::Sender<Option<Bytes>>,
+    answer: JoinSet<VfsResult<Answer>>,
+}
+
+impl Stream {
+    pub fn open(http: &Http, mut request: Request<Bytes>) -> Self {
+        let (parts, mut coming) = mpsc::channel::<Option<Bytes>>(1);
+        let frames = futures::stream::poll_fn(move |context| {
+            coming.poll_recv(context).map(|next| match next {
+                Some(part) => part.map(|data| Ok(Frame::data(data))),
+                None => Some(Err(io::Error::other("the upload was given up"))),
+            })
+        });
+        request.headers_mut().remove("content-length");
+        let (http, request, mut answer) =
+            (http.clone(), request.map(|_| StreamBody::new(frames).boxed_unsync()), JoinSet::new());
+        answer.spawn(async move { Ok(collect(http.begin(request).await?, 1 << 20).await?.into()) });
+        Stream { parts, answer }
+    }
+
+    pub async fn send(&self, data: impl Into<Option<Bytes>>, guard: &GuardRef) -> VfsResult<()> {
+        guard.check()?;
+        let sent = unless_stopped(|| guard.check(), self.parts.send(data.into())).await?;
+        sent.map_err(|_| unsure("the gateway has ended the upload"))
+    }
+
+    pub async fn finish(mut self, guard: &GuardRef) -> VfsResult<Answer> {
+        self.send(None, guard).await?;
+        let answer = unless_stopped(|| guard.check(), tokio::time::timeout(SPREADING, self.answer.join_next())).await;
+        answer.map_err(broken)?.map_err(broken)?.expect("it has one task").map_err(broken)?
+    }
+}

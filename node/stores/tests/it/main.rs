@@ -1,0 +1,5 @@
+//! The encrypting layer over a real folder.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+mod encrypted;

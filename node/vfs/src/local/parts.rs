@@ -1,0 +1,152 @@
+//! Interrupted uploads in `.flotilla/<account>/parts/` (`docs/protocol.md` 11).
+
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rustix::fs::{AtFlags, Mode, OFlags};
+
+use super::Shared;
+use super::capture::CaughtFile;
+use super::fence::each_name;
+use super::file::LocalFile;
+use super::ours::{enter, enter_or_make};
+use super::root::OpenRoot;
+use super::staged::StagedFile;
+use super::system::{fact, guarded, identity, inode_name, stat_of};
+use crate::backend::{Caught, File, GuardRef, Parts, VfsError, VfsResult};
+
+const PARTS: &str = "parts";
+
+#[derive(Clone)]
+pub(super) struct LocalParts {
+    pub shared: Arc<Shared>,
+    pub account: u64,
+}
+
+pub(super) fn folder(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
+    let of_account = enter(shared.keeper, guard, shared.ours(guard)?, &account.to_string())?;
+    of_account.map_or(Ok(None), |of_account| enter(shared.keeper, guard, of_account, PARTS))
+}
+
+impl LocalParts {
+    async fn run<T: Send + 'static>(
+        &self,
+        file: &str,
+        guard: &GuardRef,
+        work: impl FnOnce(&Self, &str, &GuardRef) -> VfsResult<T> + Send + 'static,
+    ) -> VfsResult<T> {
+        let (parts, file, guard) = (self.clone(), plain(file)?.to_owned(), guard.clone());
+        self.shared.prompt.wait_for(move || work(&parts, &file, &guard)).await
+    }
+
+    fn folder(&self, guard: &GuardRef) -> VfsResult<OwnedFd> {
+        folder(&self.shared, self.account, guard)?.ok_or(VfsError::NotFound)
+    }
+
+    fn move_durably(&self, file: &str, from: &OwnedFd, to: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+        let (keeper, name) = (self.shared.keeper, file.as_bytes());
+        keeper.look(guard, from, name)?.ok_or(VfsError::NotFound)?;
+        keeper.rename(guard, (from, name), (to, name), || rustix::fs::renameat(from, file, to, file))?;
+        [to, from].into_iter().try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))
+    }
+
+    fn set_aside_now(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        let (keeper, ours) = (self.shared.keeper, self.shared.ours(guard)?);
+        let of_account = enter(keeper, guard, &ours, &self.account.to_string())?.ok_or(VfsError::NotFound)?;
+        let staging = enter(keeper, guard, &of_account, &epoch.to_string())?.ok_or(VfsError::NotFound)?;
+        let (parts, is_new) = enter_or_make(keeper, guard, &of_account, PARTS)?;
+        if is_new {
+            [&of_account, &ours].into_iter().try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))?;
+        }
+        self.move_durably(file, &staging, &parts, guard)
+    }
+
+    /// A client may have uploaded it with a mode that lets not even its owner write.
+    fn open_now(&self, file: &str, guard: &GuardRef) -> VfsResult<OwnedFd> {
+        let (keeper, parts) = (self.shared.keeper, self.folder(guard)?);
+        let found = keeper.look(guard, &parts, file.as_bytes())?.ok_or(VfsError::NotFound)?;
+        let mode = Mode::from_raw_mode(found.stx_mode.into());
+        let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let open = || keeper.open(guard, &parts, file.as_bytes(), flags, Mode::empty())?.map_err(fact);
+        if mode.contains(Mode::RUSR | Mode::WUSR) {
+            return open();
+        }
+        guarded(guard, || rustix::fs::chmodat(&parts, file, Mode::RUSR | Mode::WUSR, AtFlags::empty()))?;
+        let opened = open()?;
+        guarded(guard, || rustix::fs::fchmod(&opened, mode)).map(|()| opened)
+    }
+}
+
+/// The name comes from the log.
+fn plain(file: &str) -> VfsResult<&str> {
+    if file.contains(['/', '.']) { Err(VfsError::Invalid("not the name of a staged file")) } else { Ok(file) }
+}
+
+#[async_trait]
+impl Parts for LocalParts {
+    async fn set_aside(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.run(file, guard, move |parts, file, guard| parts.set_aside_now(file, epoch, guard)).await
+    }
+
+    async fn open(&self, file: &str, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
+        let open = |parts: &Self, file: &str, guard: &GuardRef| {
+            let file = parts.open_now(file, guard)?;
+            let inode = inode_name(&stat_of(guard, &file)?);
+            Ok(LocalFile::new(parts.shared.clone(), file, inode, None))
+        };
+        Ok(Arc::new(self.run(file, guard, open).await?))
+    }
+
+    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+        let catch = move |parts: &Self, file: &str, guard: &GuardRef| {
+            let staging = parts.shared.staging(parts.account, epoch, guard)?;
+            parts.move_durably(file, &parts.folder(guard)?, &staging.folder, guard)?;
+            Ok(CaughtFile::new(staging, Some(file.to_owned()), Vec::new()))
+        };
+        Ok(Box::new(self.run(file, guard, catch).await?))
+    }
+
+    async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>> {
+        let list = |parts: &Self, _: &str, guard: &GuardRef| {
+            let mut files = Vec::new();
+            let Some(folder) = folder(&parts.shared, parts.account, guard)? else { return Ok(files) };
+            each_name(&parts.shared, &folder, guard, |name| {
+                files.extend(str::from_utf8(name).ok().and_then(|name| plain(name).ok()).map(str::to_owned));
+                Ok(())
+            })?;
+            Ok(files)
+        };
+        self.run("", guard, list).await
+    }
+
+    async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()> {
+        let unlink = |parts: &Self, file: &str, guard: &GuardRef| {
+            let folder = parts.folder(guard)?;
+            guarded(guard, || rustix::fs::unlinkat(&folder, file, AtFlags::empty()))
+        };
+        match self.run(file, guard, unlink).await {
+            Err(VfsError::NotFound) => Ok(()),
+            done => done,
+        }
+    }
+}
+
+impl OpenRoot {
+    pub(super) fn resume(
+        self: &Arc<Self>,
+        path: &[u8],
+        name: &str,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<StagedFile>> {
+        let (target, staging) = (self.target(path, guard)?, self.staging(epoch, guard)?);
+        let parts = LocalParts { shared: self.shared.clone(), account: self.account };
+        let file = parts.open_now(plain(name)?, guard)?;
+        let own = identity(&stat_of(guard, &file)?);
+        parts.move_durably(name, &parts.folder(guard)?, &staging.folder, guard)?;
+        let staged = Arc::new(StagedFile::new(self.clone(), staging.clone(), name.to_owned(), own, file, target));
+        staging.add(name, &staged);
+        Ok(staged)
+    }
+}

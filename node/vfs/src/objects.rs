@@ -1,0 +1,17 @@
+//! What a root offers where files cannot be renamed (`docs/protocol.md` 13).
+
+use async_trait::async_trait;
+
+use crate::backend::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
+
+#[async_trait]
+pub trait Objects: Send + Sync {
+    /// What `stat` would give as the folder's inode, without a request.
+    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName>;
+    /// Whether a version would store any of these attributes, beside the size.
+    fn keeps(&self, wanted: &SetStat) -> bool;
+    /// Asks the guard as a rename would, and returns what would be moved.
+    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
+    /// `false`: the new folder is only made. The caller moves the contents and removes the old one.
+    async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool>;
+}

@@ -1,0 +1,215 @@
+//! Counting on a store without rename (`docs/protocol.md` 13): nodes at two keys, late requests, lost answers and one scan.
+//!
+//! Unlike the other models it states the rules itself. All files have one content, so `If-Match` tells none from another.
+
+use stateright::{Model, Property};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Variant {
+    Product,
+    /// A rename copies and removes, without a charge or a credit.
+    FreeRename,
+    /// A credit counts as measured when its answer comes.
+    MeasuredAtAnswer,
+    CreditsWithoutNames,
+    CreditsWithoutAnswer,
+    RepeatsPut,
+    ScansAtOnce,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Job {
+    Put,
+    Remove,
+    /// To the second key. `RemoveSource` follows it.
+    Rename,
+    RemoveSource,
+}
+
+pub struct Objects {
+    pub variant: Variant,
+    pub has_conditions: bool,
+    pub jobs: [Job; 3],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Request {
+    Unsent,
+    OnItsWay,
+    Answered(bool),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Node {
+    job: Job,
+    /// It has heard the answer, or has given up waiting.
+    is_done: bool,
+    request: Request,
+    seen: Option<usize>,
+    looked_after_scan: bool,
+    holds: i8,
+    has_repeated: bool,
+    /// It had given up before the scan began.
+    is_awaited: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct S {
+    /// Each file is named by the node that made it.
+    keys: [Option<usize>; 2],
+    nodes: [Node; 3],
+    used: i8,
+    credited: [bool; 4],
+    /// Steps taken: begin, each key, commit.
+    scan: usize,
+    /// What the walk has found, and what was settled since its begin.
+    found: i8,
+}
+
+const COMMITTED: usize = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Step {
+    LookAndSend(usize),
+    Arrive(usize),
+    Hear(usize),
+    GiveUp(usize),
+    Scan,
+}
+
+impl Node {
+    fn key(&self) -> usize {
+        usize::from(self.job == Job::Rename)
+    }
+
+    fn stores(&self) -> bool {
+        matches!(self.job, Job::Put | Job::Rename)
+    }
+}
+
+impl Objects {
+    fn is_free(&self, job: Job) -> bool {
+        self.variant == Variant::FreeRename && matches!(job, Job::Rename | Job::RemoveSource)
+    }
+
+    fn send(&self, s: &mut S, at: usize) -> Option<()> {
+        let node = &mut s.nodes[at];
+        (node.request == Request::Unsent && (node.job == Job::Put || s.keys[0].is_some())).then_some(())?;
+        (node.request, node.seen, node.looked_after_scan) =
+            (Request::OnItsWay, s.keys[node.key()], s.scan == COMMITTED);
+        node.holds = i8::from(node.stores() && !self.is_free(node.job));
+        Some(())
+    }
+
+    fn arrive(&self, s: &mut S, at: usize) -> Option<()> {
+        let node = Some(&mut s.nodes[at]).filter(|node| node.request == Request::OnItsWay)?;
+        let passes = !self.has_conditions || s.keys[node.key()].is_some() == node.seen.is_some();
+        if passes {
+            s.keys[node.key()] = node.stores().then_some(at);
+        }
+        node.request = Request::Answered(passes);
+        Some(())
+    }
+
+    fn end(&self, s: &mut S, at: usize, is_heard: bool) -> Option<()> {
+        let node = Some(s.nodes[at]).filter(|node| !node.is_done && node.request != Request::Unsent)?;
+        s.nodes[at] = Node { is_done: true, holds: 0, ..node };
+        match node.request {
+            Request::OnItsWay if is_heard => return None,
+            Request::Answered(false) if is_heard => return Some(()),
+            _ if !is_heard && self.variant == Variant::RepeatsPut && node.job == Job::Put && !node.has_repeated => {
+                s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
+                return Some(());
+            }
+            _ => (s.used, s.found) = (s.used + node.holds, s.found + node.holds),
+        }
+        if is_heard || self.variant == Variant::CreditsWithoutAnswer {
+            self.credit(s, node);
+        }
+        if is_heard && node.job == Job::Rename {
+            s.nodes[at] = Node { job: Job::RemoveSource, request: Request::Unsent, holds: 0, ..node };
+        }
+        Some(())
+    }
+
+    fn credit(&self, s: &mut S, node: Node) {
+        let is_stale = s.scan == COMMITTED && !node.looked_after_scan && self.variant != Variant::MeasuredAtAnswer;
+        if let Some(name) = node.seen.filter(|_| !is_stale && (node.stores() || !self.is_free(node.job))) {
+            let is_known = std::mem::replace(&mut s.credited[name], self.variant != Variant::CreditsWithoutNames);
+            s.used -= i8::from(!is_known);
+        }
+    }
+
+    fn scan(&self, s: &mut S) -> Option<()> {
+        let waits = s.nodes.iter().any(|node| node.is_awaited && node.request == Request::OnItsWay);
+        match s.scan {
+            0 => {
+                s.found = 0;
+                s.nodes
+                    .iter_mut()
+                    .for_each(|node| node.is_awaited = node.is_done && self.variant != Variant::ScansAtOnce);
+            }
+            1 | 2 if !waits => s.found += i8::from(s.keys[2 - s.scan].is_some()),
+            3 => s.used = s.found,
+            _ => return None,
+        }
+        s.scan += 1;
+        Some(())
+    }
+
+    fn counts_all(&self, s: &S) -> bool {
+        // A free rename has two files for a while by design, and it disturbs scans.
+        let is_excused = self.variant == Variant::FreeRename
+            && (s.scan > 0
+                || s.nodes
+                    .iter()
+                    .any(|node| node.job == Job::Rename || !node.is_done || node.request == Request::OnItsWay));
+        is_excused
+            || s.keys.iter().flatten().count() as i8 <= s.used + s.nodes.iter().map(|node| node.holds).sum::<i8>()
+    }
+}
+
+impl Model for Objects {
+    type State = S;
+    type Action = Step;
+
+    fn init_states(&self) -> Vec<S> {
+        let [is_done, looked_after_scan, has_repeated, is_awaited] = [false; 4];
+        let node = |job| Node {
+            job,
+            is_done,
+            request: Request::Unsent,
+            seen: None,
+            looked_after_scan,
+            holds: 0,
+            has_repeated,
+            is_awaited,
+        };
+        vec![S { keys: [Some(3), None], nodes: self.jobs.map(node), used: 1, credited: [false; 4], scan: 0, found: 0 }]
+    }
+
+    fn actions(&self, _: &S, steps: &mut Vec<Step>) {
+        steps.extend((0..3).flat_map(|at| [Step::LookAndSend(at), Step::Arrive(at), Step::Hear(at), Step::GiveUp(at)]));
+        steps.push(Step::Scan);
+    }
+
+    fn next_state(&self, s: &S, step: Step) -> Option<S> {
+        let mut next = s.clone();
+        match step {
+            Step::LookAndSend(at) => self.send(&mut next, at),
+            Step::Arrive(at) => self.arrive(&mut next, at),
+            Step::Hear(at) => self.end(&mut next, at, true),
+            Step::GiveUp(at) => self.end(&mut next, at, false),
+            Step::Scan => self.scan(&mut next),
+        }?;
+        Some(next)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let ends = |_: &Self, s: &S| s.scan == COMMITTED && s.credited[3] && s.nodes.iter().all(|node| node.is_done);
+        vec![
+            Property::always("no less is counted than is stored", Self::counts_all),
+            Property::sometimes("all ends", ends),
+        ]
+    }
+}

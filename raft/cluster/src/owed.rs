@@ -1,0 +1,110 @@
+//! A node's numbered commands, which it repeats until their outcome is known (`docs/protocol.md` 2.4).
+
+use std::time::Duration;
+
+use flotilla_model::{Command, CommandId, Refusal};
+use tokio::time::{Instant, sleep};
+
+use crate::{Cluster, Lease, SubmitError, Submitted};
+
+/// One attempt, where the caller sets no time.
+const ATTEMPT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub struct Owed<'a> {
+    pub lease: &'a Lease,
+    pub actor: String,
+    pub command: Command,
+    pub patience: Patience,
+}
+
+impl<'a> Owed<'a> {
+    /// A command in the node's own name.
+    pub fn new(lease: &'a Lease, command: Command, patience: Patience) -> Self {
+        Owed { lease, actor: format!("node {}", lease.node()), command, patience }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Patience {
+    /// As long as the epoch lasts.
+    Endless,
+    /// Gives up after this time, unless an attempt may still be applied.
+    UnlessSent(Duration),
+    /// Gives up after this time. Either outcome will do then.
+    AtMost(Duration),
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Unanswered {
+    #[error(transparent)]
+    Unavailable(#[from] SubmitError),
+    /// The epoch has ended, and the log takes no more of its commands.
+    #[error("this node lost its lease in the cluster")]
+    Over,
+}
+
+impl dyn Cluster {
+    /// Brings a command to the log once. `numbered` hears each number before it is proposed.
+    ///
+    /// The log does not take a number that is far ahead of the answered ones. Then the command comes again under a new number.
+    /// Dropping the future gives up the outcome, so a caller who needs it runs this in a task.
+    pub async fn submit_owed(
+        &self,
+        owed: Owed<'_>,
+        mut numbered: impl FnMut(u64) + Send,
+    ) -> Result<Submitted, Unanswered> {
+        let until = match owed.patience {
+            Patience::Endless => None,
+            Patience::UnlessSent(time) | Patience::AtMost(time) => Some(Instant::now() + time),
+        };
+        loop {
+            let id = owed.lease.number();
+            let CommandId::Node { number, .. } = id else { unreachable!("a lease numbers its node's commands") };
+            let _taken = Taken { lease: owed.lease, number };
+            numbered(number);
+            let submitted = self.repeat(&owed, id, until).await?;
+            match submitted.reply {
+                Err(Refusal::StaleEpoch { .. }) => return Err(Unanswered::Over),
+                Err(Refusal::NumberTooFar { .. }) if until.is_some_and(|until| Instant::now() + PAUSE >= until) => {
+                    return Err(SubmitError::Unavailable("this node has too many commands on the way".into()).into());
+                }
+                Err(Refusal::NumberTooFar { .. }) => sleep(PAUSE).await,
+                _ => return Ok(submitted),
+            }
+        }
+    }
+
+    async fn repeat(
+        &self,
+        owed: &Owed<'_>,
+        id: CommandId,
+        mut until: Option<Instant>,
+    ) -> Result<Submitted, Unanswered> {
+        loop {
+            let time = until.map_or(ATTEMPT, |until| until.saturating_duration_since(Instant::now()));
+            match self.submit(id, &owed.actor, owed.command.clone(), time).await {
+                Err(SubmitError::Unknown(_)) if !matches!(owed.patience, Patience::AtMost(_)) => until = None,
+                Err(SubmitError::Unavailable(_)) if until.is_none() => {}
+                outcome => return Ok(outcome?),
+            }
+            let (state, epoch) = (self.state(), owed.lease.epoch());
+            if state.applied_index() >= epoch.0 && !state.epoch_alive(owed.lease.node(), epoch) {
+                return Err(Unanswered::Over);
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// A number in use. Nobody asks under it after the drop, so later numbers must not wait for it.
+struct Taken<'a> {
+    lease: &'a Lease,
+    number: u64,
+}
+
+impl Drop for Taken<'_> {
+    fn drop(&mut self) {
+        self.lease.answered(self.number);
+    }
+}

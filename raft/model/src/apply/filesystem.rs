@@ -1,0 +1,26 @@
+//! A user's own storage is a sealed secret, which lasts as long as the user has that home.
+
+use super::{Scope, change_user, create_user, replace_user, update_user, validate};
+use crate::command::{UserChange, WithFilesystem};
+use crate::event::Fact;
+use crate::{Done, Reply, SealedSecret, User};
+
+pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &WithFilesystem) -> Reply {
+    validate::sealed(sealed)?;
+    let done = match change {
+        UserChange::Create(create) => create_user::apply(scope, create),
+        UserChange::Update(update) => update_user::apply(scope, update),
+        UserChange::Replace(replace) => replace_user::apply(scope, replace),
+        UserChange::Delete(_) => Err(validate::invalid("filesystem", "a deleted user has none")),
+    }?;
+    let (name, revision) = (SealedSecret::name_for(change.username()), scope.index);
+    // Also if nothing else has changed: conditional updates must notice it.
+    let user = change_user::expect(scope, change.username(), None)?;
+    scope.put(User { revision, updated_at: scope.wall.0, ..User::clone(&user) });
+    scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision });
+    scope.event(Fact::SecretChanged { name });
+    Ok(match done {
+        Done::Revoked { nodes, .. } => Done::Revoked { revision, nodes },
+        _ => Done::Revision(revision),
+    })
+}

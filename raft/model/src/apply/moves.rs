@@ -1,0 +1,87 @@
+//! Moves of users' files (`docs/protocol.md` 15): what administrators say of them, and what keeps others out of their way.
+
+mod begin;
+mod run;
+
+use super::Scope;
+use crate::command::{MoveCommand, MoveStep};
+use crate::event::{Fact, MoveMoment};
+use crate::{CommandId, Username, rights};
+use crate::{Done, LogTime, Move, MoveRefusal, MoveStage, Refusal, Reply, Root, Runner, State, User, UserSpec};
+
+pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, MoveCommand { username, step }: &MoveCommand) -> Reply {
+    let (row, moment) = match step {
+        MoveStep::Begin { to, sealed, options } => {
+            return begin::apply(scope, username, to, sealed.as_deref(), *options);
+        }
+        MoveStep::Run(step) => return run::apply(scope, id, open(scope, username)?, step),
+        MoveStep::Pause => (Move { is_paused: true, ..recalled(open(scope, username)?) }, MoveMoment::Paused),
+        MoveStep::Resume { bandwidth } => (resumed(open(scope, username)?, *bandwidth), MoveMoment::Resumed),
+        MoveStep::Cancel { keeps_files } => (cancelled(open(scope, username)?, *keeps_files)?, MoveMoment::Cancelled),
+    };
+    tell(scope, &row, moment);
+    store(scope, row)
+}
+
+fn open(scope: &Scope<'_>, username: &Username) -> Result<Move, Refusal> {
+    let row = scope.state.move_of(username).filter(|row| row.is_open());
+    row.map(|row| Move::clone(row)).ok_or_else(|| MoveRefusal::NotMoving { username: username.clone() }.into())
+}
+
+fn store(scope: &mut Scope<'_>, row: Move) -> Reply {
+    scope.put(Move { revision: scope.index, ..row });
+    Ok(Done::Revision(scope.index))
+}
+
+fn tell(scope: &mut Scope<'_>, row: &Move, moment: MoveMoment) {
+    let (username, from, to) = (row.username.clone(), row.from.to_string(), row.to.to_string());
+    scope.event(Fact::Move { username, moment, from, to });
+}
+
+fn unlocked(row: Move) -> Move {
+    Move { stage: if row.is_before_switch() { MoveStage::Copying } else { row.stage }, ..row }
+}
+
+/// The runner stays until it lets go. Else it could write beside its successor, under a lease that no fence ends.
+fn recalled(row: Move) -> Move {
+    Move { runner: row.runner.map(|runner| Runner { is_recalled: true, ..runner }), ..unlocked(row) }
+}
+
+fn resumed(mut row: Move, bandwidth: Option<u64>) -> Move {
+    row.options.bandwidth = bandwidth.unwrap_or(row.options.bandwidth);
+    Move { is_paused: false, failures: 0, error: String::new(), retry_at: LogTime(0), ..recalled(row) }
+}
+
+fn cancelled(mut row: Move, keeps_files: bool) -> Result<Move, Refusal> {
+    match row.stage {
+        MoveStage::Removing if !keeps_files => return Err(MoveRefusal::Switched { username: row.username }.into()),
+        MoveStage::Removing | MoveStage::Undoing => row.options.keeps_files |= keeps_files,
+        _ => (row.stage, row.options.keeps_files) = (MoveStage::Undoing, keeps_files),
+    }
+    Ok(resumed(row, None))
+}
+
+/// The old files stay, as those of any deleted user do.
+pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
+    if open(scope, username).is_ok_and(|row| row.is_before_switch()) {
+        let cancel = MoveCommand { username: username.clone(), step: MoveStep::Cancel { keeps_files: false } };
+        let _ = apply(scope, CommandId::Unnumbered, &cancel);
+    }
+}
+
+/// Keeps a moving user in its home, and all others out of the move's homes. `before` is the user's present row.
+pub(super) fn check_home(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+    let is_near = |root: &Root| {
+        spec.home == *root
+            || root.contains(&spec.home)
+            || spec.home.contains(root) && rights::allow_changes(&spec.permissions)
+    };
+    let is_in_the_way = |row: &Move| match before {
+        Some(user) if user.username == row.username && row.is_before_switch() => spec.home != row.from,
+        _ => row.reserved().any(is_near),
+    };
+    match state.moves().find(|row| is_in_the_way(row)) {
+        Some(row) => Err(MoveRefusal::Moving { username: row.username.clone() }.into()),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,123 @@
+//! Uploads that the log knows: those that may be kept when they are cut, and those that borrow room (`docs/protocol.md` 10, 11).
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Account, AccountId, Amount, CreditedInode, LogIndex, LogTime, SessionId, State, Username, WallTime};
+
+/// From this feature level on the log knows uploads, and what users do with files.
+pub const TRANSFERS: u32 = 5;
+
+/// An account has this row while it holds something.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uploads {
+    pub account: AccountId,
+    /// Oldest first.
+    pub noted: Vec<NotedUpload>,
+    pub loans: Vec<Loan>,
+}
+
+/// A name in a folder. It stays the same when the folder is moved.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct UploadTarget {
+    pub folder: CreditedInode,
+    pub name: Vec<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NotedUpload {
+    /// The file's name in its writer's staging folder, or among the account's parts.
+    pub file: String,
+    pub username: Username,
+    pub incarnation: LogIndex,
+    pub target: UploadTarget,
+    /// `None`: it is kept among the parts.
+    pub writer: Option<SessionId>,
+    /// So many bytes from its beginning are whole and synced.
+    pub length: u64,
+    pub modified: WallTime,
+    pub expires: LogTime,
+}
+
+/// An upload's claim on the room of the file that it replaces. That file keeps its name meanwhile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loan {
+    pub file: CreditedInode,
+    pub borrower: SessionId,
+    pub claimed: LogIndex,
+    pub stage: LoanStage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoanStage {
+    Claimed,
+    Lent(Amount),
+    /// The file was credited, so its room is free by itself.
+    Repaid,
+}
+
+impl Uploads {
+    /// Room that is counted twice, for a file and for the upload that replaces it.
+    pub fn lent(&self, row: &Account) -> Amount {
+        let lent = |loan: &Loan| if let LoanStage::Lent(amount) = loan.stage { amount } else { Amount::ZERO };
+        self.loans.iter().filter(|loan| loan.is_backed(row)).map(lent).sum()
+    }
+}
+
+impl Loan {
+    /// A loan lasts no longer than its epoch's grants.
+    pub(crate) fn is_backed(&self, row: &Account) -> bool {
+        row.holders.get(&(self.borrower.node, self.borrower.epoch)).is_some_and(|holder| !holder.settled)
+    }
+}
+
+impl State {
+    pub fn all_uploads(&self) -> impl Iterator<Item = &Uploads> {
+        self.uploads.rows().map(AsRef::as_ref)
+    }
+
+    pub fn noted_uploads(&self, account: AccountId) -> &[NotedUpload] {
+        self.uploads.get(&account).map_or(&[], |row| &row.noted)
+    }
+
+    pub fn loans(&self, account: AccountId) -> &[Loan] {
+        self.uploads.get(&account).map_or(&[], |row| &row.loans)
+    }
+
+    /// What a limit is held against.
+    pub fn committed(&self, row: &Account) -> Amount {
+        row.taken() - self.uploads.get(&row.id).map_or(Amount::ZERO, |uploads| uploads.lent(row))
+    }
+
+    /// Its writer, unless that one's epoch has ended.
+    pub fn living_writer(&self, noted: &NotedUpload) -> Option<SessionId> {
+        noted.writer.filter(|writer| self.epoch_alive(writer.node, writer.epoch))
+    }
+
+    /// Whether no thread can write to it any more, not even a frozen one.
+    pub fn is_at_rest(&self, account: AccountId, noted: &NotedUpload) -> bool {
+        let Some(SessionId { node, epoch, .. }) = noted.writer else { return true };
+        let holder = self.account(account).and_then(|row| row.holders.get(&(node, epoch)));
+        // A forced scan ends the row of a process that may only be frozen.
+        let is_back = || self.node(node).is_none_or(|row| row.last_epoch > epoch);
+        !self.epoch_alive(node, epoch) && holder.map_or_else(is_back, |holder| self.process_is_over(node, holder))
+    }
+
+    pub fn is_expired(&self, account: AccountId, noted: &NotedUpload) -> bool {
+        let owner = self.user(&noted.username).filter(|user| user.incarnation == noted.incarnation);
+        let is_useless = noted.length == 0 || owner.is_none_or(|user| user.account != account);
+        self.living_writer(noted).is_none() && (is_useless || noted.expires <= self.time())
+    }
+
+    /// Whether an upload may still publish over this file with its room.
+    pub fn is_lent(&self, account: AccountId, file: CreditedInode) -> bool {
+        let holder = |by: SessionId| self.account(account)?.holders.get(&(by.node, by.epoch));
+        let may_publish = |loan: &Loan| holder(loan.borrower).is_some_and(|holder| !holder.fenced);
+        self.loans(account).iter().any(|loan| loan.file.may_be(file) && may_publish(loan))
+    }
+
+    /// Whether each living holder has answered a recall at this index, or came later.
+    pub fn all_answered(&self, row: &Account, recall: LogIndex) -> bool {
+        let mut living = row.holders.iter().filter(|((node, epoch), _)| self.epoch_alive(*node, *epoch));
+        living.all(|(_, holder)| holder.answer.as_ref().map_or(holder.since, |answer| answer.begun) >= recall)
+    }
+}
