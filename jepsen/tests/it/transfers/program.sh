@@ -49,6 +49,8 @@ verdicts() {
 
 # death PID: node 2 dies while its hook runs.
 death() {
+  # Room for the last upload beside the grant that dies with the node (`docs/protocol.md` 7.1).
+  flotilla user update demo --quota-size 100GB
   sftp n2 'put f orphan'
   soon [ -s first/id ]
   kill -9 "$1"
