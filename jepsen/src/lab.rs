@@ -203,9 +203,11 @@ impl Lab {
         launch::until(limit, what, check).await.with_context(|| self.log_tails())
     }
 
-    /// What a node logged so far, JSON lines.
+    /// What a node logged so far, JSON lines. One that is just being written is left out.
     pub fn log(&self, node: usize) -> String {
-        std::fs::read_to_string(self.folder().join(format!("node{node}/node.log"))).unwrap_or_default()
+        let mut log = std::fs::read_to_string(self.folder().join(format!("node{node}/node.log"))).unwrap_or_default();
+        log.truncate(log.rfind('\n').map_or(0, |end| end + 1));
+        log
     }
 
     /// A node's log lines in which `key` is `value`. Every line must be a JSON object with a time and a level.

@@ -156,7 +156,13 @@ async fn a_data_folder_set_back_to_an_older_copy_is_refused_by_the_peers() {
         .await
         .unwrap();
     says(&lab.unready(3).await.unwrap(), &["set back", "remove the node", "join it afresh"]);
-    says(&lab.log(1), &["peer_refused", "set back"]);
+    for peer in [1, 2] {
+        let is_logged = async || {
+            let lines = lab.logged(peer, "event", "peer_refused")?;
+            Ok(lines.iter().any(|line| line["why"].to_string().contains("set back")))
+        };
+        lab.until(SOON, "each peer logs its refusal", is_logged).await.unwrap();
+    }
     lab.commits(1, "without", 5).await.unwrap();
     assert!(Sftp::login(lab.sftp_port(3), "later").await.unwrap().is_err(), "a node that was set back lets users in");
 
