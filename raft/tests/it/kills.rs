@@ -48,7 +48,9 @@ async fn kill(engine: StoreChoice) -> (u64, u64) {
             let first = lines.by_ref().map_while(Result::ok).find(|line| line.starts_with("V "));
             promises.hear(&first.expect("its first vote"));
         }
-        tokio::time::sleep(Duration::from_millis(dice.below(120))).await;
+        // On a slow disk a move takes longer than the first rounds' lives.
+        let longest = 120 + 20 * round.saturating_sub(ROUNDS);
+        tokio::time::sleep(Duration::from_millis(dice.below(longest))).await;
         writer.kill().expect("killing it");
         writer.wait().expect("its end");
         let before = promises.count();
