@@ -41,6 +41,7 @@ async fn plain() -> Plain {
     }));
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = LocalCluster::start();
+    cluster.keep_renewed();
     let storage = LocalStorage::open("files", folder.path(), LocalOptions::default()).await.expect("a storage");
     let port = Arc::clone(&cluster) as Arc<dyn Cluster>;
     let core = Core::new(CoreConfig::default(), Arc::clone(&port), vec![storage]);
@@ -66,13 +67,6 @@ async fn plain() -> Plain {
     server.set_russh(russh);
     let address = server.handle().addresses()[0];
     tokio::spawn(server.run(CancellationToken::new()));
-    let renewed = Arc::clone(&cluster);
-    tokio::spawn(async move {
-        loop {
-            renewed.renew();
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-    });
     Plain { address, cluster, folder }
 }
 

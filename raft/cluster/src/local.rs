@@ -85,6 +85,16 @@ impl LocalCluster {
         }
     }
 
+    /// Renews while the cluster exists, on a thread as a real node does: a slow key exchange holds up a runtime's timers.
+    pub fn keep_renewed(self: &Arc<Self>) {
+        let cluster = Arc::downgrade(self);
+        std::thread::spawn(move || {
+            while cluster.upgrade().map(|cluster| cluster.renew()).is_some() {
+                std::thread::sleep(Duration::from_millis(500));
+            }
+        });
+    }
+
     /// Applies a command of the leader or of administration.
     pub fn apply(&self, command: Command) -> Submitted {
         self.apply_as(CommandId::Unnumbered, "test", command)

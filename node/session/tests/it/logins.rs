@@ -266,6 +266,7 @@ async fn a_storage_of_another_cluster_is_refused_with_a_text() {
     let marker = flotilla_vfs::Marker { storage_id: "x".into(), cluster_id: "another".into() };
     storage.write_marker(&marker).await.unwrap();
     let cluster = flotilla_cluster::LocalCluster::start();
+    cluster.keep_renewed();
     let command = CreateUser { username: name("demo"), spec: spec("demo") };
     cluster.apply(flotilla_model::Command::CreateUser(command)).reply.unwrap();
     let core = Core::new(CoreConfig::default(), cluster, vec![storage]);
@@ -309,6 +310,7 @@ async fn a_storage_that_comes_late_or_is_mounted_anew_serves_without_a_restart()
     let above = tempfile::tempdir().unwrap();
     let (path, before) = (above.path().join("files"), above.path().join("before"));
     let cluster = flotilla_cluster::LocalCluster::start();
+    cluster.keep_renewed();
     let command = CreateUser { username: name("demo"), spec: spec("demo") };
     cluster.apply(flotilla_model::Command::CreateUser(command)).reply.unwrap();
     let storage = flotilla_vfs::LocalStorage::begin("files", &path, Default::default());

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::*;
@@ -24,12 +23,10 @@ pub struct World {
     pub running: tokio::task::JoinHandle<()>,
     pub keys: HostKeys,
     folder: tempfile::TempDir,
-    renewal: tokio::task::JoinHandle<()>,
 }
 
 impl Drop for World {
     fn drop(&mut self) {
-        self.renewal.abort();
         self.running.abort();
     }
 }
@@ -64,7 +61,7 @@ impl World {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("files")).unwrap();
         let cluster = LocalCluster::start();
-        let renewal = tokio::spawn(renew(Arc::clone(&cluster)));
+        cluster.keep_renewed();
         let storage = LocalStorage::open("files", folder.path().join("files"), LocalOptions::default()).await.unwrap();
         let port = between(Arc::clone(&cluster)) as Arc<dyn Cluster>;
         let core = Core::new(CoreConfig::default(), Arc::clone(&port), vec![storage]);
@@ -74,7 +71,7 @@ impl World {
         let server = SshServer::bind(config, core, port).unwrap();
         let (handle, drain) = (server.handle(), CancellationToken::new());
         let running = tokio::spawn(server.run(drain.clone()));
-        let world = World { cluster, handle, drain, running, keys, folder, renewal };
+        let world = World { cluster, handle, drain, running, keys, folder };
         world.create(USER, |_| {});
         world
     }
@@ -107,13 +104,6 @@ impl World {
     /// Live sessions of the user in the log's state.
     pub fn sessions(&self) -> usize {
         self.cluster.state().user_sessions(&name(USER)).count()
-    }
-}
-
-async fn renew(cluster: Arc<LocalCluster>) {
-    loop {
-        cluster.renew();
-        tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
