@@ -93,6 +93,14 @@ def test_a_small_download_is_one_request_and_a_large_one_is_whole(s3, user_on):
         assert (len(user.proxy.seen) == 1) == (0 < size <= MIB // 4)
 
 
+def test_a_client_with_many_reads_under_way_fetches_each_range_once(s3, user_on):
+    user = user_on(s3)
+    s3.put(user.place, "f", bytes(40 * MIB))
+    user.cluster.sftp(user.name, "get f /dev/null")
+    ranges = [headers["range"] for line, headers in user.proxy.seen if line.startswith("GET") and line.endswith("/f")]
+    assert len(ranges) == len(set(ranges)) == 11, ranges
+
+
 def test_a_bucket_is_reached_by_its_own_name_over_tls_and_only_with_a_trusted_certificate(s3, cluster_with, tmp_path):
     cluster, hosts = cluster_with("", 1), tmp_path / "hosts"
     hosts.write_text("127.0.0.1 localhost bucket.s3.test\n")

@@ -93,6 +93,10 @@ pub trait Files: Send + Sync + 'static {
     async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat) -> Result<(), Failure> {
         Err(Failure::Unsupported("attributes of symlinks"))
     }
+    /// Whether the storage reads ahead in blocks of its own, so that a front end need not.
+    fn reads_ahead(&self) -> bool {
+        false
+    }
     /// Whose files these are.
     fn owner(&self) -> &str {
         ""

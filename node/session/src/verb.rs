@@ -54,6 +54,10 @@ impl Files for Session {
     async fn hard_link(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
         hard_link::run(self, from, to).await
     }
+    fn reads_ahead(&self) -> bool {
+        self.root.has_objects()
+    }
+
     fn owner(&self) -> &str {
         self.username().as_str()
     }

@@ -31,6 +31,9 @@ use shared::Shared;
 
 use crate::codec::Assembler;
 
+/// Where the storage reads ahead, more READs at a time only take memory.
+const REPLIES_BEHIND_READING_AHEAD: usize = 1 << 20;
+
 /// What the loop that feeds the engine offers while it feeds.
 pub trait InlineOut: Send {
     /// Queues a whole reply. Must not block.
@@ -132,7 +135,10 @@ pub struct Engine {
 
 impl Engine {
     /// Must be called within a tokio runtime; jobs run on it.
-    pub fn new(files: Arc<dyn Files>, config: Config, out: Arc<dyn Out>) -> Self {
+    pub fn new(files: Arc<dyn Files>, mut config: Config, out: Arc<dyn Out>) -> Self {
+        if files.reads_ahead() {
+            config.reply_bytes = config.reply_bytes.min(REPLIES_BEHIND_READING_AHEAD);
+        }
         let shared = Arc::new(Shared::new(files, config, out));
         Self { shared, assembler: Assembler::default(), initialized: false }
     }

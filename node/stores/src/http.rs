@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{VfsError, VfsResult};
+use flotilla_vfs::{Buffer, VfsError, VfsResult};
 use futures::future::BoxFuture;
 use http::{Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -106,7 +106,7 @@ pub fn whole(data: Bytes) -> Body {
 
 pub async fn collect(answer: Response<Incoming>, longest: usize) -> VfsResult<Response<Bytes>> {
     let (head, mut body) = answer.into_parts();
-    let mut data = Vec::with_capacity(longest.min(body.size_hint().lower() as usize));
+    let mut data = Buffer::with_capacity(longest.min(body.size_hint().lower() as usize));
     let all = async {
         while let Some(frame) = timeout(SILENCE, body.frame()).await.map_err(broken)? {
             data.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
@@ -117,7 +117,7 @@ pub async fn collect(answer: Response<Incoming>, longest: usize) -> VfsResult<Re
         Ok(())
     };
     timeout(15 * SILENCE, all).await.map_err(broken)??;
-    Ok(Response::from_parts(head, data.into()))
+    Ok(Response::from_parts(head, Bytes::from_owner(data)))
 }
 
 /// A configured URL, without a `/` at its end.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use flotilla_vfs::{VfsError, VfsResult};
+use flotilla_vfs::{Buffer, VfsError, VfsResult};
 
 use crate::memory::Held;
 
@@ -13,7 +13,7 @@ pub const SMALL: u64 = 1 << 20;
 const MOST_GAPS: usize = 1024;
 
 pub struct Part {
-    data: Vec<u8>,
+    data: Buffer,
     capacity: usize,
     /// What has not been written of `data`.
     gaps: Vec<Range<usize>>,
@@ -22,13 +22,18 @@ pub struct Part {
 
 impl Part {
     pub fn new(capacity: usize, held: Held) -> Self {
-        Part { data: Vec::new(), capacity, gaps: Vec::new(), held }
+        Part { data: Buffer::default(), capacity, gaps: Vec::new(), held }
+    }
+
+    /// Makes room for all of it at once.
+    pub fn reserve(&mut self) {
+        self.data.widen_to(self.capacity);
     }
 
     pub fn write(&mut self, at: usize, data: &[u8]) -> VfsResult<()> {
         let end = at + data.len();
         if end as u64 > SMALL {
-            self.data.reserve_exact(self.capacity - self.data.len());
+            self.reserve();
         }
         if at > self.data.len() {
             self.gaps.push(self.data.len()..at);

@@ -1,6 +1,7 @@
 //! Cuts a byte stream into packets. Holds at most one packet, and nothing between packets.
 
 use bytes::Bytes;
+use flotilla_vfs::Buffer;
 
 use super::{MAX_PACKET, PACKET_SLACK};
 
@@ -36,7 +37,7 @@ impl Frame<'_> {
 /// What is there of a packet that has not come whole yet, its length field included.
 #[derive(Default)]
 pub struct Assembler {
-    partial: Vec<u8>,
+    partial: Buffer,
 }
 
 impl Assembler {
@@ -56,12 +57,12 @@ impl Assembler {
         let head = 4usize.saturating_sub(self.partial.len());
         self.keep(head, input);
         let Some(length) = length_of(&self.partial)? else { return Ok(None) };
-        self.partial.reserve_exact(4 + length - self.partial.len());
+        self.partial.widen_to(4 + length);
         self.keep(4 + length - self.partial.len(), input);
         if self.partial.len() < 4 + length {
             return Ok(None);
         }
-        let packet = Bytes::from(std::mem::take(&mut self.partial)).slice(4..);
+        let packet = Bytes::from_owner(std::mem::take(&mut self.partial)).slice(4..);
         Ok(Some(Frame::Joined(packet)))
     }
 

@@ -17,8 +17,8 @@ use crate::store::Object;
 const FIRST: u64 = 256 << 10;
 const BLOCK: u64 = 4 << 20;
 const AHEAD: u64 = 3;
-/// A client's requests overtake each other, so some blocks stay behind.
-const KEPT: usize = 7;
+/// A client's requests overtake each other, so one block stays behind.
+const KEPT: usize = AHEAD as usize + 2;
 
 pub struct Reader {
     source: Arc<(Home, Object)>,
@@ -88,8 +88,9 @@ impl Reader {
                 }
             }
         }
+        let middle = number + AHEAD / 2;
         while blocks.len() > KEPT {
-            let farthest = *blocks.keys().max_by_key(|kept| kept.abs_diff(number))?;
+            let farthest = *blocks.keys().max_by_key(|kept| kept.abs_diff(middle))?;
             blocks.remove(&farthest);
         }
         blocks.get(&number).cloned()
@@ -127,8 +128,7 @@ impl File for Reader {
             wanted.start += piece.len() as u64;
             pieces.push(piece);
         }
-        // A copy, since an answer that waits must not keep a whole block.
-        Ok(pieces.concat().into())
+        Ok(if pieces.len() == 1 { pieces.remove(0) } else { pieces.concat().into() })
     }
 
     async fn write(&self, _offset: u64, _data: Bytes, _guard: &GuardRef) -> VfsResult<()> {

@@ -117,6 +117,9 @@ impl Writer {
         }
         let Range { start, end } = self.span(number);
         let mut part = Part::new((end - start) as usize, self.home.memory.hold(0));
+        if number > 0 {
+            part.reserve();
+        }
         if let Some(base) = self.base.as_ref().filter(|_| start < self.inherited) {
             part.write(0, &self.home.store.read(base, start..end.min(self.inherited), guard).await?)?;
         }
