@@ -111,6 +111,7 @@ async fn serve(
         sender_prefix: if config.log.compat.is_some() { "SFTP" } else { "" },
         storage_paths: paths.clone(),
         opener: Some(Arc::clone(&own) as _),
+        series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
         ..config.sftp.core()
     };
     let core = Core::new(core_config, Arc::clone(&cluster), storages);

@@ -34,6 +34,8 @@ pub struct CoreConfig {
     pub create_missing_folders: bool,
     /// Changes of mode, owner and times are answered with OK, and not made.
     pub ignore_attributes: bool,
+    /// OPENs on a store that are no further apart form a series. Zero: none do.
+    pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
     /// Whether what users do with files enters the history.
     pub file_events: bool,
@@ -61,6 +63,7 @@ impl Default for CoreConfig {
             keep_after: Duration::from_secs(1),
             create_missing_folders: false,
             ignore_attributes: false,
+            series_gap: Duration::ZERO,
             actions: None,
             file_events: true,
             sender_prefix: "",

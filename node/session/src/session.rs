@@ -8,6 +8,7 @@ mod kept;
 mod lifecycle;
 mod log;
 mod room;
+mod series;
 mod tell;
 mod uploads;
 mod work;
@@ -75,6 +76,7 @@ pub struct Session {
     open_files: Mutex<HashMap<u64, Arc<dyn OpenFile>>>,
     /// Its own unpublished uploads: found by (parent inode, name).
     uploads: Mutex<Vec<Arc<Upload>>>,
+    series: Mutex<series::Series>,
     shown: kept::Shown,
     next_handle: AtomicU64,
     bytes_uploaded: AtomicU64,
@@ -134,6 +136,7 @@ impl Session {
             channels: channel::Channels::default(),
             open_files: Mutex::default(),
             uploads: Mutex::default(),
+            series: Mutex::default(),
             shown: kept::Shown::default(),
             next_handle: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),

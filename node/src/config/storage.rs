@@ -48,6 +48,8 @@ pub struct StoresSection {
     pub rename_folders: bool,
     /// How long a scan waits for late requests and listings. Left out: 60, and 600 on Swift.
     pub late_seconds: Option<u32>,
+    /// Transfers that begin no further apart form a series, for which the store is asked ahead. 0: none do.
+    pub series_gap_ms: u16,
     /// With this section Swift's service checks the passwords of users whom the cluster does not know.
     pub pass_through: Option<PassThrough>,
 }
@@ -59,6 +61,7 @@ impl Default for StoresSection {
             allowed_addresses: Vec::new(),
             rename_folders: false,
             late_seconds: None,
+            series_gap_ms: 250,
             pass_through: None,
         }
     }

@@ -8,6 +8,8 @@ use crate::backend::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
 pub trait Objects: Send + Sync {
     /// What `stat` would give as the folder's inode, without a request.
     fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName>;
+    /// All names in a folder, by one request. `None`: they are too many for that.
+    async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
     /// Whether a version would store any of these attributes, beside the size.
     fn keeps(&self, wanted: &SetStat) -> bool;
     /// Asks the guard as a rename would, and returns what would be moved.

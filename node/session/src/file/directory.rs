@@ -7,10 +7,12 @@ use flotilla_vfs::{Dir, DirEntry};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::files::{Failure, OpenDir};
+use crate::path::VPath;
 use crate::session::Session;
 
 pub(crate) struct OpenDirectory {
     pub session: Arc<Session>,
+    pub path: VPath,
     pub dir: Box<dyn Dir>,
     /// The user's interrupted uploads, which come first.
     pub kept: Vec<DirEntry>,
@@ -24,6 +26,8 @@ impl OpenDir for OpenDirectory {
         if !self.kept.is_empty() {
             return Ok(self.kept.drain(..max.min(self.kept.len())).collect());
         }
-        self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))
+        let entries = self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))?;
+        self.session.note_listed(&self.path, &entries);
+        Ok(entries)
     }
 }

@@ -28,6 +28,7 @@ impl Deref for Change<'_> {
 
 impl Session {
     pub(crate) async fn begin_change<'a>(&self, work: &'a Work) -> Result<Change<'a>, Failure> {
+        self.end_download_series();
         let account = self.account()?;
         account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
         Ok(Change { work, account })
@@ -42,6 +43,12 @@ impl Session {
 
 /// A root or a file as a session holds it. Whatever changes stored names, bytes or attributes is behind `writable`.
 pub(crate) struct ReadOnly<T: ?Sized>(Arc<T>);
+
+impl<T: ?Sized> Clone for ReadOnly<T> {
+    fn clone(&self) -> Self {
+        ReadOnly(Arc::clone(&self.0))
+    }
+}
 
 impl<T: ?Sized> ReadOnly<T> {
     pub fn new(inner: Arc<T>) -> Self {
@@ -66,6 +73,13 @@ impl ReadOnly<dyn Root> {
         match self.0.objects() {
             Some(objects) => objects.folder_name(path),
             None => Ok(self.0.stat(path, true, guard).await?.inode),
+        }
+    }
+
+    pub async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
+        match self.0.objects() {
+            Some(objects) => objects.names_in(path, guard).await,
+            None => Ok(None),
         }
     }
 

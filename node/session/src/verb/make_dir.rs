@@ -21,6 +21,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     let mode = attributes.mode.unwrap_or(NEW_FOLDER_MODE) & 0o777;
     let durability = session.services.config.durability;
     let made = session.root.writable(&change).make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
+    session.end_upload_series();
     made.map_err(|error| session.failure(error))?;
     session.end_notes_at(&work, &path).await?;
     session.tell_command(FileVerb::Mkdir, &path, None).await

@@ -18,6 +18,12 @@ pub(super) struct Move<'a> {
 
 impl Move<'_> {
     pub async fn run(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
+        let moved = self.walk(from, to, guard).await;
+        self.session.end_upload_series();
+        moved
+    }
+
+    async fn walk(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
         // Each folder comes twice: before its contents, and to be removed behind them.
         let mut folders: Vec<_> =
             self.step(from, to, guard).await?.then(|| (from.clone(), Some(to.clone()))).into_iter().collect();

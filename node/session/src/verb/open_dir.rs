@@ -14,5 +14,6 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDi
     let handle = session.take_handle()?;
     let dir = session.root.open_dir(path.as_bytes(), &rights.guard()).await.map_err(|error| session.failure(error))?;
     let kept = session.kept_in(&work, &path).await;
-    Ok(Box::new(OpenDirectory { session: session.arc(), dir, kept, _handle: handle }))
+    session.note_listing(&path);
+    Ok(Box::new(OpenDirectory { session: session.arc(), path, dir, kept, _handle: handle }))
 }

@@ -24,7 +24,7 @@ pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<A
             return Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, None), flags, handle));
         }
     }
-    let opened = session.root.open(path.as_bytes(), &rights.guard()).await;
+    let opened = session.open_to_read(&path, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,
         Err(error) => return Err(session.explain(work, &path, session.failure(error)).await),

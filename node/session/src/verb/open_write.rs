@@ -11,7 +11,7 @@ use crate::file::{InPlace, Transfer};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::{Rights, allows};
 use crate::session::{Change, Session, Work, settle};
 
 pub(super) async fn run(
@@ -36,7 +36,7 @@ pub(super) async fn run(
     if flags.create && flags.exclusive {
         return exclusive(session, &change, path, flags, attributes).await;
     }
-    let existing = existing(session, work, &path).await?;
+    let existing = existing(session, work, &path, flags).await?;
     let kept = if flags.truncate { None } else { session.to_resume(work, &path, existing.is_none()).await? };
     match existing {
         None if !flags.create && kept.is_none() => Err(Failure::NotFound),
@@ -69,9 +69,14 @@ enum Existing {
 }
 
 /// What is there. Who may neither make files in its folder nor change them is refused alike, whatever it is.
-async fn existing(session: &Session, work: &Work, path: &VPath) -> Result<Option<Existing>, Failure> {
+async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
     let rights = Rights::to_look(&work.guard, session.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
+    // Taking a file for missing changes nothing for such an upload: publishing judges what it replaces.
+    let is_whole = flags.create && flags.truncate && allows(&session.user()?, &path.parent(), Permission::Upload);
+    if is_whole && session.is_known_free(path, &guard).await {
+        return Ok(None);
+    }
     let stat = |follow| session.root.stat(path.as_bytes(), follow, &guard);
     let found = match stat(false).await {
         Ok(found) => found,

@@ -158,6 +158,10 @@ impl Objects for EncryptedRoot {
         self.store().folder_name(path)
     }
 
+    async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
+        self.store().names_in(path, guard).await
+    }
+
     fn keeps(&self, wanted: &SetStat) -> bool {
         self.store().keeps(wanted)
     }

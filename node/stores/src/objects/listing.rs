@@ -9,6 +9,9 @@ use super::home::{Home, below, is_ours};
 use crate::http::unsure;
 use crate::store::{Listing, Object};
 
+/// Entries of one request. S3 gives no more.
+pub const PAGE: usize = 1_000;
+
 pub struct Pages {
     home: Home,
     prefix: String,
@@ -24,7 +27,7 @@ impl Pages {
 
     pub async fn next(&mut self, guard: &GuardRef) -> VfsResult<Option<Vec<Object>>> {
         let Some(after) = &self.after else { return Ok(None) };
-        let listing = Listing { prefix: &self.prefix, is_deep: self.is_deep, after, most: 1_000 };
+        let listing = Listing { prefix: &self.prefix, is_deep: self.is_deep, after, most: PAGE };
         let mut page = self.home.store.list(listing, guard).await?;
         if page.next == self.after {
             return Err(unsure("the store's listing does not advance"));

@@ -6,11 +6,11 @@ use async_trait::async_trait;
 use flotilla_vfs::*;
 
 use super::home::{Home, below};
-use super::listing::{Folder, Pages};
+use super::listing::{Folder, PAGE, Pages};
 use super::publish::{ATTEMPTS, Over};
 use super::reader::Reader;
 use super::staged::Upload;
-use crate::store::{CHANGED, Object, name_of};
+use crate::store::{CHANGED, Listing, Object, name_of};
 
 /// A store tells no size. This is 1 PiB, under which the quota shows.
 const ENDLESS: u64 = 1 << 50;
@@ -121,6 +121,13 @@ impl Root for Home {
 impl Objects for Home {
     fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName> {
         Ok(name_of(&self.key(path)?))
+    }
+
+    async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
+        let prefix = &below(&self.key(path)?);
+        let page = self.store.list(Listing { prefix, is_deep: false, after: "", most: PAGE }, guard).await?;
+        let names = page.objects.iter().filter_map(|object| object.key.strip_prefix(prefix)).map(Vec::from);
+        Ok((page.next.is_none() && page.objects.len() <= PAGE).then(|| names.collect()))
     }
 
     fn keeps(&self, wanted: &SetStat) -> bool {

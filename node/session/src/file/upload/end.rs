@@ -9,6 +9,7 @@ use super::note::Note;
 use super::{Phase, Upload};
 use crate::files::Failure;
 use crate::open_inodes::OpenHere;
+use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work};
 
@@ -85,7 +86,9 @@ impl Upload {
         // A file that came to the name since OPEN is replaced only by who may overwrite.
         let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
         let measuring = change.account.measuring();
-        let published = match self.staged.writable(&change).publish(durability, &guard).await {
+        let published = self.staged.writable(&change).publish(durability, &guard).await;
+        session.note_taken(&VPath::from_storage(self.target().1));
+        let published = match published {
             Err(error) if !self.staged.is_published() => {
                 if matches!(error, VfsError::IsDirectory) {
                     // A folder may have been caught and put back.

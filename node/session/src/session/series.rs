@@ -1,0 +1,40 @@
+//! Spares requests to a store while a session moves one file after another (`docs/protocol.md` 13.8 to 13.10).
+
+mod downloads;
+mod uploads;
+
+use std::sync::{MutexGuard, PoisonError};
+
+use flotilla_model::LogIndex;
+use tokio::time::Instant;
+
+use super::Session;
+
+#[derive(Default)]
+pub(super) struct Series {
+    downloads: downloads::Listed,
+    uploads: Option<uploads::Filling>,
+}
+
+impl Session {
+    fn series(&self) -> MutexGuard<'_, Series> {
+        self.series.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn has_series(&self) -> bool {
+        self.root.has_objects() && !self.services.config.series_gap.is_zero()
+    }
+
+    /// Whether an OPEN now continues the series of an OPEN at that time.
+    fn follows(&self, last: Instant) -> bool {
+        last.elapsed() <= self.services.config.series_gap
+    }
+
+    /// The account's activity, which each login changes. `None`: another session may change its files.
+    fn activity_if_alone(&self) -> Option<LogIndex> {
+        let state = self.services.cluster.state();
+        let account = state.account(self.account_id)?;
+        let living = account.holders.iter().filter(|((node, epoch), _)| state.epoch_alive(*node, *epoch));
+        (living.map(|(_, holder)| holder.sessions).sum::<u32>() == 1).then_some(account.activity)
+    }
+}

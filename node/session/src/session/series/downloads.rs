@@ -1,0 +1,105 @@
+//! Opens the next file of a listing while a client downloads its files in order (`docs/protocol.md` 13.9).
+
+use std::sync::Arc;
+
+use flotilla_model::LogIndex;
+use flotilla_vfs::{DirEntry, File, FileKind, GuardRef, VfsResult};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::path::VPath;
+use crate::session::Session;
+
+/// Of the names that a session keeps. Later files of a longer listing are not opened ahead.
+const LISTED_BYTES: usize = 256 << 10;
+
+/// One task or none. Dropping it ends the task.
+type Opening = JoinSet<VfsResult<Arc<dyn File>>>;
+
+/// The folder that was listed last.
+#[derive(Default)]
+pub(super) struct Listed {
+    folder: Option<VPath>,
+    /// Its files in the listing's order, each with a NUL behind it.
+    names: Vec<u8>,
+    last: Option<Download>,
+}
+
+/// The last OPEN for reading, if it named a listed file.
+struct Download {
+    at: Instant,
+    /// The account's activity at that time.
+    activity: LogIndex,
+    /// Where the next name begins.
+    next: usize,
+    /// Of the next file.
+    opening: Opening,
+}
+
+impl Listed {
+    fn name_at(&self, start: usize) -> Option<&[u8]> {
+        self.names[start..].split(|byte| *byte == 0).next().filter(|name| !name.is_empty())
+    }
+
+    fn start_of(&self, wanted: &[u8]) -> Option<usize> {
+        let mut start = 0;
+        while let Some(name) = self.name_at(start) {
+            if name == wanted {
+                return Some(start);
+            }
+            start += name.len() + 1;
+        }
+        None
+    }
+}
+
+impl Session {
+    pub(crate) fn note_listing(&self, folder: &VPath) {
+        // That hook may put the file in place first.
+        let asks_hook = self.services.config.actions.as_ref().is_some_and(|all| all.on.contains("pre-download"));
+        if self.has_series() && !asks_hook {
+            self.series().downloads = Listed { folder: Some(folder.clone()), ..Listed::default() };
+        }
+    }
+
+    pub(crate) fn note_listed(&self, folder: &VPath, entries: &[DirEntry]) {
+        let listed = &mut self.series().downloads;
+        if listed.folder.as_ref() == Some(folder) && listed.names.len() < LISTED_BYTES {
+            let files = entries.iter().filter(|entry| entry.stat.kind == FileKind::File);
+            listed.names.extend(files.flat_map(|entry| entry.name.iter().chain(&[0])));
+        }
+    }
+
+    /// Before and behind each change: it may outdate what was opened ahead.
+    pub(crate) fn end_download_series(&self) {
+        self.series().downloads.last = None;
+    }
+
+    /// Takes the file that was opened ahead, if it is this one and still good. `guard` allows downloads from its folder.
+    pub(crate) async fn open_to_read(&self, path: &VPath, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
+        if let Some(mut opening) = self.note_download(path, guard)
+            && let Some(Ok(Ok(file))) = opening.join_next().await
+        {
+            return Ok(file);
+        }
+        self.root.open(path.as_bytes(), guard).await
+    }
+
+    /// The second of two neighbours in the listing begins to open the third. Returns what the last OPEN has begun for this one.
+    fn note_download(&self, path: &VPath, guard: &GuardRef) -> Option<Opening> {
+        let listed = &mut self.series().downloads;
+        let last = listed.last.take();
+        let folder = listed.folder.clone().filter(|folder| *folder == path.parent())?;
+        let activity = self.activity_if_alone()?;
+        let neighbour = last.filter(|last| listed.name_at(last.next) == Some(path.name()));
+        let start = neighbour.as_ref().map(|last| last.next).or_else(|| listed.start_of(path.name()))?;
+        let before = neighbour.filter(|last| last.activity == activity && self.follows(last.at));
+        let (at, next, mut opening) = (Instant::now(), start + path.name().len() + 1, Opening::new());
+        if let Some(name) = listed.name_at(next).filter(|_| before.is_some()) {
+            let (root, path, guard) = (self.root.clone(), folder.join(name), Arc::clone(guard));
+            opening.spawn(async move { root.open(path.as_bytes(), &guard).await });
+        }
+        listed.last = Some(Download { at, activity, next, opening });
+        Some(before?.opening)
+    }
+}
