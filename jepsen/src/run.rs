@@ -11,7 +11,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::check::Findings;
-use crate::check::judge::{BROKEN, FAULTS, PROBLEM, judge};
+use crate::check::judge::{BROKEN, FAULTS, ON_A_STORE, PROBLEM, judge};
 use crate::check::linear::Budget;
 use crate::cluster::{Fleet, Options};
 use crate::history::{Kind, Operation, Record, Recorder, pair};
@@ -37,6 +37,8 @@ pub struct Plan {
     pub workloads: Vec<Workload>,
     pub faults: Vec<Fault>,
     pub cluster: Options,
+    /// See `World::filesystem`.
+    pub filesystem: Option<String>,
     /// How long clients and faults go on, between the calm before and after.
     pub time: Duration,
     pub seed: u64,
@@ -106,8 +108,11 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     }
     let recorder = Recorder::create(&folder.join("history.jsonl"))?;
     recorder.observe(FAULTS, json!(about.faults));
+    if plan.filesystem.is_some() {
+        recorder.observe(ON_A_STORE, json!(true));
+    }
     let fleet = Arc::new(Fleet::start(&plan.cluster, recorder.clone()).await.context("starting the cluster")?);
-    let world = World::start(Arc::clone(&fleet), plan.seed).await?;
+    let world = World::start(Arc::clone(&fleet), plan.seed, plan.filesystem.clone()).await?;
     let meter = Meter::start(&recorder, folder, plan.cluster.fault_disks)?;
     let ran = drive(plan, faults, &world).await;
     if let Err(error) = &ran {

@@ -58,6 +58,8 @@ pub struct World {
     pub fleet: Arc<Fleet>,
     pub recorder: Recorder,
     pub seed: u64,
+    /// Of all users, as JSON in which `{user}` stands for the name. `None`: they live in the nodes' folder.
+    pub filesystem: Option<String>,
     pub balancer: Balancer,
     phase: watch::Sender<Phase>,
     /// Sessions of limited users that serve now, for the nemesis that looks for a victim: session to (user, node, since).
@@ -82,11 +84,11 @@ pub const AFTER_RECOVERY: Duration = Duration::from_secs(20);
 const AGAIN: Duration = Duration::from_millis(500);
 
 impl World {
-    pub async fn start(fleet: Arc<Fleet>, seed: u64) -> Result<Arc<World>> {
+    pub async fn start(fleet: Arc<Fleet>, seed: u64, filesystem: Option<String>) -> Result<Arc<World>> {
         let (recorder, balancer) = (fleet.recorder.clone(), Balancer::start(Arc::clone(&fleet)).await?);
         let (phase, serving) = (watch::Sender::new(Phase::CalmBefore), Mutex::default());
         let network_fault = tokio::sync::Mutex::default();
-        Ok(Arc::new(World { fleet, recorder, seed, balancer, phase, serving, network_fault }))
+        Ok(Arc::new(World { fleet, recorder, seed, filesystem, balancer, phase, serving, network_fault }))
     }
 
     /// Where a session on this node logs in: every third goes through the balancer.
@@ -155,6 +157,9 @@ impl World {
         let password = crate::lab::password_of(name);
         let mut body = json!({"username": name, "password": password, "status": 1, "permissions": {"/": ["*"]}});
         fields.as_object().into_iter().flatten().for_each(|(name, value)| body[name] = value.clone());
+        if let Some(filesystem) = &self.filesystem {
+            body["filesystem"] = serde_json::from_str(&filesystem.replace("{user}", name))?;
+        }
         let mut last = String::new();
         for attempt in 0..20 {
             let node = attempt % self.fleet.size() + 1;

@@ -1,5 +1,6 @@
 """Requests that are lost, late or refused, and nodes and stores that die."""
 import contextlib
+import json
 import os
 import random
 import signal
@@ -8,9 +9,9 @@ import time
 
 import pytest
 
-from cluster import MIB, STORES, User
-from processes import soon
-from proxy import Hold, Request, answer, lose_answer, reset
+from cluster import MIB, PROGRAM, STORES, User
+from processes import run, soon
+from proxy import Hold, Proxy, Request, answer, lose_answer, reset
 
 pytestmark = pytest.mark.long
 
@@ -138,6 +139,41 @@ def test_of_two_appends_at_once_the_later_one_fails(s3, user_on, aside):
     user.assert_holds({"f": 5})
 
 
+def slowly(request):
+    time.sleep(0.3)
+    return request.forward()
+
+
+def unreliably(request):
+    return random.choice([Request.forward] * 30 + [slowly, reset, lose_answer, answer(500), answer(503, "SlowDown")])(request)
+
+
+def await_more(counted, count):
+    wanted = len(counted) + count
+    soon(lambda: len(counted) >= wanted)
+
+
+def kill_and_start(s3, proxy):
+    s3.kill("weed")
+    await_more(proxy.seen, 25)
+    s3.run()
+    s3.await_writes()
+
+
+def test_the_fault_suites_uploads_are_valid_over_such_a_store_while_nodes_die(s3, tmp_path, aside):
+    proxy, place = Proxy(s3.url), s3.place()
+    proxy.usual = unreliably
+    (tmp_path / "filesystem").write_text(json.dumps(s3.filesystem(place + "/{user}", proxy.url)))
+    words = f"run --workloads w5,w10 --faults kill,fast-restart --seconds 120 --loopback --filesystem {tmp_path}/filesystem --out {tmp_path}/run"
+    judged = aside(run, PROGRAM + "-jepsen", *words.split(), env=os.environ | {"FLOTILLA_STORES__ALLOWED_ADDRESSES": "['127.0.0.1/32']"})
+    soon(lambda: len(proxy.seen) > 500 or judged.done())
+    assert not judged.done(), judged.result()
+    kill_and_start(s3, proxy)
+    assert not judged.done(), judged.result()
+    print(judged.result())
+    assert {name.split("/")[0] for name in s3.sizes(place)} >= {"w5", "w10"}
+
+
 def test_uploads_over_a_store_that_is_killed_slowed_and_fails(s3, user_on, aside):
     """Three writers do not fit together. Each has its own name, which holds its last acknowledged content or a later doubtful one."""
     user, over, stored = user_on(s3, quota_size=3 * MIB), threading.Event(), []
@@ -153,23 +189,12 @@ def test_uploads_over_a_store_that_is_killed_slowed_and_fails(s3, user_on, aside
             with contextlib.suppress(OSError):
                 assert (sftp.read(name) if name in sftp.listdir() else None) in possible
 
-    def slowly(request):
-        time.sleep(0.3)
-        return request.forward()
-
-    def await_more(counted, count):
-        wanted = len(counted) + count
-        soon(lambda: len(counted) >= wanted)
     writers = [aside(work, user.client(node), f"f{node}") for node in range(3)]
     try:
         for _ in range(int(os.environ.get("FLOTILLA_ROUNDS", 1))):
-            faults = [Request.forward] * 30 + [slowly, reset, lose_answer, answer(500), answer(503, "SlowDown")]
-            user.proxy.usual = lambda request: random.choice(faults)(request)
+            user.proxy.usual = unreliably
             await_more(stored, 40)
-            s3.kill("weed")
-            await_more(user.proxy.seen, 25)
-            s3.run()
-            s3.await_writes()
+            kill_and_start(s3, user.proxy)
             await_more(stored, 10)
     finally:
         user.proxy.usual = Request.forward

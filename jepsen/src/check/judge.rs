@@ -22,6 +22,8 @@ use crate::history::{Operation, Record, pair};
 pub const PROBLEM: &str = "run.problem";
 /// The name of records that say which rule did not hold after the recovery: `{"rule", "text"}`.
 pub const BROKEN: &str = "run.broken";
+/// The name of a record which says that users live on a store, where no file grows at its name.
+pub const ON_A_STORE: &str = "run.store";
 /// The rules of `BROKEN` records.
 const AT_THE_END: [&str; 2] = ["S-live", "R-live"];
 
@@ -79,8 +81,9 @@ pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
     }
     if ran("W5.") {
         let findings = least(storage::check_exclusive(&operations), "uploads stored", 10);
-        let findings = least(findings, grown::SYNCED, 3);
-        all.push(least(findings, grown::RESUMED, at_rest));
+        let grows = u64::from(records.iter().all(|record| record.f != ON_A_STORE));
+        let findings = least(findings, grown::SYNCED, 3 * grows);
+        all.push(least(findings, grown::RESUMED, at_rest * grows));
     }
     if ran("W6.") {
         all.push(least(least(events::of(records, &operations), "changes", 20), "repetitions answered", 3));

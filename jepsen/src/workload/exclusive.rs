@@ -71,7 +71,10 @@ async fn one_client(world: &World, files: &Files, number: u64) {
             next += 1;
             well = match random.random_range(0..10) {
                 0..4 => put(world, process, &session, node, &path, (next, size(&mut random))).await,
-                4..6 => Writer { world, process, session: &session, node }.grow(files, &mut random, next).await,
+                // A store keeps nothing at a sync.
+                4..6 if world.filesystem.is_none() => {
+                    Writer { world, process, session: &session, node }.grow(files, &mut random, next).await
+                }
                 6 => remove(world, process, &session, node, &path).await,
                 _ => read(world, process, &session, node, &path).await.is_ok(),
             };

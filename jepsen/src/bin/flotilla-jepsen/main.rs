@@ -1,10 +1,10 @@
 //! `flotilla-jepsen`: runs faults against a real cluster, judges histories, makes reports.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand, ValueEnum};
 use flotilla_jepsen::cluster::{self, Options};
 use flotilla_jepsen::nemesis::Fault;
@@ -107,6 +107,9 @@ struct RunArgs {
     /// All nodes on loopback, without namespaces.
     #[arg(long)]
     loopback: bool,
+    /// A user's `filesystem` as JSON, in which `{user}` stands for its name: W5 and W10 then run on that store.
+    #[arg(long, requires = "loopback")]
+    filesystem: Option<PathBuf>,
     /// End at the first violation, without recovery and last operations.
     #[arg(long)]
     stop_at_violation: bool,
@@ -171,6 +174,7 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
 fn start(arguments: RunArgs) -> Result<i32> {
     ensure!((1..=7).contains(&arguments.nodes), "--nodes {}: 1 to 7", arguments.nodes);
     let faults = faults(&arguments.faults)?;
+    let filesystem = arguments.filesystem.as_deref().map(|file| filesystem(file, &arguments.workloads)).transpose()?;
     // Before the namespaces: inside them this file must not exist, and does.
     let namespaces = !arguments.loopback && Machine::probe().has_namespaces();
     if namespaces && let Some(code) = bridge::enter()? {
@@ -199,11 +203,18 @@ fn start(arguments: RunArgs) -> Result<i32> {
             snapshot_entries: faults.iter().filter_map(|fault| fault.snapshot_entries()).min(),
         },
         faults,
+        filesystem,
         stop_at_violation: arguments.stop_at_violation,
         time: Duration::from_secs(arguments.seconds),
         seed: arguments.seed.unwrap_or(clock),
     };
     Ok(runtime()?.block_on(run::run(&plan))?.exit_code())
+}
+
+fn filesystem(file: &Path, workloads: &[Workload]) -> Result<String> {
+    let needs_no_folder = |workload: &Workload| matches!(workload, Workload::W5 | Workload::W10);
+    ensure!(workloads.iter().all(needs_no_folder), "--filesystem: only w5 and w10 run on a store");
+    std::fs::read_to_string(file).with_context(|| format!("--filesystem {}", file.display()))
 }
 
 fn faults(names: &[String]) -> Result<Vec<Fault>> {
