@@ -58,7 +58,7 @@ test-boot: test-programs ## the package under systemd on three small machines, w
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-bench-stores: build ## figures of S3, encryption and moves beside their peers (ten minutes; 20 GiB of disk)
+bench-stores: build ## figures of S3, encryption and moves beside their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
 
 ssh-audit:       ## ssh-audit against a node: fails on anything beyond the decided findings

@@ -47,25 +47,47 @@ def bucket_of(s3):
     return f":s3,provider=SeaweedFS,endpoint='{s3.url}',access_key_id={s3.key},secret_access_key={s3.secret}:bucket/"
 
 
-@pytest.mark.parametrize("folder, rounds", [("small", 7), ("large", 3)])
-def test_s3_beside_rclone(s3, cluster, user_on, folder, rounds):
+def in_turn(number, ours, theirs):
+    """Each goes first in every other round, since the first leaves work to the store."""
+    order = -1 if number % 2 else 1
+    return [timed(work) for work in [ours, theirs][::order]][::order]
+
+
+def beside_rclone(s3, user, what, folder, rounds, *options):
     """Both move one file at a time."""
-    name, up, down = user_on(s3, direct=True, quota_size=1 << 40).name, [], []
-    rclone("copy", "small/0", bucket_of(s3))  # a new SeaweedFS takes over 10 s for its first write
-    for copy in [f"{folder}{number}" for number in range(rounds)]:
-        there = bucket_of(s3) + copy
-        up.append((timed(cluster.sftp, name, f"put -r {folder} {copy}"), timed(rclone, "copy", "--transfers=1", folder, there)))
-        down.append((timed(cluster.sftp, name, f"get -r {copy} ours"), timed(rclone, "copy", "--transfers=1", there, "theirs")))
+    there, up, down = bucket_of(s3) + s3.place(), [], []
+    rclone("copy", "small/0", there)  # a new SeaweedFS takes over 10 s for its first write
+
+    def sftp(script):
+        return lambda: user.cluster.sftp(user.name, script, *options)
+
+    def copy(*way):
+        return lambda: rclone("copy", "--transfers=1", *way)
+    for number in range(rounds):
+        up.append(in_turn(number, sftp(f"put -r {folder} {number}"), copy(folder, f"{there}/in{number}")))
+        down.append(in_turn(number, sftp(f"get -r {number} ours"), copy(f"{there}/in{number}", "theirs")))
         run("diff", "-r", folder, "ours")
         run("rm", "-r", "ours", "theirs")
-    tell(folder + " up", "rclone", up)
-    tell(folder + " down", "rclone", down)
+    tell(what + " up", "rclone", up)
+    tell(what + " down", "rclone", down)
 
 
-@pytest.mark.parametrize("together", [1, 4])
+@pytest.mark.parametrize("gap, rounds", [(250, 7), (0, 3)])
+def test_small_files_beside_rclone(s3, cluster_with, gap, rounds):
+    user = User(cluster_with(f"series_gap_ms = {gap}"), s3, direct=True, quota_size=1 << 40)
+    beside_rclone(s3, user, f"small, series_gap_ms = {gap},", "small", rounds)
+
+
+@pytest.mark.parametrize("cipher, rounds", [("aes128-gcm@openssh.com", 5), ("chacha20-poly1305@openssh.com", 3)])
+def test_a_large_file_beside_rclone(s3, cluster_with, cipher, rounds):
+    user = User(cluster_with(), s3, direct=True, quota_size=1 << 40)
+    beside_rclone(s3, user, f"large, {cipher},", "large", rounds, "-c", cipher)
+
+
+@pytest.mark.parametrize("together, threads", [(1, 2), (1, 8), (4, 2)])
 @pytest.mark.parametrize("command", ["put large/0 {}", "get 0 /dev/null"])
-def test_memory(s3, cluster_with, aside, command, together):
-    cluster = cluster_with("", 1)
+def test_memory(s3, cluster_with, aside, command, together, threads):
+    cluster = cluster_with("", 1, {"TOKIO_WORKER_THREADS": str(threads)})
     user, status = User(cluster, s3, direct=True), Path(f"/proc/{cluster.pids[0]}/status")
 
     def memory(field):
@@ -77,7 +99,7 @@ def test_memory(s3, cluster_with, aside, command, together):
     before = memory("VmRSS")
     for done in [aside(cluster.sftp, user.name, command.format(number)) for number in range(together)]:
         done.result()
-    print(f"{command[:3]}, {together} at once: {(memory('VmHWM') - before) // together} MiB each")
+    print(f"{command[:3]}, {together} at once on {threads} threads: {(memory('VmHWM') - before) // together} MiB each")
     rclone("purge", bucket_of(s3) + user.place)
 
 

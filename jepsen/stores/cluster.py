@@ -115,8 +115,8 @@ class Cluster(Processes):
     def ssh_options(self, node=0):
         return f"-F none -i {self.key} -o Port={self.ports[node]} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes".split()
 
-    def sftp(self, name, script, **options):
-        return run("sftp", *self.ssh_options(), "-b", "-", name + "@127.0.0.1", input=script, **options)
+    def sftp(self, name, script, *words, **options):
+        return run("sftp", *self.ssh_options(), *words, "-b", "-", name + "@127.0.0.1", input=script, **options)
 
     def all_written(self):
         """Of logs and data folders."""
