@@ -6,6 +6,7 @@ import pytest
 
 from cluster import Cluster, User
 from processes import soon
+from proxy import answer
 from servers import ok
 
 NAMES = "abcdef"
@@ -67,6 +68,14 @@ def test_nothing_is_fetched_ahead_out_of_order_between_removals_or_beside_anothe
         sftp.read("in/" + name)
     sftp.stat("in/a")
     assert [line[-1] for line in asked(user, r"^GET \S*/in/\w$")] == list("acebcde")
+
+
+def test_a_failure_ahead_is_not_the_clients(s3, user_on):
+    user = user_on(s3)
+    sftp = user.client()
+    user.proxy.once(r"^GET \S*/c$", answer(400, "InvalidRequest"))
+    with_files(user)
+    download(sftp, NAMES)
 
 
 def test_the_sessions_own_change_is_seen(s3, user_on):
