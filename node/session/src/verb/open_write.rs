@@ -72,7 +72,7 @@ enum Existing {
 async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
     let rights = Rights::to_look(&work.guard, session.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
-    // Taking a file for missing changes nothing for such an upload: publishing judges what it replaces.
+    // Such an upload may take a file for missing, since publishing judges what it replaces.
     let is_whole = flags.create && flags.truncate && allows(&session.user()?, &path.parent(), Permission::Upload);
     if is_whole && session.is_known_free(path, &guard).await {
         return Ok(None);
