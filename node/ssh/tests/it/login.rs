@@ -152,7 +152,7 @@ async fn a_drain_lets_a_transfer_end_and_does_not_wait_for_who_transfers_nothing
     eventually("three connections are open", || world.handle.connections() == 3).await;
     world.drain.cancel();
     eventually("who transfers nothing is cut", || world.handle.connections() == 1).await;
-    assert!(idle.is_closed());
+    eventually("the idle client sees its end", || idle.is_closed()).await;
     // An open file is a transfer, whatever its client's pace.
     file.write_all(b"after").await.unwrap();
     file.shutdown().await.unwrap();

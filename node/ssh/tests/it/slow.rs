@@ -44,7 +44,7 @@ async fn the_grace_time_is_absolute_however_busy_the_client_is() {
     }
     assert!(start.elapsed() < Duration::from_secs(5), "dripped for {:?}", start.elapsed());
     eventually("both are gone", || world.handle.connections() == 0).await;
-    assert!(idle.is_closed());
+    eventually("the idle client sees its end", || idle.is_closed()).await;
 }
 
 #[tokio::test]
