@@ -22,10 +22,9 @@ async fn a_node_without_descriptors_stays_alive_says_so_and_recovers() {
 
     let greedy: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
     lab.until(SOON, "the log names the lack", async || {
-        Ok(lab
-            .log(1)
-            .lines()
-            .any(|line| line.contains("connections cannot be accepted") && line.contains("LimitNOFILE")))
+        let log = lab.log(1);
+        let says = |what| log.lines().any(|line| line.contains(what) && line.contains("LimitNOFILE"));
+        Ok(says("connections cannot be accepted") && says("to read the marker"))
     })
     .await
     .unwrap();
@@ -48,4 +47,18 @@ async fn a_node_without_descriptors_stays_alive_says_so_and_recovers() {
     let lines = lab.log(1).matches("connections cannot be accepted").count();
     assert!(lines < 20, "{lines} lines");
     prlimit(Pid::from_raw(lab.pid(1)), Resource::Nofile, old).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_descriptors_notices_another_folder_in_its_storages_place() {
+    let lab = Lab::start(1).await.unwrap();
+    lab.user("patient", 0, 0, 0).await.unwrap();
+    let session = Sftp::login(lab.sftp_port(1), "patient").await.unwrap().expect("login");
+    let none = Rlimit { current: Some(0), ..getrlimit(Resource::Nofile) };
+    prlimit(Pid::from_raw(lab.pid(1)), Resource::Nofile, none).unwrap();
+    std::fs::rename(lab.files(), lab.folder().join("elsewhere")).unwrap();
+    std::fs::create_dir(lab.files()).unwrap();
+    let is_refused = async || Ok(lab.log(1).contains("another folder or mount"));
+    lab.until(SOON, "the storage is refused", is_refused).await.unwrap();
+    session.raw.stat("/").await.expect_err("the session does not go on in the old folder");
 }

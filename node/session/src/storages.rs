@@ -128,10 +128,12 @@ impl Storages {
     /// A storage that has just been found to be this cluster's.
     pub(crate) async fn usable(&self, name: &StorageName) -> Result<Arc<StorageState>, VfsError> {
         let missing = || VfsError::StorageRefused(format!("{name} is not configured on this node"));
+        let refused = |why: &str| VfsError::StorageRefused(format!("{name}: {why}"));
         let state = self.look_at(self.by_name.get(name).ok_or_else(missing)?).await;
+        let state = state.ok_or_else(|| refused("this node has too many open files to read its marker"))?;
         match state.refused.load().as_ref() {
             None => Ok(Arc::clone(&state)),
-            Some(why) => Err(VfsError::StorageRefused(format!("{name}: {why}"))),
+            Some(why) => Err(refused(why)),
         }
     }
 
@@ -142,14 +144,21 @@ impl Storages {
     }
 
     async fn watch_one(&self, place: &ArcSwap<StorageState>) {
+        let mut was_blind = false;
         loop {
-            self.look_at(place).await;
+            let is_blind = self.look_at(place).await.is_none();
+            if is_blind && !was_blind {
+                let storage = &place.load().name;
+                tracing::warn!(sender = "storage", %storage, "too many open files to read the marker: raise LimitNOFILE");
+            }
+            was_blind = is_blind;
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
     /// Returns what has been looked at: where that could not be opened, or is not at its path any more, the storage is opened anew.
-    async fn look_at(&self, place: &ArcSwap<StorageState>) -> Arc<StorageState> {
+    /// `None`: the look was blind, and the last verdict stands.
+    async fn look_at(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
         let mut state = place.load_full();
         if let Some(storage) = state.storage.anew() {
             let refused = state.refused.load().as_ref().clone();
@@ -160,28 +169,32 @@ impl Storages {
             }
             state = place.load_full();
         }
-        let found = self.steps(&state).await;
-        state.note(found);
-        state
+        match self.steps(&state).await {
+            Ok(Look::Blind) => return None,
+            found => state.note(found.map(drop)),
+        }
+        Some(state)
     }
 
-    async fn steps(&self, state: &StorageState) -> Result<(), String> {
+    async fn steps(&self, state: &StorageState) -> Result<Look, String> {
         // A step of the adoption makes the next one possible: read, propose, write, say so.
         for _ in 0..4 {
             let looked = tokio::time::timeout(LOOK_DEADLINE, self.look(state));
             match looked.await.unwrap_or_else(|_| Err("it does not answer".into()))? {
-                Look::Usable => return Ok(()),
                 Look::Again => {}
+                last => return Ok(last),
             }
         }
         Err("its adoption by the cluster is not complete yet".into())
     }
 
     async fn look(&self, state: &StorageState) -> Result<Look, String> {
-        let marker = state.storage.read_marker().await.map_err(|error| match error {
-            VfsError::StorageRefused(why) => why,
-            error => format!("its marker cannot be read: {error}"),
-        })?;
+        let marker = match state.storage.read_marker().await {
+            Ok(marker) => marker,
+            Err(error) if error.lacks_descriptors() => return Ok(Look::Blind),
+            Err(VfsError::StorageRefused(why)) => return Err(why),
+            Err(error) => return Err(format!("its marker cannot be read: {error}")),
+        };
         let cluster = self.cluster.state();
         let Some(settings) = cluster.settings() else { return Err("the cluster has no identity yet".into()) };
         let own_id = settings.cluster_id.as_str();
@@ -243,6 +256,8 @@ enum Look {
     Usable,
     /// Something was done: look again.
     Again,
+    /// No file descriptor was left to read the marker.
+    Blind,
 }
 
 /// A random UUID as text.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use rustix::io::Errno;
 
 /// The lease and cut check of whoever asks, and where they may work. A refusal ends the operation without a further system call.
 pub trait Guard: Send + Sync + 'static {
@@ -121,6 +122,11 @@ impl VfsError {
     /// Of a step after a name was made.
     pub(crate) fn made(self) -> Self {
         VfsError::Made(Box::new(self))
+    }
+
+    /// The process or the machine has no file descriptor left. That says nothing of the storage.
+    pub fn lacks_descriptors(&self) -> bool {
+        matches!(self, VfsError::Io(error) if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)))
     }
 }
 

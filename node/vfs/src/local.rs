@@ -199,6 +199,7 @@ fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
         Errno::NOENT => refused(path, "there is no such folder"),
         Errno::NOTDIR => refused(path, "it is not a folder"),
         Errno::ACCESS | Errno::PERM => refused(path, "this process may not open it"),
+        Errno::MFILE | Errno::NFILE => fact(errno),
         other => refused(path, &fact(other).to_string()),
     })
 }

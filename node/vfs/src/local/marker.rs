@@ -4,13 +4,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 use rustix::io::Errno;
 
 use crate::backend::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
 use super::ours::{OURS, enter, enter_or_make};
-use super::system::{fact, guarded, identity, stat_of};
+use super::system::{fact, guarded, identity, stat_of, wanted_stat};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
@@ -35,8 +35,13 @@ pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
 }
 
 fn require_same_folder(shared: &Shared, guard: &GuardRef) -> VfsResult<()> {
-    let now = open_storage_folder(&shared.path)?;
-    let stat = stat_of(guard, &now)?;
+    let stat = match open_storage_folder(&shared.path) {
+        // Only an open makes NFS ask its server, but the path alone shows another mount.
+        Err(error) if error.lacks_descriptors() => {
+            guarded(guard, || rustix::fs::statx(CWD, &shared.path, AtFlags::empty(), wanted_stat()))?
+        }
+        opened => stat_of(guard, opened?)?,
+    };
     if identity(&stat) != shared.folder_identity || stat.stx_mnt_id != shared.mount {
         shared.lost_its_place.store(true, Ordering::Release);
         return Err(refused(&shared.path, "another folder or mount is there now than when it was opened"));
