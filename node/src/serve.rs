@@ -132,7 +132,7 @@ async fn serve(
     watchdog::start(tokio::runtime::Handle::current(), handle.clone(), drain.clone())?;
     stop.ends(Bootstrap::once(&identity.bootstrap_file(), &cluster)).await?;
     handle.set_desk(Arc::clone(&desk) as _);
-    let host_keys = stop.ends(wait_host_keys(&handle, &keyring, &identity.member.cluster_id)).await?;
+    let (host_keys, shown) = stop.ends(wait_host_keys(&handle, &keyring, &identity.member.cluster_id)).await?;
     let host_keys = parse_host_keys(&host_keys)?;
     let running = Arc::new(Running::new(config.clone()));
     let upkeep = tokio::spawn(upkeep::run(desk, Arc::clone(&running), tls.clone()));
@@ -145,8 +145,13 @@ async fn serve(
     let ssh = SshServer::bind(ssh, Arc::clone(&core), Arc::clone(&cluster))?;
     let reloader = Reloader { arguments: arguments.config.clone(), running, logs, ssh: ssh.handle(), tls };
     tokio::spawn(reloader.run(hangup));
-    let host_keys =
-        tokio::spawn(follow_host_keys(handle.clone(), keyring, identity.member.cluster_id.clone(), ssh.handle()));
+    let host_keys = tokio::spawn(follow_host_keys(
+        handle.clone(),
+        keyring,
+        identity.member.cluster_id.clone(),
+        ssh.handle(),
+        shown,
+    ));
     let mut ssh = tokio::spawn(ssh.run(drain.clone()));
     serving.store(true, Ordering::Release);
     tracing::info!(sender = "node", node = identity.member.node, version = env!("CARGO_PKG_VERSION"), "serving");
@@ -215,22 +220,35 @@ fn is_balanced(config: &Config) -> bool {
 }
 
 /// All nodes show the same host keys: they come from the log. Waits for as long as the cluster has none.
-async fn wait_host_keys(handle: &Handle, keyring: &Keyring, cluster_id: &str) -> Result<Vec<u8>> {
+/// Returns them with a revision that is not newer than they are.
+async fn wait_host_keys(handle: &Handle, keyring: &Keyring, cluster_id: &str) -> Result<(Vec<u8>, Option<u64>)> {
     let mut applied = handle.applied();
     loop {
+        let revision = host_keys_revision(handle);
         if let Some(keys) = open_secret(handle, keyring, cluster_id, HOST_KEYS).await? {
-            return Ok(keys);
+            return Ok((keys, revision));
         }
         applied.changed().await.context("consensus ended")?;
     }
 }
 
+fn host_keys_revision(handle: &Handle) -> Option<u64> {
+    handle.state().secret(HOST_KEYS).map(|secret| secret.revision)
+}
+
 /// New host keys in the log are shown from the next connection on.
-async fn follow_host_keys(handle: Handle, keyring: Arc<Keyring>, cluster_id: String, ssh: flotilla_ssh::Handle) {
+async fn follow_host_keys(
+    handle: Handle,
+    keyring: Arc<Keyring>,
+    cluster_id: String,
+    ssh: flotilla_ssh::Handle,
+    mut shown: Option<u64>,
+) {
     let mut applied = handle.applied();
-    let mut shown = handle.state().secret(HOST_KEYS).map(|secret| secret.revision);
+    // A node that catches up may have applied newer ones since it read its first.
+    applied.mark_changed();
     while applied.changed().await.is_ok() {
-        let revision = handle.state().secret(HOST_KEYS).map(|secret| secret.revision);
+        let revision = host_keys_revision(&handle);
         if revision == shown {
             continue;
         }

@@ -156,9 +156,13 @@ async fn host_keys_are_replaced_on_every_node_while_sessions_and_their_transfers
     }
     // A node that was away meanwhile shows the new ones too; so does a listing through it.
     fleet.kill(2).await.unwrap();
+    let rotated = fleet.admin(3, &["host-key", "rotate", "--yes"]).await.unwrap().ok().unwrap();
     fleet.serve(2).await.unwrap();
     fleet.until_ready(2).await.unwrap();
-    assert_eq!(host_keys(fleet.sftp_port(2)), new);
+    let are_newest =
+        async || Ok(host_keys(fleet.sftp_port(2)).iter().filter(|key| rotated.contains(*key)).count() == 2);
+    fleet.until("the node that was away shows the newest keys", are_newest).await.unwrap();
+    let new = host_keys(fleet.sftp_port(2));
     let listed = fleet.admin(2, &["host-key", "list"]).await.unwrap().ok().unwrap();
     assert!(new.iter().all(|key| listed.contains(key)), "{listed}");
     tokio::time::timeout(SOON, login(&fleet, 2)).await.expect("a login").leave().await;
