@@ -3,6 +3,7 @@ import json
 import math
 import os
 import re
+import select
 import shlex
 import socket
 import uuid
@@ -86,8 +87,10 @@ class Cluster(Processes):
         super().stop()
 
     def restart(self, node, *wrapper, until=None):
+        process = os.pidfd_open(self.pids[node])
         os.kill(self.pids[node], 9)
-        soon(lambda: socket.socket().connect_ex(("127.0.0.1", self.ports[node])) != 0)
+        assert select.select([process], [], [], 90)[0], "the killed node has not ended"
+        os.close(process)
         name = f"after-{self.pids[node]}"
         self.spawn(name, *wrapper, *shlex.split(self.restarts[node]), **self.environment)
         self.pids[node] = self.running[name].pid

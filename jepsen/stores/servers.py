@@ -122,7 +122,9 @@ class Swift(Processes):
 
     def conf(self, name, port, filters):
         users = "".join(f"user_{account}_tester = testing .admin\n" for account in ["test", "s3", "passed", "policy"])
-        return (f"[DEFAULT]\nswift_dir = {self.folder}\ndevices = {self.folder}\nmount_check = no\nbind_ip = 127.0.0.1\nbind_port = {port}\n"
+        # No updater runs here: a listing whose update timed out would stay wrong.
+        patience = "conn_timeout = 30\nnode_timeout = 60\ncontainer_update_timeout = 60\n"
+        return (f"[DEFAULT]\n{patience}swift_dir = {self.folder}\ndevices = {self.folder}\nmount_check = no\nbind_ip = 127.0.0.1\nbind_port = {port}\n"
                 f"workers = 0\nuser = {getpass.getuser()}\nlog_level = ERROR\naccount_autocreate = yes\nmemcache_servers = 127.0.0.1:{self.cache}\n"
                 f"{users}[pipeline:main]\npipeline = {' '.join(filters)} {name}-server\n[app:{name}-server]\nuse = egg:swift#{name}\n"
                 + "".join(f"[filter:{one}]\nuse = egg:swift#{one}\n" for one in filters if one != "authtoken"))

@@ -96,16 +96,9 @@ def test_another_sessions_change_is_seen(s3, user_on, stays):
 
 
 def test_another_programs_change_is_seen_after_the_gap(s3, cluster_with):
-    user = User(cluster_with("series_gap_ms = 2000", 1), s3)
-    sftp = with_files(user).client()
-
-    def fetch_c():
-        download(sftp, "ab")
-        return bool(asked(user, r"^GET \S*/c$"))
-    soon(fetch_c)
-    sftp.stat("in/c")
+    sftp = with_c_fetched(user := User(cluster_with("series_gap_ms = 3000", 1), s3))
     s3.put(user.place, "in/c", b"new")
-    time.sleep(2)  # the gap
+    time.sleep(3)  # the gap
     assert sftp.read("in/c") == b"new"
 
 
@@ -128,7 +121,7 @@ def assert_refused_at_open(sftp, name):
 
 
 def test_a_small_upload_in_a_series_is_one_request(s3, user_on):
-    user = user_on(s3, permissions={"/": ["upload"]}, quota_files=7)
+    user = user_on(s3, permissions={"/": ["upload"]}, quota_files=7)  # the grant for the sixth file covers the seventh
     sftp = fill(user.client())
     user.proxy.seen.clear()
     sftp.write("in/new", b"x")

@@ -228,7 +228,10 @@ async fn a_backup_under_writers_is_one_cut_and_the_restored_cluster_refuses_the_
 
     // It has a CA of its own: the old leader, which goes on calling that address, does not take it for its member.
     let refuses = async || Ok([2, 3].iter().any(|old| lab.log(*old).contains("UnknownIssuer")));
-    lab.until(SOON, "the old leader refuses who answers at that address", refuses).await.unwrap();
+    // If the address was silent at first, the next line about it comes after a minute.
+    lab.until(Duration::from_secs(60) + SOON, "the old leader refuses who answers at that address", refuses)
+        .await
+        .unwrap();
     let (_, view) = rest.get("/api/v2/cluster").await.unwrap();
     let nodes: Vec<u64> = view["nodes"].as_array().unwrap().iter().filter_map(|node| node["id"].as_u64()).collect();
     assert_eq!(nodes, [1], "{view}");

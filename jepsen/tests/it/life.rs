@@ -201,7 +201,8 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     let mut fleet = Fleet::cluster(3).await.unwrap();
     fleet.user(1, "survivor").await.unwrap();
-    let session = Sftp::login(fleet.sftp_port(1), "survivor").await.unwrap().expect("login");
+    // Through the node that survives: the other two are a quorum without it.
+    let session = Sftp::login(fleet.sftp_port(3), "survivor").await.unwrap().expect("login");
     assert!(matches!(session.upload("/kept", 100_000, 32768).await, Upload::Stored));
     drop(session);
     let config = fleet.config(3);

@@ -51,7 +51,9 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
     lab.kill(3).unwrap();
     let next = Sftp::login(lab.sftp_port(1), "logged").await.unwrap().expect("login");
     assert!(matches!(next.upload("/g", 1000, 1000).await, Upload::Stored));
-    tells(&lab, 1, "sender", "fence", &[]).await;
+    // The other node's scanner may be first.
+    let fenced = async || Ok(lab.logged(1, "sender", "fence")?.len() + lab.logged(2, "sender", "fence")?.len() > 0);
+    lab.until(SOON, "a node logs the fence", fenced).await.unwrap();
     tells(&lab, 1, "event", "peer_away", &[("why", "refused")]).await;
 
     // Alone, node 1 loses its quorum, its lease and with it the session.

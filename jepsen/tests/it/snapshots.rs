@@ -21,7 +21,8 @@ const SOON: Duration = Duration::from_secs(20);
 async fn a_node_that_was_down_while_the_log_was_purged_catches_up_by_snapshot() {
     let mut lab = Lab::plan(3).configure_all(PURGES).start().await.unwrap();
     let leader = lab.leader().await.unwrap();
-    let victim = leader % 3 + 1;
+    // Users are made through node 1.
+    let victim = if leader == 2 { 3 } else { 2 };
     lab.user("before", 0, 0, 0).await.unwrap();
     lab.kill(victim).unwrap();
     lab.commits(leader, "missed", 150).await.unwrap();
@@ -76,10 +77,6 @@ impl Ways {
             format!("{PURGES}[peers.routes]\n{to}")
         };
         let lab = Lab::plan_configured(3, config).unwrap().alone().start().await.unwrap();
-        if lab.leader().await.unwrap() == AWAY {
-            let (ok, text) = lab.cli(1, &["cluster", "transfer", "1"]).await.unwrap();
-            assert!(ok, "{text}");
-        }
         (lab, Ways { open })
     }
 }
@@ -147,6 +144,10 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     // Leaves granted room behind, which the node settles at its leisure.
     assert!(matches!(lends.upload("/own", MIB, 32768).await, Upload::Stored));
     let borrows = Sftp::login(lab.sftp_port(1), &lender).await.unwrap().expect("login");
+    if lab.leader().await.unwrap() == AWAY {
+        let (ok, text) = lab.cli(1, &["cluster", "transfer", "1"]).await.unwrap();
+        assert!(ok, "{text}");
+    }
     let (before, answered) = (lab.log(AWAY).len(), recalls(lab).await);
 
     ways.open.send_replace(false);
