@@ -21,7 +21,7 @@ use crate::manage::Manager;
 use crate::net::{CallError, Desk, Manage, Managed, Peers, Tls};
 use crate::propose::Proposer;
 use crate::read::{Purpose, Reads};
-use crate::roster::{self, Roster};
+use crate::roster::Roster;
 use crate::shared::Shared;
 use crate::types::Raft;
 
@@ -144,11 +144,7 @@ impl Handle {
     /// Why this node must not speak for the cluster: a member has told it that it was removed. Others like it may still reach each other,
     /// and be a majority of what they take for the cluster (`recover`).
     fn refuse_if_removed(&self) -> Result<(), String> {
-        let told = roster::removed(self.shared.node);
-        match &*self.peers.us().refused.borrow() {
-            Some(why) if why.contains(&told) => Err(why.clone()),
-            _ => Ok(()),
-        }
+        self.peers.us().removal().map_or(Ok(()), Err)
     }
 
     fn trouble(&self) -> Vec<String> {

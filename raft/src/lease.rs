@@ -3,11 +3,13 @@
 mod book;
 mod duty;
 mod keep;
+mod removal;
 
 pub use book::{Frozen, FrozenLease, LeaseBook, Note};
 pub use duty::{LeaderDuty, due_expiry};
 use flotilla_model::{Epoch, NodeId};
 pub use keep::LeaseKeeper;
+pub use removal::end_when_removed;
 use serde::{Deserialize, Serialize};
 
 /// A numbered renewal on its way from a node to the leader.

@@ -22,7 +22,7 @@ use crate::roster::Rosters;
 use crate::shared::Shared;
 use crate::start_error::StartError;
 use crate::store::LogStore;
-use crate::{engine, members, priority};
+use crate::{engine, lease, members, priority};
 
 /// Leadership moves away within this time when a node stops.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(3);
@@ -183,6 +183,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
         received: Arc::new(AtomicU64::new(0)),
         manager: manager.clone(),
     };
+    tokio::spawn(lease::end_when_removed(Arc::clone(&shared), Arc::clone(&us)));
     let server = PeerServer { tls: tls.clone(), us, service, desk, stop: stop.clone() };
     tokio::spawn(server.run(listener));
     tokio::spawn(Arc::clone(&peers).keep_connected(Arc::clone(&rosters)));

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::memory::{PeerMemory, judge_start};
 use super::{codec, tls};
 use crate::folder::Start;
-use crate::roster::{Rosters, Voucher};
+use crate::roster::{self, Rosters, Voucher};
 use crate::store::Shown;
 
 /// Versions of the calls that this program speaks.
@@ -75,6 +75,11 @@ impl Told {
 }
 
 impl Introduction {
+    /// The last refusal, if it says that this node was removed.
+    pub fn removal(&self) -> Option<String> {
+        self.refused.borrow().clone().filter(|why| why.contains(&roster::removed(self.node)))
+    }
+
     fn hello(&self) -> io::Result<Hello> {
         let closed = || io::Error::other("this node's store is closed");
         let (vote_term, last_index) = self.log.now().ok_or_else(closed)?;

@@ -241,3 +241,12 @@ pub fn lacks(what: &str) {
     assert!(may_skip, "{what}: set FLOTILLA_MAY_SKIP=1 to leave such tests out");
     println!("skipped: {what}");
 }
+
+pub async fn soon(what: impl Fn() -> bool) {
+    let until = async {
+        while !what() {
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(LONG, until).await.expect("in time");
+}

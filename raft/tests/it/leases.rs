@@ -1,14 +1,14 @@
 //! Leases over the real engine: expiry, registrations that replace, cuts before extensions.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_cluster::{Clock, Clocks, Cluster, SystemClock};
-use flotilla_model::command::{Expire, RegisterNode};
+use flotilla_model::command::{Expire, RegisterNode, RemoveNode};
 use flotilla_model::{Command, CommandId, Epoch, NodeId, Refusal};
 use flotilla_raft::Config;
 
-use crate::cluster::{Held, LONG, Recorder, Running, Testbed, leader};
+use crate::cluster::{Held, LONG, Recorder, Running, Testbed, leader, request, soon};
 
 /// Waits until the state at a node shows what is asked for.
 async fn until(node: &Running, what: impl Fn(&flotilla_model::State) -> bool) {
@@ -154,4 +154,37 @@ async fn a_cut_off_node_with_slow_clocks_has_ended_its_lease_before_fast_ones_en
     links.heal();
     let new = nodes[0].handle.wait_for_lease(LONG).await.expect("a new lease");
     assert!(new.epoch() > lease.epoch());
+}
+
+/// The time at which node 3's clocks stopped. Its lease cannot run out from then on.
+static STOPPED: OnceLock<Clocks> = OnceLock::new();
+
+struct Stopping;
+
+impl Clock for Stopping {
+    fn now(&self) -> Clocks {
+        STOPPED.get().copied().unwrap_or_else(|| SystemClock.now())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_hears_of_its_removal_only_from_a_peer_drops_its_lease() {
+    const GOING: NodeId = NodeId(3);
+    let (bed, links) = Testbed::linked(3, |config| {
+        if config.node == GOING {
+            config.clock = Arc::new(Stopping);
+        }
+    })
+    .await;
+    let nodes = bed.start_all().await;
+    leader(&nodes).await;
+    let lease = nodes[2].handle.wait_for_lease(LONG).await.expect("a lease");
+    links.isolate(GOING);
+    STOPPED.get_or_init(|| SystemClock.now());
+    let remove = Command::RemoveNode(RemoveNode { node: GOING, lost: true });
+    nodes[0].handle.submit(request(), "test", remove, LONG).await.expect("an answer").reply.expect("it is removed");
+    soon(|| nodes[..2].iter().all(|node| !node.handle.roster().members.contains_key(&GOING))).await;
+    assert!(!lease.is_dead(), "it knows of nothing yet");
+    links.heal();
+    soon(|| lease.is_dead()).await;
 }

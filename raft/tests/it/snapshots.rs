@@ -1,5 +1,7 @@
 //! Snapshots: a follower that was away catches up by one, a restart goes on from one.
 
+use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use flotilla_cluster::Cluster;
@@ -7,7 +9,7 @@ use flotilla_model::Command;
 use flotilla_model::command::PutToken;
 use flotilla_raft::Config;
 
-use crate::cluster::{Held, LONG, Recorder, Running, Testbed, leader, put_token, request};
+use crate::cluster::{Held, LONG, Recorder, Running, Testbed, leader, put_token, request, soon};
 
 fn often(config: &mut Config) {
     config.snapshot_entries = 50;
@@ -69,13 +71,11 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed_however_long_th
     soon(|| handle.status().caught_up).await;
 }
 
-async fn soon(what: impl Fn() -> bool) {
-    let until = async {
-        while !what() {
-            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        }
-    };
-    tokio::time::timeout(LONG, until).await.expect("in time");
+/// Of the only node. No further one is due then: a shutdown does not wait for one that is being built.
+async fn until_one_recent_snapshot_is_kept(bed: &Testbed, node: &Running) {
+    let is_recent = |index: u64| index + 45 > node.handle.state().applied_index();
+    let index_of = |name: &str| name.strip_suffix(".fls")?.parse().ok();
+    soon(|| matches!(&snapshots_of(bed, 0)[..], [name] if index_of(name).is_some_and(is_recent))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,10 +85,8 @@ async fn a_node_restarts_from_its_snapshot_and_the_log_behind_it() {
     node.handle.wait_for_lease(LONG).await.expect("a lease");
     put_tokens(&node, 0, 120).await;
     let (index, hash) = (node.handle.state().applied_index(), node.handle.state().hash());
+    until_one_recent_snapshot_is_kept(&bed, &node).await;
     node.shutdown().await;
-    let found = std::fs::read_dir(bed.dir.path().join("node1/snapshots")).expect("the folder");
-    let whole = found.filter(|found| found.as_ref().is_ok_and(|f| f.path().extension().is_some_and(|e| e == "fls")));
-    assert_eq!(whole.count(), 1, "one snapshot is kept");
     let node = bed.start(1).await;
     node.handle.barrier(LONG).await.expect("a read");
     assert_eq!(node.handle.state().tokens().count(), 120);
@@ -102,6 +100,7 @@ async fn a_damaged_snapshot_keeps_the_node_from_starting() {
     let node = bed.start(1).await;
     node.handle.wait_for_lease(LONG).await.expect("a lease");
     put_tokens(&node, 0, 120).await;
+    until_one_recent_snapshot_is_kept(&bed, &node).await;
     node.shutdown().await;
     let dir = bed.dir.path().join("node1/snapshots");
     for found in std::fs::read_dir(dir).expect("the folder") {
@@ -117,11 +116,17 @@ async fn a_damaged_snapshot_keeps_the_node_from_starting() {
 
 /// In the leader's folder, while it runs: it does not read it again before it sends it.
 fn damage(bed: &Testbed, node: usize, how: impl Fn(&mut Vec<u8>)) {
-    let name = snapshots_of(bed, node).into_iter().find(|name| name.ends_with(".fls")).expect("a snapshot");
-    let path = bed.dir.path().join(format!("node{}/snapshots/{name}", node + 1));
-    let mut bytes = std::fs::read(&path).expect("the snapshot");
+    let open_newest = |_| {
+        let name = snapshots_of(bed, node).into_iter().filter(|name| name.ends_with(".fls")).max()?;
+        let path = bed.dir.path().join(format!("node{}/snapshots/{name}", node + 1));
+        std::fs::File::options().read(true).write(true).open(path).ok()
+    };
+    // A newer one may just replace it.
+    let mut file = (0..3).find_map(open_newest).expect("a snapshot");
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).expect("the snapshot");
     how(&mut bytes);
-    std::fs::write(path, bytes).expect("the damage");
+    file.set_len(0).and_then(|()| file.write_all_at(&bytes, 0)).expect("the damage");
 }
 
 #[tokio::test(flavor = "multi_thread")]
