@@ -66,10 +66,15 @@ impl Proposer {
                 Err(_) => unknown.insert("no answer in time".to_owned()).clone(),
             };
             // The next attempt, behind the pause, must have time to be refused: one that is cut off leaves its outcome unknown.
-            if Instant::now() + 2 * AGAIN >= deadline {
-                return Err(unknown.map_or(SubmitError::Unavailable(last), SubmitError::Unknown));
+            let has_left = |time| Instant::now() + time < deadline;
+            if has_left(2 * AGAIN) {
+                self.pause().await;
+                // On a busy machine the pause takes longer.
+                if has_left(AGAIN / 2) {
+                    continue;
+                }
             }
-            self.pause().await;
+            return Err(unknown.map_or(SubmitError::Unavailable(last), SubmitError::Unknown));
         }
     }
 
