@@ -189,6 +189,7 @@ impl Storages {
     }
 
     async fn look(&self, state: &StorageState) -> Result<Look, String> {
+        let was_written = self.cluster.state().storage(&state.name).is_some_and(|row| row.marker_written);
         let marker = match state.storage.read_marker().await {
             Ok(marker) => marker,
             Err(error) if error.lacks_descriptors() => return Ok(Look::Blind),
@@ -213,6 +214,8 @@ impl Storages {
             (Some(_), Some(row)) if row.marker_written => Ok(Look::Usable),
             (Some(marker), Some(_)) => self.say_written(state, marker).await,
             (Some(_), None) => Err("its marker names a storage that this cluster does not know".into()),
+            // Somebody wrote it while it was read.
+            (None, Some(row)) if row.marker_written && !was_written => Ok(Look::Again),
             (None, Some(row)) if row.marker_written => {
                 Err("its marker is missing: is the share mounted, and is it the same folder as on the other nodes?"
                     .into())

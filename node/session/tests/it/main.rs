@@ -19,6 +19,7 @@ mod scans;
 mod scans_nodes;
 mod shortage;
 mod slots;
+mod storages;
 mod support;
 mod troubled;
 mod uploads;

@@ -19,8 +19,12 @@ pub struct Troubles {
     hold: Mutex<Option<Arc<Semaphore>>>,
     publishing: Notify,
     /// What another node does right before the next change of a file's size.
-    rival: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+    rival: Mutex<Option<Act>>,
+    /// What another node does right after the next reading of the marker.
+    pub behind_marker: Mutex<Option<Act>>,
 }
+
+type Act = Box<dyn FnOnce() + Send>;
 
 impl Troubles {
     /// Publications wait for a permit from now on.
@@ -60,7 +64,11 @@ impl Storage for Troubled<dyn Storage> {
         self.troubles.capability.get().unwrap_or_else(|| self.inner.capability())
     }
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
-        self.inner.read_marker().await
+        let marker = self.inner.read_marker().await;
+        if let Some(act) = self.troubles.behind_marker.lock().unwrap().take() {
+            act();
+        }
+        marker
     }
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
         self.inner.write_marker(marker).await
