@@ -20,7 +20,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-boot-XXXXXX")
 chmod 755 "$work"
 tag=fb$$
 machines=(sftp1 sftp2 sftp3)
-declare -A leader=()
+declare -A leader=() spawner=()
 started=$(date +%s%N)
 since() { echo $((($(date +%s%N) - started) / 1000000)); }
 say() { printf '[%5.1f s] %s\n' "$(since)e-3" "$*"; }
@@ -85,6 +85,7 @@ boot() { # NAMES: returns when they run
     ) &
     nspawn=$!
     wait_for 30 "$name has a first process" pgrep -x -P "$nspawn" systemd
+    spawner[$name]=$nspawn
     leader[$name]=$(pgrep -x -P "$nspawn" systemd)
   done
   for name in "$@"; do wait_for 60 "$name has booted" on "$name" systemctl is-active --quiet basic.target; done
@@ -93,7 +94,8 @@ cut_power() { # NAMES: the first process takes all others with it
   local name
   for name in "$@"; do kill -9 "${leader[$name]}"; done
   for name in "$@"; do
-    while kill -0 "${leader[$name]}" 2>/dev/null; do sleep 0.05; done
+    # It outlives the first process, and holds the machine's folder locked.
+    wait "${spawner[$name]}" || true
     unset "leader[$name]"
     find $(control_groups "$name") -depth -type d -exec rmdir {} + 2>/dev/null || true
   done

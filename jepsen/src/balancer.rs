@@ -47,7 +47,8 @@ impl Balancer {
         let balancer = Balancer { process, offset, folder };
         lab.until(Duration::from_secs(20), "the balancer sees three nodes", async || {
             let up = balancer.states().await.unwrap_or_default();
-            Ok(up.iter().filter(|(_, state)| state.starts_with("UP")).count() == lab.size())
+            // Before its first check a node is "UP 1/2", and one failure takes it out.
+            Ok(up.iter().filter(|(_, state)| state == "UP").count() == lab.size())
         })
         .await?;
         Ok(balancer)

@@ -149,6 +149,10 @@ impl Lab {
         self.dev.nodes[node - 1].gone().await
     }
 
+    pub fn is_gone(&mut self, node: usize) -> bool {
+        self.dev.nodes[node - 1].is_gone()
+    }
+
     /// SIGTERM, and waits until the node has ended.
     pub async fn stop(&mut self, node: usize) -> Result<()> {
         self.signal(node, Signal::TERM)?;

@@ -65,11 +65,13 @@ impl Process {
         Ok(ended.with_context(|| format!("the process did not end within {limit:?}"))??)
     }
 
-    /// Waits until its last thread has ended, and with it its sockets and locks.
+    /// Whether its last thread has ended, and with it its sockets and locks.
+    pub fn is_gone(&mut self) -> bool {
+        self.status().is_some() || !Path::new(&format!("/proc/{}", self.pid.as_raw_pid())).exists()
+    }
+
     pub async fn gone(&mut self) -> Result<()> {
-        let entry = format!("/proc/{}", self.pid.as_raw_pid());
-        until(PATIENCE, "the process is gone", async || Ok(self.status().is_some() || !Path::new(&entry).exists()))
-            .await
+        until(PATIENCE, "the process is gone", async || Ok(self.is_gone())).await
     }
 
     /// Waits for `/livez`.

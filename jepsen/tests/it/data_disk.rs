@@ -24,14 +24,13 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         let filling = lab.mounted(&format!("node{victim}/data")).unwrap().fill().unwrap();
         // What is acknowledged while the disk fills up must be there afterwards.
         let mut acknowledged = Vec::new();
-        let process = std::path::PathBuf::from(format!("/proc/{}", lab.pid(victim)));
         for batch in 0..MOST_BATCHES {
             // A log has room laid out in advance, which must be used up first.
             let names: Vec<_> = (0..AT_ONCE).map(|n| format!("r{round}n{}", batch * AT_ONCE + n)).collect();
             let made = join_all(names.iter().map(|name| make(&lab, other, name))).await;
             let taken = names.into_iter().zip(made).filter(|(_, status)| matches!(status, Ok(201)));
             acknowledged.extend(taken.map(|(name, _)| name));
-            if !process.exists() {
+            if lab.is_gone(victim) {
                 break;
             }
         }

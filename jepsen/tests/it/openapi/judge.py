@@ -104,7 +104,11 @@ expect(401, "GET", "/users", headers={"Authorization": f"Bearer {token}"})
 guess = {"Authorization": "Basic " + __import__("base64").b64encode(b"one:guess").decode()}
 assert 429 in [ask("GET", "/token", headers=guess)[0] for _ in range(20)], "nobody is held off"
 expect(200, "GET", "/logins/refused")
-address = expect(200, "GET", "/logins/held")["addresses"][0]["address"]
+for _ in range(10):  # the first hold lasts a second, and each further failure doubles it
+    if held := expect(200, "GET", "/logins/held")["addresses"]:
+        break
+    ask("GET", "/token", headers=guess)
+address = held[0]["address"]
 expect(200, "DELETE", f"/logins/held/{address}", "/logins/held/{address}")
 connection = expect(200, "GET", "/connections")[0]["connection_id"]
 expect(200, "DELETE", f"/connections/{connection}", "/connections/{id}")

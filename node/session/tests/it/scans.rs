@@ -158,7 +158,8 @@ async fn a_scan_is_given_up_with_the_node_that_does_not_answer() {
     eventually("given up", || fleet.account("demo").scan_given_up.is_some()).await;
     let row = fleet.account("demo");
     let reason = row.scan_given_up.clone().unwrap();
-    assert!(reason.contains("node 2 uses the folder and did not answer"), "{reason}");
+    // Node 1 is named before it if the fleet has lost its answer.
+    assert!(reason.contains(" 2 uses the folder and did not answer"), "{reason}");
     assert_eq!((&row.scan, row.asked, row.marked), (&None, false, true));
     assert_eq!(row.used, Amount::new(5_000, 1), "nothing was taken from what is counted");
     drop(second);

@@ -51,8 +51,9 @@ async fn a_client_whose_machine_is_gone_is_found_though_nobody_asks() {
     let world = World::with(|config| hasty(&mut config.limits)).await;
     let (cable, stream) = Cable::of(TcpStream::connect(world.address()).await.unwrap());
     let mut client = client::over(stream).await;
-    assert!(client.authenticate_password(USER, PASSWORD).await.unwrap().success());
+    // The silence counts from the client's last segment.
     let start = Instant::now();
+    assert!(client.authenticate_password(USER, PASSWORD).await.unwrap().success());
     cable.pull();
     eventually("its session is over", || world.sessions() == 0).await;
     assert!(start.elapsed() >= Duration::from_millis(900), "{:?}", start.elapsed());

@@ -1,5 +1,6 @@
 //! A process that uploads, removes and renames is killed at random moments: each name holds a whole file, and the fence leaves nothing.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -8,6 +9,8 @@ use flotilla_vfs::{Durability, LocalOptions};
 use crate::fixtures::*;
 
 const FOLDER: &str = "FLOTILLA_TEST_KILLED_FOLDER";
+/// The child says so once a file of it stays.
+const UNDER_WAY: &str = "under way";
 const CHUNK: usize = 40_000;
 
 /// Not a test of its own: what the killed process does, without end.
@@ -23,6 +26,9 @@ async fn the_child_that_is_killed() {
         settle(publish(&*root, "source", byte).await).await.unwrap();
         settle(root.rename_over(b"source", b"f0", EPOCH, Durability::Close, &free()).await.unwrap()).await.unwrap();
         remove(&*root, "f0").await.unwrap();
+        if round == 1 {
+            eprintln!("{UNDER_WAY}");
+        }
     }
 }
 
@@ -41,11 +47,13 @@ async fn a_killed_process_leaves_whole_files_and_nothing_after_its_fence() {
             .args(["--exact", "kills::the_child_that_is_killed", "--nocapture"])
             .env(FOLDER, fixture.folder.path())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
+            .stderr(Stdio::piped())
             .spawn()
             .unwrap();
+        let said = BufReader::new(child.stderr.as_mut().unwrap()).lines().next();
+        assert_eq!(said.unwrap().unwrap(), UNDER_WAY);
         // The moment of the kill is the test's variable, not a wait for something.
-        std::thread::sleep(Duration::from_millis(60 + 7 * round));
+        std::thread::sleep(Duration::from_millis(7 * round));
         child.kill().unwrap();
         child.wait().unwrap();
         fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
