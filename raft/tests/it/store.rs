@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use flotilla_raft::StoreChoice;
 use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, Vote};
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
@@ -217,23 +218,28 @@ fn files_of(dir: &Path) -> Vec<std::path::PathBuf> {
 /// panic, and with what is to be done.
 #[tokio::test]
 async fn flipped_bits_in_any_file_of_the_store_are_told_with_what_to_do() {
-    flipped("db", open).await;
-    flipped("log.redb", open_redb).await;
+    flipped("db", StoreChoice::Sled).await;
+    flipped("log.redb", StoreChoice::Redb).await;
 }
 
-async fn flipped(largest: &str, open: impl AsyncFn(&Path) -> std::io::Result<LogStore>) {
+async fn flipped(largest: &str, engine: StoreChoice) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let sound = dir.path().join("sound");
-    let mut store = open(&sound).await.expect("a new store");
+    let (guard, closed) = tokio::sync::oneshot::channel::<()>();
+    let mut store = LogStore::open_chosen(engine, &sound, guard).expect("a new store");
     for from in (1..=4_000).step_by(20) {
         store.save_vote(&Vote::new(from, 1)).await.expect("the vote");
         store.blocking_append((from..from + 20).map(|index| entry(index, 300))).await.expect("the entries");
     }
     store.purge(log_id(2_000)).await.expect("the purge");
     drop(store);
-    // The store closes its files behind the drop; a copy stays as it is.
+    closed.await.expect_err("the guard is dropped when the store is closed");
+    // sled's own threads may outlive that; a copy stays as it is.
     let (closing, sound) = (sound, dir.path().join("still"));
     copy(&closing, &sound);
+    let unflipped = dir.path().join("unflipped");
+    copy(&sound, &unflipped);
+    LogStore::open_chosen(engine, &unflipped, ()).expect("without a flip it opens");
     let with_used = |file: std::path::PathBuf| {
         let bytes = std::fs::read(&file).expect("a file");
         let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
@@ -241,7 +247,7 @@ async fn flipped(largest: &str, open: impl AsyncFn(&Path) -> std::io::Result<Log
     };
     let files: Vec<_> = files_of(&sound).into_iter().filter_map(with_used).collect();
     let db = files.iter().position(|(file, _)| file.ends_with(largest)).expect("the file with the entries");
-    let (mut told, mut opened) = (0, 0);
+    let mut told = 0;
     for turn in 0..120_usize {
         let log = dir.path().join(format!("log{turn}"));
         copy(&sound, &log);
@@ -252,19 +258,16 @@ async fn flipped(largest: &str, open: impl AsyncFn(&Path) -> std::io::Result<Log
         let at = used[turn * 7_919_993 % used.len()];
         bytes[at] ^= 1 << (turn % 8);
         std::fs::write(file, bytes).expect("written");
-        match open(&log).await {
-            Ok(_) => opened += 1,
-            Err(error) => {
-                let error = error.to_string();
-                let what = format!("{} at {at}: {error}", file.display());
-                let says = ["log store is damaged: ", "join it afresh", log.to_str().expect("a path that is text")];
-                assert!(says.iter().all(|text| error.matches(text).count() == 1), "{what}");
-                told += 1;
-            }
+        if let Err(error) = LogStore::open_chosen(engine, &log, ()) {
+            let error = error.to_string();
+            let what = format!("{} at {at}: {error}", file.display());
+            let says = ["log store is damaged: ", "join it afresh", log.to_str().expect("a path that is text")];
+            assert!(says.iter().all(|text| error.matches(text).count() == 1), "{what}");
+            told += 1;
         }
         std::fs::remove_dir_all(&log).expect("removed");
     }
-    assert!(told > 10 && opened > 10, "{largest}: {told} told, {opened} opened");
+    assert!((11..110).contains(&told), "{largest}: {told} of 120 told, the others opened");
 }
 
 /// Opens a store on redb that may just be closing.
