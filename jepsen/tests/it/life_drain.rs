@@ -46,8 +46,7 @@ async fn a_draining_leader_lets_its_transfers_end_and_hands_over_only_then() {
         .unwrap();
     fleet
         .until("logins are refused", async || match Sftp::login(fleet.sftp_port(going), "drainer").await? {
-            // The listener closes a moment after the balancer is told.
-            Ok(_) => Ok(false),
+            Ok(_) => anyhow::bail!("a login was taken"),
             Err(NoLogin::Denied) => anyhow::bail!("a right credential was denied"),
             Err(NoLogin::Disconnected(why)) => Ok(why.contains("refused")),
         })

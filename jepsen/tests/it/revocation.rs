@@ -7,8 +7,6 @@ use flotilla_jepsen::lab::Lab;
 use russh_sftp::protocol::{FileAttributes, OpenFlags};
 use tokio::sync::watch;
 
-use crate::slots::NO_LEASE_YET;
-
 const MIB: u64 = 1 << 20;
 const SOON: Duration = Duration::from_secs(10);
 
@@ -243,15 +241,13 @@ async fn a_stopped_node_is_named_by_each_answer_until_its_lease_is_over() {
         cut.push(login(stopped, user).await);
     }
     let commands = revoked_twice(&lab, through).await;
-    let frozen = Instant::now();
     lab.freeze(stopped).await.unwrap();
     let named = format!("node {stopped} has not confirmed");
     let told = commands.iter().map(async |lines| {
         for (turn, line) in lines.iter().enumerate() {
             let words: Vec<&str> = line.split(' ').collect();
             let (ok, text) = lab.cli(through, &words).await.unwrap();
-            let may_be_over = turn > 0 && frozen.elapsed() >= NO_LEASE_YET;
-            assert!(ok && (text.contains(&named) || may_be_over), "{line}, turn {turn}: {text}");
+            assert!(ok && text.contains(&named), "{line}, turn {turn}: {text}");
         }
     });
     futures::future::join_all(told).await;

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 /// A lease, the leader's margin, an election, and room for a slow machine.
 const LEASE: Duration = Duration::from_secs(12);
 /// No lease can have freed anything before: TTL(1 - ρ) of 5.94 s, counted from the last renewal, at most 1.5 s before the kill.
-pub const NO_LEASE_YET: Duration = Duration::from_millis(4_440);
+const NO_LEASE_YET: Duration = Duration::from_millis(4_440);
 /// Who asks through one node.
 const ASKERS: usize = 2;
 
