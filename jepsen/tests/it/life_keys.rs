@@ -154,6 +154,10 @@ async fn host_keys_are_replaced_on_every_node_while_sessions_and_their_transfers
         session.raw.close(handle.clone()).await.unwrap();
         assert_eq!(session.download(path).await.unwrap(), pattern(0, 65_536));
     }
+    fleet.kill(2).await.unwrap();
+    fleet.serve(2).await.unwrap();
+    fleet.until_ready(2).await.unwrap();
+    assert_eq!(host_keys(fleet.sftp_port(2)), new, "after a restart");
     // A node that was away meanwhile shows the new ones too; so does a listing through it.
     fleet.kill(2).await.unwrap();
     let rotated = fleet.admin(3, &["host-key", "rotate", "--yes"]).await.unwrap().ok().unwrap();

@@ -87,6 +87,7 @@ async fn a_node_restarts_from_its_snapshot_and_the_log_behind_it() {
     let (index, hash) = (node.handle.state().applied_index(), node.handle.state().hash());
     until_one_recent_snapshot_is_kept(&bed, &node).await;
     node.shutdown().await;
+    assert_eq!(snapshots_of(&bed, 0).iter().filter(|name| name.ends_with(".fls")).count(), 1, "one snapshot is kept");
     let node = bed.start(1).await;
     node.handle.barrier(LONG).await.expect("a read");
     assert_eq!(node.handle.state().tokens().count(), 120);

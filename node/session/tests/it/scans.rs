@@ -141,7 +141,7 @@ async fn a_scan_that_is_disturbed_three_times_takes_the_larger_count() {
     second.leave().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_scan_is_given_up_with_the_node_that_does_not_answer() {
     let config = LedgerConfig { scan_answers: Duration::from_millis(100), ..LedgerConfig::default() };
     let fleet = Fleet::start_with(29, 2, config);
@@ -158,8 +158,7 @@ async fn a_scan_is_given_up_with_the_node_that_does_not_answer() {
     eventually("given up", || fleet.account("demo").scan_given_up.is_some()).await;
     let row = fleet.account("demo");
     let reason = row.scan_given_up.clone().unwrap();
-    // Node 1 is named before it if the fleet has lost its answer.
-    assert!(reason.contains(" 2 uses the folder and did not answer"), "{reason}");
+    assert!(reason.contains("node 2 uses the folder and did not answer"), "{reason}");
     assert_eq!((&row.scan, row.asked, row.marked), (&None, false, true));
     assert_eq!(row.used, Amount::new(5_000, 1), "nothing was taken from what is counted");
     drop(second);
