@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -21,17 +21,21 @@ use crate::net::{Calls, DeskSlot, Introduction, NetworkFactory, PeerMemory, Peer
 use crate::roster::Rosters;
 use crate::shared::Shared;
 use crate::start_error::StartError;
-use crate::store::LogStore;
+use crate::store::{Closer, LogStore};
 use crate::{engine, lease, members, priority};
 
 /// Leadership moves away within this time when a node stops.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(3);
+/// A disk that hangs holds up a stop no longer. The log needs no clean close.
+const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// A running node. Dropped, it stops at once, as if the process had been killed; `shutdown` stops in order.
 pub struct RaftNode {
     handle: Handle,
     peer_address: SocketAddr,
     stop: CancellationToken,
+    /// Its sender is dropped when the store is closed and the folder unlocked.
+    closed: oneshot::Receiver<()>,
     /// `Some` until it is stopped. Consensus, network and store.
     engine: Option<Runtime>,
     /// `Some` until it is stopped. Renewals and the leader's duty.
@@ -58,6 +62,7 @@ impl RaftNode {
                     handle: parts.handle,
                     peer_address: parts.peer_address,
                     stop: parts.stop,
+                    closed: parts.closed,
                     engine: Some(engine),
                     leases: Some(leases),
                 };
@@ -87,6 +92,7 @@ impl RaftNode {
             let _ = engine.spawn(async move { raft.shutdown().await.is_ok() }).await;
         }
         self.stop_threads();
+        let _ = tokio::time::timeout(CLOSE_WITHIN, &mut self.closed).await;
     }
 
     fn stop_threads(&mut self) {
@@ -121,6 +127,13 @@ struct Parts {
     handle: Handle,
     peer_address: SocketAddr,
     stop: CancellationToken,
+    closed: oneshot::Receiver<()>,
+}
+
+/// The store ends with the runtime that drops this task. Its clones may not: a stream of appends holds one, and may be put
+/// into a connection's queue just after the runtime has dropped the task that empties it.
+async fn close_with_runtime(_log: Closer) {
+    std::future::pending().await
 }
 
 /// Not `async`: the body of an async function is compiled in each crate that awaits it, and this one holds all of openraft.
@@ -143,7 +156,10 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let tls = Tls::new(&config.cluster_id, &config.ca_pem, &config.certificate_pem, &config.key_pem)
         .map_err(|error| StartError::Tls(error.to_string()))?;
     let folder = Arc::new(Folder::open(&config.data_dir, &config.cluster_id, config.node)?);
-    let log = LogStore::open_chosen(config.store, &folder.log_dir(), Arc::clone(&folder)).map_err(StartError::Store)?;
+    let (open, closed) = oneshot::channel();
+    let guard = (Arc::clone(&folder), open);
+    let log = LogStore::open_chosen(config.store, &folder.log_dir(), guard).map_err(StartError::Store)?;
+    tokio::spawn(close_with_runtime(log.closer()));
     let rosters = Rosters::open(&config.cluster_id, &folder.roster_file(), config.first_roster())?;
     let addresses = rosters.now().members.iter().map(|(node, member)| (*node, member.address.clone())).collect();
     let start = folder.start().counter;
@@ -191,5 +207,5 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     tokio::spawn(members::follow_roster(Arc::clone(&shared), Arc::clone(&peers)));
     let Core { raft, proposer, reads, .. } = core;
     let handle = Handle { shared, raft, proposer, reads, peers, runtime, tls, manager };
-    Ok(Parts { handle, peer_address, stop })
+    Ok(Parts { handle, peer_address, stop, closed })
 }

@@ -11,5 +11,5 @@ mod tail;
 
 #[cfg(feature = "simulation")]
 pub use io_thread::{Done, Writer};
-pub use log::{LogStore, Shown};
+pub use log::{Closer, LogStore, Shown};
 pub use sled_backend::Space;

@@ -6,6 +6,7 @@ use std::ops::{Bound, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
+use arc_swap::ArcSwapOption;
 use openraft::alias::LogIdOf;
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -35,9 +36,15 @@ struct Known {
     tail: Tail,
 }
 
-struct Inner {
-    io: Box<dyn Writer>,
+struct Disk {
+    /// Dropped first: the writer unlocks the folder when it ends.
     reads: Box<dyn LogReads>,
+    io: Box<dyn Writer>,
+}
+
+struct Inner {
+    /// `None` once the store is closed.
+    disk: ArcSwapOption<Disk>,
     known: Mutex<Known>,
 }
 
@@ -108,7 +115,13 @@ impl LogStore {
             last,
             tail: Tail::default(),
         };
-        Ok(LogStore { inner: Arc::new(Inner { io, reads, known: Mutex::new(known) }) })
+        let disk = ArcSwapOption::from_pointee(Disk { reads, io });
+        Ok(LogStore { inner: Arc::new(Inner { disk, known: Mutex::new(known) }) })
+    }
+
+    /// Without one, the store closes with its last clone.
+    pub fn closer(&self) -> Closer {
+        Closer(self.clone())
     }
 
     /// A snapshot reaches further than the log: a kill came between its installation and the purge behind it. What this node
@@ -123,6 +136,10 @@ impl LogStore {
         Shown(Arc::downgrade(&self.inner))
     }
 
+    fn disk(&self) -> io::Result<Arc<Disk>> {
+        self.inner.disk.load_full().ok_or_else(|| io::Error::other("the log is closed"))
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
         self.inner.known.lock().expect("no panic while the log's bookkeeping is locked")
     }
@@ -133,7 +150,7 @@ impl LogStore {
         let done = Box::new(move |result| {
             let _ = answer.send(result);
         });
-        self.inner.io.push(op, done)?;
+        self.disk()?.io.push(op, done)?;
         written.await.map_err(|_| io::Error::other("the log's writer has ended"))?
     }
 
@@ -174,7 +191,7 @@ impl LogStore {
             (known.tail.first(), from, to)
         };
         let disk_end = tail_first.map_or(to, |tail| tail.min(to));
-        let stored = match self.inner.reads.entries(from..=disk_end - 1, max_bytes) {
+        let stored = match self.disk()?.reads.entries(from..=disk_end - 1, max_bytes) {
             // Of what is purged meanwhile a part may have been seen.
             Err(_) if self.known().is_purged(from) => return self.read_stored(from, to, max_bytes),
             stored => stored?,
@@ -187,6 +204,15 @@ impl LogStore {
             entries.extend(self.known().tail.range(next, to, max_bytes - bytes));
         }
         Ok(entries)
+    }
+}
+
+/// Closes the store when it is dropped, whoever still holds a clone. What is queued is still written.
+pub struct Closer(LogStore);
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        self.0.inner.disk.store(None);
     }
 }
 
@@ -203,7 +229,7 @@ impl Shown {
         request.entries.is_empty() && purged()
     }
 
-    /// The term of the vote and the index of the last entry; `None` when the store is closed.
+    /// The term of the vote and the index of the last entry; `None` when the store is gone.
     pub fn now(&self) -> Option<(u64, u64)> {
         let inner = self.0.upgrade()?;
         let known = inner.known.lock().expect("no panic while the log's bookkeeping is locked");
@@ -292,7 +318,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogIdOf<TypeConfig>>) -> io::Result<()> {
         self.known().committed = committed;
-        self.inner.io.push(Op::Committed(committed), Box::new(|_| {}))
+        self.disk()?.io.push(Op::Committed(committed), Box::new(|_| {}))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
@@ -322,7 +348,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             callback.io_completed(result);
         });
-        self.inner.io.push(Op::Append(encoded), done)
+        self.disk()?.io.push(Op::Append(encoded), done)
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
@@ -350,6 +376,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             known.tail.purge(log_id.index);
         }
         crate::metric::purged(log_id.index);
-        self.inner.io.push(Op::Purged(log_id), Box::new(|_| {}))
+        self.disk()?.io.push(Op::Purged(log_id), Box::new(|_| {}))
     }
 }

@@ -8,6 +8,8 @@ use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, Vote};
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 
+use crate::cluster::LONG;
+
 fn log_id(index: u64) -> LogId {
     log_id_of(1, index)
 }
@@ -23,10 +25,14 @@ fn entry(index: u64, size: usize) -> RaftEntry {
     RaftEntry { log_id: log_id(index), payload: EntryPayload::Normal(Payload(Bytes::from(bytes))) }
 }
 
-/// Opens a store that may just be closing.
 async fn open(dir: &Path) -> std::io::Result<LogStore> {
+    reopened(|| LogStore::open_sled(dir, ())).await
+}
+
+/// Opens a store that may just be closing.
+async fn reopened(open: impl Fn() -> std::io::Result<LogStore>) -> std::io::Result<LogStore> {
     for _ in 0..200 {
-        match LogStore::open_sled(dir, ()) {
+        match open() {
             Err(error) if error.to_string().contains("lock") => {}
             other => return other,
         }
@@ -222,6 +228,24 @@ async fn flipped_bits_in_any_file_of_the_store_are_told_with_what_to_do() {
     flipped("log.redb", StoreChoice::Redb).await;
 }
 
+#[tokio::test]
+async fn a_store_closes_though_a_reader_is_left() {
+    for engine in [StoreChoice::Sled, StoreChoice::Redb] {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let (guard, closed) = tokio::sync::oneshot::channel::<()>();
+        let mut store = LogStore::open_chosen(engine, dir.path(), guard).expect("a new store");
+        store.blocking_append((1..=3).map(|index| entry(index, 300))).await.expect("the entries");
+        store.save_committed(Some(log_id(2))).await.expect("it is queued");
+        let mut left = store.get_log_reader().await;
+        drop(store.closer());
+        tokio::time::timeout(LONG, closed).await.expect("in time").expect_err("the guard is dropped");
+        let refused = left.save_vote(&Vote::new(3, 1)).await.expect_err("nothing is written any more");
+        assert_eq!(refused.to_string(), "the log is closed");
+        let mut again = reopened(|| LogStore::open_chosen(engine, dir.path(), ())).await.expect("it opens");
+        assert_eq!(again.read_committed().await.expect("the index"), Some(log_id(2)), "{engine:?}");
+    }
+}
+
 async fn flipped(largest: &str, engine: StoreChoice) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let sound = dir.path().join("sound");
@@ -270,16 +294,8 @@ async fn flipped(largest: &str, engine: StoreChoice) {
     assert!((11..110).contains(&told), "{largest}: {told} of 120 told, the others opened");
 }
 
-/// Opens a store on redb that may just be closing.
 async fn open_redb(dir: &Path) -> std::io::Result<LogStore> {
-    for _ in 0..200 {
-        match LogStore::open_redb(dir, ()) {
-            Err(error) if error.to_string().contains("lock") => {}
-            other => return other,
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
-    panic!("the store stays locked");
+    reopened(|| LogStore::open_redb(dir, ())).await
 }
 
 #[tokio::test]
