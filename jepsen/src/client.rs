@@ -113,7 +113,13 @@ impl LoggedIn {
 
     /// Opens the subsystem.
     pub async fn sftp(mut self) -> Result<Sftp, NoLogin> {
-        match open_sftp(&self.ssh).await {
+        // A refusal comes right behind the login's success. russh may never answer what it is asked just as the connection ends.
+        let opened = tokio::select! {
+            biased;
+            opened = open_sftp(&self.ssh) => opened,
+            _ = self.farewell.wait_for(Option::is_some) => Err(anyhow!("the connection is closed")),
+        };
+        match opened {
             Ok(raw) => Ok(Sftp { ssh: self.ssh, raw: Arc::new(raw), valve: self.valve, farewell: self.farewell }),
             Err(error) => Err(self.gone(error.to_string()).await),
         }
