@@ -58,11 +58,11 @@ pub async fn run(arguments: ServeArgs) -> Result<()> {
     let logs = Logs::init(&config.log)?;
     let metrics = telemetry::init_metrics()?;
     let drain = CancellationToken::new();
-    let outcome = serve(&arguments, config, (logs, hangup, stop), metrics, drain).await;
-    concluded(outcome)
+    serve(&arguments, config, (logs, hangup, stop), metrics, drain).await
 }
 
-fn concluded(outcome: Result<()>) -> Result<()> {
+/// Called when the runtime has ended, so that no task's lines bury the reason.
+pub fn concluded(outcome: Result<()>) -> Result<()> {
     match outcome {
         // Who asked for the end gets it: no failure of the service.
         Err(error) if error.is::<Stopped>() => {
