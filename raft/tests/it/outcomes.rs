@@ -111,6 +111,7 @@ async fn a_command_that_fits_into_no_entry_is_refused_with_its_size() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_another_node_tells_it() {
+    const WITHIN: Duration = Duration::from_millis(300);
     let (bed, links) = Testbed::linked(3, |_| {}).await;
     let nodes = bed.start_all().await;
     let first = leader(&nodes).await;
@@ -119,14 +120,16 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
     let (from, to): (NodeId, NodeId) = (handle.node(), nodes[first].handle.node());
     // Until one is caught on the way: applied at the leader, while its proposer has lost the connection.
     let told = 'caught: {
+        // Follows this machine's pace: longer after a cut that came too early, shorter after one that came too late.
+        let mut pause = Duration::ZERO;
         for round in 0..200 {
             let id = if round == 0 { id } else { request() };
             let (proposer, name) = (handle.clone(), format!("token-{round}"));
             let asked = tokio::spawn({
                 let command = put_token(&name);
-                async move { proposer.submit(id, "test", command, Duration::from_millis(300)).await }
+                async move { proposer.submit(id, "test", command, WITHIN).await }
             });
-            tokio::time::sleep(Duration::from_micros(200 * (round % 20))).await;
+            tokio::time::sleep(pause).await;
             links.cut(from, to);
             let told = asked.await.expect("no panic");
             links.heal();
@@ -137,6 +140,7 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
                 Err(_) if done => break 'caught (id, name),
                 _ => {}
             }
+            pause = if done { pause / 3 } else { (2 * pause + Duration::from_micros(200)).min(WITHIN) };
         }
         panic!("in 200 rounds no answer was lost on the way");
     };
