@@ -125,16 +125,18 @@ async fn what_is_purged_while_it_is_read_is_no_damage() {
     // Opened anew it has nothing in memory.
     let mut store = open(&dir.path().join("log")).await.expect("the store opens");
     let mut reader = store.clone();
+    let (counting, mut reads) = tokio::sync::watch::channel(0);
     let reading = tokio::spawn(async move {
-        let mut reads = 0;
         loop {
             match reader.try_get_log_entries(0..1_000).await.expect("no damage").first() {
-                Some(first) if first.log_id.index < 990 => reads += 1,
-                _ => return reads,
+                Some(first) if first.log_id.index < 990 => counting.send_modify(|reads| *reads += 1),
+                _ => return *counting.borrow(),
             }
         }
     });
     for index in 1..=990 {
+        // The purges do not outrun a slow reader.
+        reads.wait_for(|reads| *reads >= index / 80).await.expect("it reads on");
         store.purge(log_id(index)).await.expect("the purge");
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
