@@ -86,7 +86,7 @@ impl Testbed {
             let listener = listener.try_clone().expect("a second descriptor");
             match RaftNode::start_on(self.config(node), listener).await {
                 Ok((raft, handle)) => return Running { raft: Some(raft), handle },
-                Err(error) if is_closing(&error) => {}
+                Err(StartError::Folder(FolderError::Locked(_))) => {}
                 Err(error) => panic!("node {node} does not start: {error}"),
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -111,7 +111,7 @@ impl Testbed {
         loop {
             let listener = self.bind_again(node).await;
             match RaftNode::start_on(self.config(node), listener).await {
-                Err(error) if is_closing(&error) => tokio::task::yield_now().await,
+                Err(StartError::Folder(FolderError::Locked(_))) => tokio::task::yield_now().await,
                 Err(error) => return error.to_string(),
                 Ok(_) => panic!("node {node} starts"),
             }
@@ -125,11 +125,6 @@ impl Testbed {
         }
         nodes
     }
-}
-
-/// sled's own threads may keep its file locked for a moment after the folder is free.
-fn is_closing(error: &StartError) -> bool {
-    matches!(error, StartError::Folder(FolderError::Locked(_))) || error.to_string().contains("could not acquire lock")
 }
 
 pub struct Running {
