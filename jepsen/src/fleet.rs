@@ -30,7 +30,7 @@ impl std::ops::Deref for Fleet {
 impl Fleet {
     /// Nothing runs yet.
     pub async fn new(machines: usize) -> Result<Fleet> {
-        let site = Site::claim(1, None).await?;
+        let site = Site::claim(None)?;
         std::fs::create_dir_all(site.files())?;
         let processes = std::iter::repeat_with(|| None).take(machines).collect();
         Ok(Fleet { processes, environment: Vec::new(), site })
@@ -50,18 +50,23 @@ impl Fleet {
     pub async fn cluster_in(machines: usize, all: usize, environment: &[(&str, &str)]) -> Result<Fleet> {
         let mut fleet = Fleet::new(all).await?;
         environment.iter().for_each(|(name, value)| fleet.set(name, value));
-        fleet.init(1).await?.ok()?;
-        fleet.serve(1).await?;
-        for machine in 2..=machines {
-            let token = fleet.token(1).await?;
-            fleet.join(machine, &token).await?.ok()?;
-            fleet.serve(machine).await?;
-        }
-        fleet.until_voters(1, machines - (1 - machines % 2)).await?;
-        for machine in 1..=machines {
-            fleet.until_ready(machine).await?;
-        }
+        fleet.form(machines).await.inspect_err(|_| fleet.site.keep())?;
         Ok(fleet)
+    }
+
+    async fn form(&mut self, machines: usize) -> Result<()> {
+        self.init(1).await?.ok()?;
+        self.serve(1).await?;
+        for machine in 2..=machines {
+            let token = self.token(1).await?;
+            self.join(machine, &token).await?.ok()?;
+            self.serve(machine).await?;
+        }
+        self.until_voters(1, machines - (1 - machines % 2)).await?;
+        for machine in 1..=machines {
+            self.until_ready(machine).await?;
+        }
+        Ok(())
     }
 
     pub fn data(&self, machine: usize) -> PathBuf {

@@ -15,7 +15,7 @@ use tokio::process::Command;
 pub use self::dev::Dev;
 pub use self::ports::{Ports, port};
 pub use self::process::Process;
-pub use self::site::{ALL_TURNS, Site};
+pub use self::site::Site;
 
 /// How long a start, an end or a command may take on a machine that does much else.
 pub const PATIENCE: Duration = Duration::from_secs(60);

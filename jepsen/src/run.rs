@@ -17,7 +17,7 @@ use crate::cluster::{Fleet, Options};
 use crate::history::{Kind, Operation, Record, Recorder, pair};
 use crate::nemesis::{self, Fault};
 use crate::probe::Machine;
-use crate::stall::Meter;
+use crate::stall::{Meter, STALL};
 use crate::workload::{Broken, Phase, Workload, World};
 
 /// The clients' last operations end within this time after the stop: the longest limit of one operation, and a margin.
@@ -113,7 +113,10 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     }
     let fleet = Arc::new(Fleet::start(&plan.cluster, recorder.clone()).await.context("starting the cluster")?);
     let world = World::start(Arc::clone(&fleet), plan.seed, plan.filesystem.clone()).await?;
-    let meter = Meter::start(&recorder, folder, plan.cluster.fault_disks)?;
+    let stalls = recorder.clone();
+    let meter = Meter::start(folder, plan.cluster.fault_disks, move |stall| {
+        stalls.observe(STALL, json!({"what": stall.what, "ms": stall.length.as_millis() as u64}));
+    })?;
     let ran = drive(plan, faults, &world).await;
     if let Err(error) = &ran {
         recorder.observe(PROBLEM, json!(format!("{error:#}")));

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::{Lab, Mount};
-use crate::launch::{ALL_TURNS, Dev, Ports, Site, binary};
+use crate::launch::{Dev, Ports, Site, binary};
 
 /// What a lab is to be, before it starts.
 pub struct Plan {
@@ -12,12 +12,11 @@ pub struct Plan {
     settings: Vec<(usize, String)>,
     mounts: Vec<(String, u32)>,
     ports: Option<Ports>,
-    turns: u32,
 }
 
 impl Plan {
     pub(super) fn new(nodes: usize) -> Plan {
-        Plan { nodes, arguments: Vec::new(), settings: Vec::new(), mounts: Vec::new(), ports: None, turns: 1 }
+        Plan { nodes, arguments: Vec::new(), settings: Vec::new(), mounts: Vec::new(), ports: None }
     }
 
     /// Further arguments for `dev`.
@@ -50,15 +49,9 @@ impl Plan {
         self
     }
 
-    /// Beside no other lab: for what a busy machine would decide otherwise.
-    pub fn alone(mut self) -> Plan {
-        self.turns = ALL_TURNS;
-        self
-    }
-
     /// Starts the nodes and waits for `ready`.
     pub async fn start(self) -> Result<Lab> {
-        let site = Site::claim(self.turns, self.ports).await?;
+        let mut site = Site::claim(self.ports)?;
         let mut mounts = Vec::new();
         for (path, mib) in &self.mounts {
             mounts.push((path.clone(), Mount::at(&site.folder().join(path), *mib)?));
@@ -69,7 +62,7 @@ impl Plan {
             let number = std::fs::read_dir(&conf_d)?.count();
             std::fs::write(conf_d.join(format!("{number}-lab.toml")), toml)?;
         }
-        let dev = Dev::start(&binary()?, site.folder(), self.nodes, site.port_offset(), &self.arguments).await?;
-        Ok(Lab { dev, mounts, site })
+        let dev = Dev::start(&binary()?, site.folder(), self.nodes, site.port_offset(), &self.arguments).await;
+        Ok(Lab { dev: dev.inspect_err(|_| site.keep())?, mounts, site })
     }
 }

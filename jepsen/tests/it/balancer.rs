@@ -17,7 +17,7 @@ const CLIENT: &str = "127.0.0.7";
 const SOON: Duration = Duration::from_secs(60);
 
 async fn behind_a_balancer() -> (Lab, Balancer) {
-    let lab = Lab::plan_configured(3, node_config).unwrap().alone().start().await.unwrap();
+    let lab = Lab::plan_configured(3, node_config).unwrap().start().await.unwrap();
     let balancer = Balancer::start(&lab).await.unwrap();
     (lab, balancer)
 }
@@ -194,7 +194,8 @@ async fn a_rolling_restart_behind_the_balancer_fails_no_upload_of_fifty_clients_
     );
     let unexplained = seen.unexplained.lock().unwrap();
     assert!(unexplained.is_empty(), "no restart explains {unexplained:#?}");
-    assert_eq!(failed, 0, "an upload that was acknowledged is not there");
-    let logins = (count(&seen.denied), count(&seen.refused), count(&seen.without_session));
-    assert_eq!(logins, (0, 0, 0), "denied, met a closed port, ended before there was a session: {going:?}");
+    assert_eq!(failed, 0, "broken promise P5: an upload that was acknowledged is not there");
+    assert_eq!(count(&seen.denied), 0, "broken promise P4: a right credential was refused: {going:?}");
+    let logins = (count(&seen.refused), count(&seen.without_session));
+    assert_eq!(logins, (0, 0), "met a closed port, ended before there was a session: {going:?}");
 }

@@ -37,10 +37,18 @@ async fn a_node_that_was_down_while_the_log_was_purged_catches_up_by_snapshot() 
         list.as_array().unwrap().iter().map(|user| user["username"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
     let (own, others) = (names(victim).await, names(leader).await);
-    assert!(own.len() > 150 && own == others, "{} users there, {} users here", others.len(), own.len());
+    assert!(
+        own.len() > 150 && own == others,
+        "broken promise P4: {} users there, {} users here",
+        others.len(),
+        own.len()
+    );
     let login = Sftp::login(lab.sftp_port(victim), "after").await.unwrap().expect("login");
     assert!(matches!(login.upload("/f", MIB, 32768).await, Upload::Stored));
-    assert!(matches!(Sftp::login(lab.sftp_port(victim), "before").await.unwrap(), Err(NoLogin::Denied)));
+    assert!(
+        matches!(Sftp::login(lab.sftp_port(victim), "before").await.unwrap(), Err(NoLogin::Denied)),
+        "broken promise P3"
+    );
 }
 
 /// Disables a user; the log index at which it was done.
@@ -76,7 +84,7 @@ impl Ways {
             let to = if usize::from(node) == AWAY { routes[..2].concat() } else { routes[2].clone() };
             format!("{PURGES}[peers.routes]\n{to}")
         };
-        let lab = Lab::plan_configured(3, config).unwrap().alone().start().await.unwrap();
+        let lab = Lab::plan_configured(3, config).unwrap().start().await.unwrap();
         (lab, Ways { open })
     }
 }
@@ -180,11 +188,11 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     assert!(by_snapshot, "the cut did not come by snapshot: {installed:?}\n{log}");
     let received = of("snapshot_received");
     assert!(received.iter().any(|line| line["chunks"].as_u64() > Some(1)), "in one piece: {received:?}");
-    assert!(reset, "the session of the disabled user ended in order");
+    assert!(reset, "broken promise P3: the session of the disabled user ended in order");
     assert!(waits && matches!(stored, Upload::Stored), "no recall: waited {waits}, {stored:?}\n{}", lab.log_tails());
     other.raw.stat("/").await.expect("the lease was kept, and with it every other session");
     lends.raw.stat("/").await.expect("the lender's session too");
-    assert_eq!(lab.stored(&lender).unwrap(), (10 * MIB, 2));
+    assert_eq!(lab.stored(&lender).unwrap(), (10 * MIB, 2), "broken promise P2");
     eprintln!("round {round}: away for {absence:?}, back with {received:?}");
     true
 }
