@@ -10,6 +10,9 @@ pub async fn end_when_removed(shared: Arc<Shared>, us: Arc<Introduction>) {
     let (mut refusals, mut leases) = (us.refused.subscribe(), shared.lease.subscribe());
     loop {
         if let Some(lease) = leases.borrow_and_update().as_ref().filter(|_| us.removal().is_some()) {
+            if !lease.is_dead() {
+                tracing::warn!(event = "lease_lost", epoch = lease.epoch().0, reason = "removed from the cluster");
+            }
             lease.kill();
         }
         // Both senders live as long as this task holds them.
