@@ -237,11 +237,11 @@ done
 mount_share "${machines[@]}"
 for name in "${machines[@]}"; do wait_for 30 "$name serves with its storage" is_state "$name" active; done
 wait_for 20 "files are there" sftp_batch "get two.bin $work/two.bin"
-cmp "$work/one.bin" "$work/two.bin"
+cmp "$work/one.bin" "$work/two.bin" || fail "broken promise P5: the file has changed"
 
 say "the storage is full, and a node starts"
 dd if=/dev/zero of="$work/server/filling" bs=1M status=none 2>/dev/null || true
-if sftp_batch "put $work/one.bin three.bin" 2>/dev/null; then fail "an upload to a full storage went well"; fi
+if sftp_batch "put $work/one.bin three.bin" 2>/dev/null; then fail "broken promise P5: an upload to a full storage went well"; fi
 on sftp1 timeout 60 systemctl restart flotilla || fail "a node does not start on a full storage: $(status sftp1)"
 rm "$work/server/filling"
 wait_for 20 "uploads go on" sftp_batch "put $work/one.bin three.bin"
@@ -249,7 +249,7 @@ wait_for 20 "uploads go on" sftp_batch "put $work/one.bin three.bin"
 say "a start without a quorum waits, and says so"
 stop_on() { on "$1" systemctl stop flotilla; }
 together stop_on
-if on sftp1 timeout 5 systemctl start flotilla; then fail "started without a quorum"; fi
+if on sftp1 timeout 5 systemctl start flotilla; then fail "broken promise P8: started without a quorum"; fi
 says sftp1 "waiting for a quorum" || fail "says: $(status sftp1)"
 on sftp2 timeout 60 systemctl start flotilla || fail "sftp2 does not start"
 on sftp3 timeout 60 systemctl start flotilla || fail "sftp3 does not start"
@@ -265,7 +265,7 @@ say "a removed node says so and takes no change"
 admin cluster remove 3 >/dev/null 2>&1
 wait_for 20 "sftp3 says that it was removed" says sftp3 "node 3 was removed"
 there() { on sftp3 flotilla --endpoint unix:/var/lib/flotilla/data/admin.sock "$@" >"$work/sftp3/told" 2>&1; }
-if there user remove alice; then fail "a removed node took a change"; fi
+if there user remove alice; then fail "broken promise P8: a removed node took a change"; fi
 grep -q "node 3 was removed" "$work/sftp3/told" || fail "it refuses with: $(cat "$work/sftp3/told")"
 there cluster status || fail "it has no status: $(cat "$work/sftp3/told")"
 grep -q "node 3 was removed" "$work/sftp3/told" || fail "its status says: $(cat "$work/sftp3/told")"
@@ -274,7 +274,7 @@ say "the package goes, the data stays"
 on sftp3 apt-get remove -y -qq flotilla >"$work/sftp3/apt" 2>&1 || fail "apt remove: $(cat "$work/sftp3/apt")"
 left=$(find "$work/sftp3/root/etc/systemd" -name 'flotilla*')
 [ -z "$left" ] || fail "left behind: $left"
-[ -e "$work/sftp3/root/var/lib/flotilla/data/identity/node.key" ] || fail "the data is gone"
+[ -e "$work/sftp3/root/var/lib/flotilla/data/identity/node.key" ] || fail "broken promise: the data is gone"
 for name in sftp1 sftp2; do
   complaints=$(on "$name" journalctl --no-pager -q -b _PID=1 -p warning | grep -i flotilla | grep -vE 'Failed with result|Reload failed|status=1/FAILURE' || true)
   [ -z "$complaints" ] || fail "$name: systemd complains: $complaints"

@@ -1,7 +1,7 @@
 //! What a node says that reaches no quorum: what it knows to who asks for that, and the truth, at once, to all others.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -59,7 +59,10 @@ async fn no_answer_is_taken_from_a_state_in_which_the_token_is_revoked() {
         let revoked = server.cluster.local.state().applied_index();
         let index = answer.header("flotilla-log-index").parse::<u64>().expect("an index");
         match answer.status {
-            StatusCode::OK => assert!(index < revoked, "behind look {look}: answered at {index}, revoked at {revoked}"),
+            StatusCode::OK => assert!(
+                index < revoked,
+                "broken promise P3: after look {look}: answered at {index}, revoked at {revoked}"
+            ),
             _ => refused += 1,
         }
     }
@@ -85,10 +88,9 @@ async fn a_node_whose_lease_is_over_refuses_at_once() {
     let server = Server::start().await;
     server.cluster.silent.store(true, Ordering::Release);
     server.cluster.clock.0.store(10 * SECOND, Ordering::Release);
-    let begun = Instant::now();
     let refused = server.get("/users").await;
     assert_eq!((refused.status, &refused.json()["definite"]), (StatusCode::SERVICE_UNAVAILABLE, &json!(true)));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(refused.text.contains("this node has no lease"), "it waited for the deadline: {}", refused.text);
 }
 
 #[tokio::test]

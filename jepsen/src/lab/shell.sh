@@ -17,7 +17,8 @@ sftp() { printf '@%s\n' "${@:2}" | command sftp -q -F ssh_config -b - "$1"; }
 says() { local said; said=$("${@:2}" 2>&1) && grep -qE -- "$1" <<<"$said" || { echo "not so: $*: $said" >&2; return 1; }; }
 # refused PATTERN COMMAND...: it fails, and prints that.
 refused() { says "$1" fails "${@:2}"; }
-fails() { ! "$@"; }
+fails() { ! "$@" || { echo "broken promise: it succeeds: $*" >&2; return 1; }; }
+cmp() { command cmp "$@" || { echo "broken promise P5: cmp $*" >&2; return 1; }; }
 # soon COMMAND...: it comes to succeed.
 soon() { local end=$((SECONDS + 40)); until "$@" 2>/dev/null; do ((SECONDS < end)) || { "$@"; return; }; sleep 0.1; done; }
 # counts BYTES FILES [USER]

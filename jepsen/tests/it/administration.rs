@@ -92,10 +92,14 @@ async fn tokens_of_one_node_work_on_all_and_what_is_taken_from_an_admin_is_gone_
             "logged out" => [vec![gone; 3], vec![all; 6]].concat(),
             _ => vec![gone; 9],
         };
-        assert_eq!(after, expected, "{what}\n{}", lab.log_tails());
+        assert_eq!(after, expected, "broken promise P3: {what}\n{}", lab.log_tails());
         if what != "deleted" {
             assert_eq!(through.delete("/api/v2/admins/boss").await.unwrap().0, 200);
-            assert_eq!(answers(&lab, &tokens).await, vec![gone; 9], "nothing of a deleted admin is left");
+            assert_eq!(
+                answers(&lab, &tokens).await,
+                vec![gone; 9],
+                "broken promise P3: nothing of a deleted admin is left"
+            );
         }
     }
 }
@@ -126,7 +130,7 @@ async fn a_write_through_any_node_is_read_at_once_through_every_other_over_rest_
             call.users().get_user(request).await.unwrap().into_inner().user.unwrap().description
         }));
         let (rest, grpc) = tokio::join!(over_rest, over_grpc);
-        assert_eq!([rest, grpc].concat(), vec![written; 6], "written through node {}", n % 3 + 1);
+        assert_eq!([rest, grpc].concat(), vec![written; 6], "broken promise P4: written through node {}", n % 3 + 1);
     }
 }
 
@@ -215,17 +219,17 @@ async fn events_are_resumed_from_another_node_after_a_kill_without_gap_or_double
     }
     let numbers: Vec<u64> = seen.iter().map(|event| event.number).collect();
     let dense: Vec<u64> = (1..=numbers.len() as u64).collect();
-    assert_eq!(numbers, dense, "cut at {cut}");
+    assert_eq!(numbers, dense, "broken promise P6: cut at {cut}");
     assert!(cut > 60 && numbers.len() as u64 >= last, "{cut} before the kill, {} in all, {last}", numbers.len());
     // Each node tells the same history.
     for node in 1..=3 {
         let all = follow(&Grpc::of(&lab, node), "", Some(0), |events| events.len() >= seen.len()).await;
         let differs = seen.iter().zip(&all).find(|(one, other)| one != other);
-        assert!(differs.is_none(), "node {node}: {differs:?}");
+        assert!(differs.is_none(), "broken promise P6: node {node}: {differs:?}");
     }
     for name in &made {
         let times = seen.iter().filter(|event| event.kind == "user_created" && event.object_name == *name).count();
-        assert_eq!(times, 1, "{name}");
+        assert_eq!(times, 1, "broken promise P6: {name}");
     }
     assert!(!made.is_empty());
 }
@@ -267,7 +271,7 @@ async fn a_scan_of_a_folder_in_use_is_asked_of_one_node_told_by_another_and_coun
     for node in 1..=3 {
         let request = v1::GetQuotaRequest { username: "scanned".into(), consistency: 0 };
         let quota = Grpc::of(&lab, node).quotas().get_quota(request).await.unwrap().into_inner().quota.unwrap();
-        assert_eq!((quota.used_size, quota.used_files), (13 * MIB, 43), "node {node}: {quota:?}");
+        assert_eq!((quota.used_size, quota.used_files), (13 * MIB, 43), "broken promise P2: node {node}: {quota:?}");
         assert!(!quota.scanning && !quota.uncertain, "node {node}: {quota:?}");
     }
     // The sessions went on, and what they do now counts on top.

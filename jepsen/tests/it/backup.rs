@@ -108,7 +108,7 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
         Ok(Rest::new(lab.admin_port(1), None).get("/readyz").await.is_ok_and(|(status, _)| status == 200))
     });
     ready.await.unwrap_or_else(|error| panic!("{error:#}\n{}", tail()));
-    assert_eq!(host_key(lab.sftp_port(1)), keys_before, "clients notice nothing");
+    assert_eq!(host_key(lab.sftp_port(1)), keys_before, "broken promise P7: clients notice nothing");
 
     // The admin token of the backup works; nobody is connected; usage becomes exact by the scan that was asked for.
     let rest = lab.rest(1).unwrap();
@@ -122,9 +122,15 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     .unwrap_or_else(|error| panic!("{error:#}\n{}", tail()));
     let session = Sftp::login(lab.sftp_port(1), "saved").await.unwrap();
     let session = session.unwrap_or_else(|error| panic!("{error:?}\n{}", tail()));
-    assert!(matches!(session.upload("/b.bin", 4 << 20, 32 * 1024).await, Upload::Refused(_)), "the quota holds");
+    assert!(
+        matches!(session.upload("/b.bin", 4 << 20, 32 * 1024).await, Upload::Refused(_)),
+        "broken promise P2: the quota holds"
+    );
     assert!(matches!(session.upload("/c.bin", 1 << 20, 32 * 1024).await, Upload::Stored));
-    assert!(Sftp::login(lab.sftp_port(1), "saved").await.unwrap().is_err(), "the limit of one session holds");
+    assert!(
+        Sftp::login(lab.sftp_port(1), "saved").await.unwrap().is_err(),
+        "broken promise P1: the limit of one session holds"
+    );
     serve.start_kill().unwrap();
     serve.wait().await.unwrap();
 }
@@ -214,7 +220,7 @@ async fn a_backup_under_writers_is_one_cut_and_the_restored_cluster_refuses_the_
                 let (status, _) = rest.get(&format!("/api/v2/users/writer{n}n{at:05}")).await.unwrap();
                 assert!(
                     status == 404 || (status == 200 && !missing),
-                    "writer {n}: {at} is there, one before it is not"
+                    "broken promise P4: writer {n}: {at} is there, one before it is not"
                 );
                 missing |= status == 404;
                 there += usize::from(status == 200);
@@ -223,7 +229,7 @@ async fn a_backup_under_writers_is_one_cut_and_the_restored_cluster_refuses_the_
         };
         let there = count(after[n] + 5).await;
         let (least, most) = (before[n], after[n]);
-        assert!((least..=most).contains(&there), "writer {n}: {there}, not {least} to {most}");
+        assert!((least..=most).contains(&there), "broken promise P4: writer {n}: {there}, not {least} to {most}");
     }
 
     // It has a CA of its own: the old leader, which goes on calling that address, does not take it for its member.

@@ -39,7 +39,7 @@ async fn mistakes_are_named_and_nothing_is_lost() {
     lab.restart(1).await.unwrap();
     lab.until_ready(SOON).await.unwrap();
     let after = Sftp::login(lab.sftp_port(1), "kept").await.unwrap().expect("login");
-    assert_eq!(after.download("/kept").await.unwrap().len(), 100_000);
+    assert_eq!(after.download("/kept").await.unwrap().len(), 100_000, "broken promise P5");
 }
 
 fn wrong_configurations(lab: &Lab) {
@@ -164,7 +164,10 @@ async fn a_data_folder_set_back_to_an_older_copy_is_refused_by_the_peers() {
         lab.until(SOON, "each peer logs its refusal", is_logged).await.unwrap();
     }
     lab.commits(1, "without", 5).await.unwrap();
-    assert!(Sftp::login(lab.sftp_port(3), "later").await.unwrap().is_err(), "a node that was set back lets users in");
+    assert!(
+        Sftp::login(lab.sftp_port(3), "later").await.unwrap().is_err(),
+        "broken promise P8: a node that was set back lets users in"
+    );
 
     // The right folder put back is taken: nothing was lost.
     lab.stop(3).await.unwrap();

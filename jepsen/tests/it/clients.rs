@@ -37,7 +37,7 @@ for n in range(8):
         assert sftp.listdir(".") == ["put.bin"], sftp.listdir(".")
 back = io.BytesIO()
 sftp.getfo("put.bin", back)
-assert back.getvalue() == content, "other bytes came back"
+assert back.getvalue() == content, "broken promise P5: other bytes came back"
 print("right")
 "#;
 
@@ -168,8 +168,8 @@ async fn an_open_to_read_and_create_makes_the_file_with_the_rights_and_quota_of_
     let handle = open(&sftp, "/lock", OpenFlags::empty()).await.unwrap().handle;
     assert_eq!(other.raw.stat("/lock").await.unwrap().attrs.size, Some(0), "seen by others while it is open");
     open(&other, "/lock", OpenFlags::empty()).await.expect("it is there");
-    assert!(open(&other, "/lock", OpenFlags::EXCLUDE).await.is_err(), "it is there");
-    assert!(sftp.raw.write(&handle, 0, vec![1]).await.is_err(), "it is open for reading only");
+    assert!(open(&other, "/lock", OpenFlags::EXCLUDE).await.is_err(), "broken promise: EXCL opened an existing file");
+    assert!(sftp.raw.write(&handle, 0, vec![1]).await.is_err(), "broken promise: a read-only handle wrote");
     assert!(matches!(other.upload("/full", 10, 10).await, Upload::Stored));
     assert_eq!(other.download("/full").await.unwrap().len(), 10);
     // What is there is opened as it is, what is not there needs room in the quota.

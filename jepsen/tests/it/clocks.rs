@@ -85,7 +85,7 @@ async fn jumps(lab: &Lab, wall: &Wall, node: usize, role: &str) {
         let outcome = session.upload(&file, 1 << 20, 32768).await;
         assert!(matches!(outcome, Upload::Stored), "{what}: {outcome:?}\n{}", lab.log_tails());
         let other = Sftp::login(lab.sftp_port(node % 3 + 1), "timely").await.unwrap();
-        assert!(other.is_err(), "{what}: a second session was let in");
+        assert!(other.is_err(), "broken promise P1: {what}: a second session was let in");
         // A change through a node whose clock is wrong is made, or refused with the clock as the reason.
         let body = json!({"username": format!("{role}-made{n}"), "status": 1, "permissions": {"/": ["*"]}});
         let (status, answer) = lab.rest(node).unwrap().post("/api/v2/users", &body).await.unwrap();
@@ -94,6 +94,6 @@ async fn jumps(lab: &Lab, wall: &Wall, node: usize, role: &str) {
     }
     let after = lab.log(node).split_off(before.len());
     assert!(!after.contains("lease_lost"), "{role}: {after}");
-    assert_eq!(session.download(&format!("/{role}0")).await.unwrap().len(), 1 << 20);
+    assert_eq!(session.download(&format!("/{role}0")).await.unwrap().len(), 1 << 20, "broken promise P5");
     session.leave().await;
 }

@@ -56,7 +56,7 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         lab.until_ready(SOON).await.unwrap();
         let there = users(&lab, victim).await;
         for name in &acknowledged {
-            assert!(there.contains(name), "{name} was acknowledged and is not on node {victim}");
+            assert!(there.contains(name), "broken promise P4: {name} was acknowledged and is not on node {victim}");
         }
     }
 }

@@ -37,7 +37,7 @@ async fn openssh_client_works_through_any_node_with_key_and_password() {
             _ => openssh_sftp_by_password(port, "demo", &password, &batch).await.unwrap(),
         };
         assert!(ok, "{folder}: {out}\n{errors}\n{}", lab.log_tails());
-        assert_eq!(std::fs::read(&back).unwrap(), content, "{folder}");
+        assert_eq!(std::fs::read(&back).unwrap(), content, "broken promise P5: {folder}");
         // Each command is repeated on a line that begins with the prompt.
         let (mut told, mut left) = (Vec::new(), Vec::new());
         let mut last = "";
@@ -63,7 +63,7 @@ async fn openssh_client_works_through_any_node_with_key_and_password() {
         let key = text.split("ssh-ed25519 ").nth(1).unwrap_or_else(|| panic!("node {node} shows no key: {text}"));
         seen.insert(key.trim().to_owned());
     }
-    assert_eq!(seen.len(), 1, "nodes show different host keys");
+    assert_eq!(seen.len(), 1, "broken promise P7: nodes show different host keys");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,7 +76,7 @@ async fn openssh_shows_why_a_second_session_is_refused_and_who_is_in_the_way() {
     let by_key = openssh_sftp(lab.sftp_port(2), "demo", &key, "pwd\n").await.unwrap();
     let by_password = openssh_sftp_by_password(lab.sftp_port(3), "demo", &password, "pwd\n").await.unwrap();
     for (by, (ok, out, errors)) in [("key", by_key), ("password", by_password)] {
-        assert!(!ok, "by {by}: {out}{errors}");
+        assert!(!ok, "broken promise P1: by {by}: {out}{errors}");
         for part in ["1 of 1 sessions", "on node1", "from 127.0.0.8:"] {
             assert!(errors.contains(part), "by {by}, {part:?} is not in: {errors}");
         }

@@ -8,6 +8,8 @@ use flotilla_jepsen::lab::{Lab, password_of};
 use serde_json::json;
 use tokio::sync::watch;
 
+use crate::order;
+
 /// A lease, the leader's margin, an election, and room for a slow machine.
 const LEASE: Duration = Duration::from_secs(12);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -22,6 +24,8 @@ async fn killed_leader_is_survived_and_rejoins() {
     let raw = running.raw.clone();
     let handle = running.create("/through").await.unwrap();
     raw.write(&handle, 0, vec![1; 32768]).await.unwrap();
+    let rest = lab.rest(third).unwrap();
+    let since = order::last_number(&rest).await;
     lab.kill(leader).unwrap();
     let killed = Instant::now();
     let written = AtomicU64::new(0);
@@ -40,14 +44,20 @@ async fn killed_leader_is_survived_and_rejoins() {
     let ((), (login, took, meanwhile)) = tokio::join!(transfer, login);
     eprintln!("login {took:?} after the leader was killed");
     assert!(login.is_ok(), "{:?}\n{}", login.err(), lab.log_tails());
-    assert!(took < Duration::from_secs(4), "{took:?}");
+    let events = order::events(&rest, since).await;
+    let first = events.iter().find(|event| event.kind == "session_opened" || event.is_of_node("node_down", leader));
+    assert_eq!(first.unwrap().kind, "session_opened", "the login waited for the dead leader's lease: {events:#?}");
     assert!(meanwhile > 0, "nothing of the transfer was answered before the login");
     raw.close(&handle).await.expect("the transfer ends well");
-    assert_eq!(std::fs::metadata(lab.files().join("survivor/acknowledged")).unwrap().len(), 1 << 20);
+    assert_eq!(
+        std::fs::metadata(lab.files().join("survivor/acknowledged")).unwrap().len(),
+        1 << 20,
+        "broken promise P5"
+    );
     lab.restart(leader).await.unwrap();
     lab.until_ready(Duration::from_secs(20)).await.unwrap();
     let back = Sftp::login(lab.sftp_port(leader), "survivor").await.unwrap().expect("the node serves again");
-    assert_eq!(back.download("/acknowledged").await.unwrap().len(), 1 << 20);
+    assert_eq!(back.download("/acknowledged").await.unwrap().len(), 1 << 20, "broken promise P5");
 }
 
 /// Makes users through a node, one after the other, until it is gone; the names of those that were acknowledged.
@@ -100,10 +110,14 @@ async fn what_a_leader_acknowledged_right_before_it_was_killed_is_in_the_log_of_
         for node in 1..=3 {
             let rest = lab.rest(node).unwrap();
             let (_, changed) = rest.get("/api/v2/users/changed").await.unwrap();
-            assert_eq!(changed["description"], format!("round {round}"), "node {node}: {changed}");
+            assert_eq!(changed["description"], format!("round {round}"), "broken promise P4: node {node}: {changed}");
             for name in &made {
                 let (status, user) = rest.get(&format!("/api/v2/users/{name}")).await.unwrap();
-                assert_eq!((status, user["description"].as_str()), (200, Some(name.as_str())), "node {node}: {user}");
+                assert_eq!(
+                    (status, user["description"].as_str()),
+                    (200, Some(name.as_str())),
+                    "broken promise P4: node {node}: {user}"
+                );
             }
         }
         eprintln!("round {round}: {} users were acknowledged, none is missing", made.len());
@@ -130,7 +144,7 @@ async fn what_a_killed_node_had_not_settled_comes_back_by_a_scan() {
     })
     .await
     .unwrap();
-    assert_eq!(lab.stored("settled").unwrap(), (3 << 20, 1));
+    assert_eq!(lab.stored("settled").unwrap(), (3 << 20, 1), "broken promise P5");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,7 +160,7 @@ async fn minority_refuses_with_a_reason_and_recovers_without_a_hand() {
     .unwrap();
     match Sftp::login(lab.sftp_port(3), "minority").await.unwrap() {
         Err(NoLogin::Disconnected(_)) => {}
-        other => panic!("a minority must neither admit nor deny: {:?}", other.err()),
+        other => panic!("broken promise P8: a minority must neither admit nor deny: {:?}", other.err()),
     }
     let password = password_of("minority");
     let (ok, out, errors) = openssh_sftp_by_password(lab.sftp_port(3), "minority", &password, "pwd\n").await.unwrap();

@@ -164,7 +164,7 @@ async fn a_lost_disk_is_replaced_and_the_removed_node_never_comes_back() {
     fleet.serve(3).await.unwrap();
     fleet.until_voters(1, 3).await.unwrap();
     fleet.until_ready(3).await.unwrap();
-    assert_eq!(stored(&fleet, 3, "keeper", "/kept").await.len(), 1 << 20);
+    assert_eq!(stored(&fleet, 3, "keeper", "/kept").await.len(), 1 << 20, "broken promise P5");
     fleet.kill(3).await.unwrap();
     // The old disk turns up again.
     let new_data = fleet.data(3).with_file_name("new");
@@ -175,7 +175,7 @@ async fn a_lost_disk_is_replaced_and_the_removed_node_never_comes_back() {
         .until("the removed node is told so", async || Ok(fleet.log_contains(3, "node 3 was removed from the cluster")))
         .await
         .unwrap();
-    assert_ne!(fleet.readiness(3).await.unwrap().0, 200);
+    assert_ne!(fleet.readiness(3).await.unwrap().0, 200, "broken promise P8");
     fleet.kill(3).await.unwrap();
     std::fs::remove_dir_all(fleet.data(3)).unwrap();
     std::fs::rename(&new_data, fleet.data(3)).unwrap();
@@ -223,7 +223,7 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     fleet.serve(3).await.unwrap();
     fleet.until_ready(3).await.unwrap();
     assert_eq!(fleet.with_role(3, &["leader", "voter", "learner"]).await.unwrap(), [3]);
-    assert_eq!(stored(&fleet, 3, "survivor", "/kept").await.len(), 100_000);
+    assert_eq!(stored(&fleet, 3, "survivor", "/kept").await.len(), 100_000, "broken promise P5");
 
     // Nobody wiped the others: they are a majority of the old cluster, and know that it is over.
     for machine in [1, 2] {
@@ -235,7 +235,7 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
         let text = fleet.admin(machine, &["user", "remove", "survivor"]).await.unwrap().refused().unwrap();
         assert!(text.contains("node 3 refuses this node") && text.contains(&told), "{text}");
         let login = Sftp::login(fleet.sftp_port(machine), "survivor").await.unwrap();
-        assert!(login.is_err(), "two clusters would write to one storage");
+        assert!(login.is_err(), "broken promise P8: two clusters would write to one storage");
     }
     for machine in [1, 2] {
         fleet.kill(machine).await.unwrap();
@@ -246,5 +246,5 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     }
     fleet.until_voters(3, 3).await.unwrap();
     fleet.until_ready(1).await.unwrap();
-    assert_eq!(stored(&fleet, 1, "survivor", "/kept").await.len(), 100_000);
+    assert_eq!(stored(&fleet, 1, "survivor", "/kept").await.len(), 100_000, "broken promise P5");
 }

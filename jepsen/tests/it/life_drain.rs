@@ -1,6 +1,6 @@
 //! A drain: transfers that run may end, logins go elsewhere, then leadership is handed over and the process ends.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_jepsen::client::{NoLogin, Sftp, Upload, pattern};
 use flotilla_jepsen::fleet::Fleet;
@@ -34,7 +34,6 @@ async fn a_draining_leader_lets_its_transfers_end_and_hands_over_only_then() {
     let idle = login(&fleet, going).await;
     let busy = login(&fleet, going).await;
     let handle = begun(&busy, "/slow.bin").await;
-    let begin = Instant::now();
     fleet.signal(going, Signal::TERM).unwrap();
 
     fleet
@@ -47,7 +46,7 @@ async fn a_draining_leader_lets_its_transfers_end_and_hands_over_only_then() {
     fleet
         .until("logins are refused", async || match Sftp::login(fleet.sftp_port(going), "drainer").await? {
             Ok(_) => anyhow::bail!("a login was taken"),
-            Err(NoLogin::Denied) => anyhow::bail!("a right credential was denied"),
+            Err(NoLogin::Denied) => anyhow::bail!("broken promise P4: a right credential was denied"),
             Err(NoLogin::Disconnected(why)) => Ok(why.contains("refused")),
         })
         .await
@@ -60,9 +59,9 @@ async fn a_draining_leader_lets_its_transfers_end_and_hands_over_only_then() {
     busy.raw.close(handle).await.expect("and ends well");
     assert!(busy.valve.reset(SOON).await.unwrap(), "then it is over");
     assert_eq!(fleet.ended(going).await.unwrap(), Some(0), "{}", fleet.log(going));
-    assert!(begin.elapsed() < Duration::from_secs(50), "it did not wait for its limit: {:?}", begin.elapsed());
+    assert!(!fleet.log_contains(going, "drain time is over"), "it waited for its limit\n{}", fleet.log(going));
     let stored = std::fs::read(fleet.files().join("drainer/slow.bin")).unwrap();
-    assert_eq!(stored, pattern(0, 65_536));
+    assert_eq!(stored, pattern(0, 65_536), "broken promise P5");
     fleet
         .until("another leads", async || {
             let view = fleet.view(other).await?;
@@ -90,7 +89,7 @@ async fn what_does_not_end_in_time_is_cut_and_who_waits_for_the_drain_is_told_ho
         drained.ok().unwrap();
         assert_eq!(fleet.ended(node).await.unwrap(), Some(0), "{}", fleet.log(node));
         assert!(endless.valve.reset(SOON).await.unwrap(), "it was cut");
-        assert!(!fleet.files().join("drainer/endless.bin").exists(), "nothing half done is visible");
+        assert!(!fleet.files().join("drainer/endless.bin").exists(), "broken promise P5: nothing half done is visible");
         let again = login(&fleet, 1).await;
         assert!(matches!(again.upload("/endless.bin", 100_000, 32_768).await, Upload::Stored), "tried again elsewhere");
         again.raw.remove("/endless.bin").await.unwrap();
@@ -137,6 +136,6 @@ async fn the_end_of_a_drain_is_told_from_the_loss_of_whoever_was_asked() {
     fleet.until("the signal is met", async || Ok(fleet.log_contains(2, "it drains already"))).await.unwrap();
     busy.raw.close(handle).await.expect("the transfer ends well");
     assert_eq!(fleet.ended(2).await.unwrap(), Some(0), "{}", fleet.log(2));
-    assert_eq!(std::fs::read(fleet.files().join("drainer/kept.bin")).unwrap(), pattern(0, 32_768));
+    assert_eq!(std::fs::read(fleet.files().join("drainer/kept.bin")).unwrap(), pattern(0, 32_768), "broken promise P5");
     let _ = fleet.ended(3).await;
 }

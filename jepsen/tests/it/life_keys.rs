@@ -100,11 +100,11 @@ async fn certificates_are_renewed_in_time_under_running_transfers_and_the_old_on
     stop.store(true, Ordering::Release);
     for upload in uploads {
         let session = upload.await.expect("no upload failed");
-        assert_eq!(session.download("/often1").await.unwrap().len(), MIB as usize);
+        assert_eq!(session.download("/often1").await.unwrap().len(), MIB as usize, "broken promise P5");
     }
     long.raw.write(handle.clone(), 32_768, pattern(32_768, 32_768)).await.expect("it was open all the time");
     long.raw.close(handle).await.unwrap();
-    assert_eq!(std::fs::read(fleet.files().join("keeper/long.bin")).unwrap(), pattern(0, 65_536));
+    assert_eq!(std::fs::read(fleet.files().join("keeper/long.bin")).unwrap(), pattern(0, 65_536), "broken promise P5");
     for machine in 1..=2 {
         assert!(!fleet.log_contains(machine, "lease_lost"), "machine {machine}: {}", fleet.log(machine));
     }
@@ -146,18 +146,18 @@ async fn host_keys_are_replaced_on_every_node_while_sessions_and_their_transfers
         let shown = host_keys(fleet.sftp_port(machine));
         assert_eq!(shown.len(), 2, "{shown:?}");
         assert!(shown.iter().all(|key| rotated.contains(key)), "{shown:?} in {rotated}");
-        assert!(new.is_empty() || new == shown, "one identity (P7): {new:?} {shown:?}");
+        assert!(new.is_empty() || new == shown, "broken promise P7: {new:?} {shown:?}");
         new = shown;
     }
     for (session, handle, path) in &open {
         session.raw.write(handle.clone(), 32_768, pattern(32_768, 32_768)).await.expect("the session stays");
         session.raw.close(handle.clone()).await.unwrap();
-        assert_eq!(session.download(path).await.unwrap(), pattern(0, 65_536));
+        assert_eq!(session.download(path).await.unwrap(), pattern(0, 65_536), "broken promise P5");
     }
     fleet.kill(2).await.unwrap();
     fleet.serve(2).await.unwrap();
     fleet.until_ready(2).await.unwrap();
-    assert_eq!(host_keys(fleet.sftp_port(2)), new, "after a restart");
+    assert_eq!(host_keys(fleet.sftp_port(2)), new, "broken promise P7: after a restart");
     // A node that was away meanwhile shows the new ones too; so does a listing through it.
     fleet.kill(2).await.unwrap();
     let rotated = fleet.admin(3, &["host-key", "rotate", "--yes"]).await.unwrap().ok().unwrap();

@@ -1,13 +1,12 @@
 //! A node that is removed while it runs: its clients and its peer connections end at once, its number is used up.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_jepsen::client::{Sftp, Upload, pattern};
 use flotilla_jepsen::fleet::Fleet;
 
-/// Less than a lease runs (6 s), more than a busy machine makes of "at once".
-const AT_ONCE: Duration = Duration::from_secs(5);
+use crate::order;
 
 async fn login(fleet: &Fleet, machine: usize) -> Sftp {
     let session = Sftp::login(fleet.sftp_port(machine), "member").await.unwrap();
@@ -56,30 +55,32 @@ async fn a_removed_nodes_clients_and_peer_connections_end_at_once() {
         let before = peer_connections(&fleet, machine);
         assert!(before.len() >= 4, "to and from two others: {before:?}");
 
-        let begin = Instant::now();
+        let rest = fleet.rest(1).unwrap();
+        let since = order::last_number(&rest).await;
         let id = id.to_string();
         let remove = ["cluster", "remove", id.as_str()];
-        let (removed, ended) = tokio::join!(fleet.admin(1, &remove), async {
+        let (removed, ()) = tokio::join!(fleet.admin(1, &remove), async {
             assert!(idle.valve.reset(Duration::from_secs(30)).await.unwrap(), "an idle session ends");
             assert!(busy.valve.reset(Duration::from_secs(30)).await.unwrap(), "a transfer ends");
-            let sessions = begin.elapsed();
             fleet
                 .until("no connection from before is left", async || {
                     Ok(peer_connections(&fleet, machine).is_disjoint(&before))
                 })
                 .await
                 .unwrap();
-            (sessions, begin.elapsed())
+            assert!(!order::went_down(&rest, since, &id).await, "they outlived its epoch\n{}", fleet.log(machine));
         });
         removed.unwrap().ok().unwrap();
-        eprintln!(
-            "removed (leader: {leads}): sessions ended after {:?}, peer connections after {:?}",
-            ended.0, ended.1
+        // The node gives this reason only if its lease had not run out yet.
+        assert!(fleet.log_contains(machine, r#""reason":"removed from the cluster""#), "{}", fleet.log(machine));
+        assert!(
+            !fleet.files().join("member").join(&path[1..]).exists(),
+            "broken promise P5: nothing half done is visible"
         );
-        assert!(ended.0 < AT_ONCE, "sessions ended after {:?}\n{}", ended.0, fleet.log(machine));
-        assert!(ended.1 < AT_ONCE, "peer connections ended after {:?}\n{}", ended.1, fleet.log(machine));
-        assert!(!fleet.files().join("member").join(&path[1..]).exists(), "nothing half done is visible");
-        assert!(Sftp::login(fleet.sftp_port(machine), "member").await.unwrap().is_err(), "it admits nobody");
+        assert!(
+            Sftp::login(fleet.sftp_port(machine), "member").await.unwrap().is_err(),
+            "broken promise P8: it admits nobody"
+        );
         let (status, why) = fleet.readiness(machine).await.unwrap();
         assert_eq!(status, 503, "{why}");
         assert!(matches!(elsewhere.upload(&path, 100_000, 32_768).await, Upload::Stored), "the others go on");
@@ -100,6 +101,7 @@ async fn a_removed_nodes_clients_and_peer_connections_end_at_once() {
         assert!(!fleet.log_contains(machine, "pre-vote"), "{}", fleet.log(machine));
         fleet.kill(machine).await.unwrap();
         std::fs::remove_dir_all(fleet.data(machine)).unwrap();
+        std::fs::remove_file(fleet.data(machine).with_file_name("log")).unwrap();
         let token = fleet.token(2).await.unwrap();
         fleet.join(machine, &token).await.unwrap().ok().unwrap();
         fleet.serve(machine).await.unwrap();
@@ -136,5 +138,5 @@ async fn two_nodes_become_one_by_recovery_and_nothing_is_lost() {
     fleet.serve(1).await.unwrap();
     fleet.until_ready(1).await.unwrap();
     assert_eq!(fleet.with_role(1, &["leader", "voter", "learner"]).await.unwrap(), [1]);
-    assert_eq!(login(&fleet, 1).await.download("/kept.bin").await.unwrap().len(), 100_000);
+    assert_eq!(login(&fleet, 1).await.download("/kept.bin").await.unwrap().len(), 100_000, "broken promise P5");
 }

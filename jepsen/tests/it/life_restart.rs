@@ -171,7 +171,11 @@ async fn rolling_restart_refuses_no_login_and_loses_no_upload_that_is_retried() 
     let mut stored = 0;
     for client in clients {
         for name in client.await.unwrap() {
-            assert_eq!(std::fs::read(fleet.files().join("roller").join(&name)).unwrap(), content, "{name}");
+            assert_eq!(
+                std::fs::read(fleet.files().join("roller").join(&name)).unwrap(),
+                content,
+                "broken promise P5: {name}"
+            );
             stored += 1;
         }
     }
@@ -185,5 +189,5 @@ async fn rolling_restart_refuses_no_login_and_loses_no_upload_that_is_retried() 
     );
     let unexplained = seen.unexplained.lock().unwrap();
     assert!(unexplained.is_empty(), "no restart explains {unexplained:#?}");
-    assert_eq!(count(&seen.denied), 0, "a right credential was refused");
+    assert_eq!(count(&seen.denied), 0, "broken promise P4: a right credential was refused");
 }

@@ -37,7 +37,7 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
 
     let first = Sftp::login(lab.sftp_port(1), "logged").await.unwrap().expect("login");
     tells(&lab, 1, "sender", "login", &[("username", "logged"), ("method", "password"), ("ip", "127.0.0.1")]).await;
-    assert!(Sftp::login(lab.sftp_port(2), "logged").await.unwrap().is_err());
+    assert!(Sftp::login(lab.sftp_port(2), "logged").await.unwrap().is_err(), "broken promise P1");
     tells(&lab, 2, "sender", "connection_failed", &[("username", "logged"), ("error", "session")]).await;
     assert!(matches!(first.upload("/f", 100_000, 32768).await, Upload::Stored));
     tells(&lab, 1, "sender", "Upload", &[("username", "logged"), ("virtual_path", "/f")]).await;

@@ -27,6 +27,7 @@ mod life_restart;
 mod logs;
 mod malformed;
 mod openapi;
+mod order;
 mod protocol;
 mod quota;
 mod readiness;

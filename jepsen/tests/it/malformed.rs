@@ -68,7 +68,7 @@ async fn malformed_bytes_end_what_sent_them_and_nothing_else() {
     sftp_frames(&own).await;
     names(&good).await;
 
-    assert_eq!(good.download("/good").await.unwrap(), pattern(0, 1 << 20));
+    assert_eq!(good.download("/good").await.unwrap(), pattern(0, 1 << 20), "broken promise P5");
     assert!(Sftp::login(port, "good").await.unwrap().is_ok());
     assert!(!lab.log(1).contains("panicked"), "{}", lab.log(1));
     let panics = lab.rest(1).unwrap().metric("flotilla_panics_total", "").await.unwrap();
@@ -138,14 +138,17 @@ async fn names(good: &Sftp) {
         assert!(good.raw.stat(name).await.is_err(), "{name:?} is there");
     }
     for name in ["/../../../../etc/passwd", "../../../etc/passwd", "/x/../../../../etc/passwd"] {
-        assert!(good.raw.open(name, OpenFlags::READ, FileAttributes::empty()).await.is_err(), "{name} was read");
+        assert!(
+            good.raw.open(name, OpenFlags::READ, FileAttributes::empty()).await.is_err(),
+            "broken promise: {name} was read"
+        );
     }
     let up = good.raw.realpath("/../..").await.unwrap();
     assert_eq!(up.files[0].filename, "/");
     for (offset, length) in [(u64::MAX, 1), (u64::MAX - 10, 100), (1 << 63, 32768)] {
         let handle = good.create("/absurd").await.unwrap();
         assert!(good.raw.write(&handle, offset, vec![1; length]).await.is_err(), "wrote at {offset}");
-        assert!(good.raw.close(&handle).await.is_err(), "closed well after a WRITE that failed");
+        assert!(good.raw.close(&handle).await.is_err(), "broken promise P5: closed well after a WRITE that failed");
     }
     let handle = good.raw.open("/good", OpenFlags::READ, FileAttributes::empty()).await.unwrap().handle;
     assert!(good.raw.read(&handle, u64::MAX, u32::MAX).await.is_err());

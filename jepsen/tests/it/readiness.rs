@@ -1,7 +1,7 @@
 //! What `/readyz` of a real node says, cause by cause, and that it is over when the cause is. Storages have theirs in `storages`; a full
 //! data folder ends the process (`data_disk`).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_jepsen::client::{Sftp, openssh_sftp_by_password};
 use flotilla_jepsen::lab::{Lab, password_of};
@@ -19,14 +19,14 @@ async fn says(lab: &Lab, node: usize, why: &str) {
 
 /// Node 3 is alone, and its lease over.
 async fn tells_what_it_knows_and_refuses_the_rest_at_once(lab: &Lab) {
-    let asked = Instant::now();
     let mut said = Vec::new();
     for path in ["/users/ready?consistency=stale", "/users/ready", "/cluster"] {
         said.push(lab.rest(3).unwrap().get(&format!("/api/v2{path}")).await.unwrap());
     }
-    assert!(asked.elapsed() < Duration::from_secs(5), "{:?}: {said:?}", asked.elapsed());
     assert_eq!((said[0].0, &said[0].1["username"]), (200, &"ready".into()), "{said:?}");
-    assert_eq!((said[1].0, &said[1].1["definite"]), (503, &true.into()), "{said:?}");
+    assert_eq!((said[1].0, &said[1].1["definite"]), (503, &true.into()), "broken promise P8: {said:?}");
+    let why = said[1].1["message"].as_str().unwrap();
+    assert!(why.contains("this node has no lease"), "it waited for the request's deadline: {why}");
     assert_eq!((said[2].0, &said[2].1["has_quorum"]), (200, &false.into()), "{said:?}");
     let (ok, shown) = lab.cli(3, &["cluster", "status"]).await.unwrap();
     assert!(ok && shown.contains("may be old"), "{shown}");
@@ -58,11 +58,13 @@ async fn readyz_names_a_drain_a_lost_quorum_a_lost_lease_and_a_node_that_has_not
     says(&lab, 3, "lease has 0 ms left").await;
     assert_eq!(lab.rest(3).unwrap().get("/livez").await.unwrap().0, 200, "it lives");
     tells_what_it_knows_and_refuses_the_rest_at_once(&lab).await;
-    assert!(held.valve.reset(SOON).await.unwrap(), "no lease, no session");
+    assert!(held.valve.reset(SOON).await.unwrap(), "broken promise P1: no lease, no session");
     let password = password_of("ready");
     let (ok, out, errors) = openssh_sftp_by_password(lab.sftp_port(3), "ready", &password, "pwd\n").await.unwrap();
     assert!(!ok && errors.contains("no quorum") && !errors.contains("denied"), "{out}{errors}");
-    let Err(refused) = Sftp::login(lab.sftp_port(3), "ready").await.unwrap() else { panic!("let in without a quorum") };
+    let Err(refused) = Sftp::login(lab.sftp_port(3), "ready").await.unwrap() else {
+        panic!("broken promise P8: let in without a quorum")
+    };
     assert!(format!("{refused:?}").contains("no quorum"), "asked with the password at once: {refused:?}");
 
     // Alone from its start.

@@ -1,10 +1,10 @@
 //! P1 by hand: one slot, three nodes.
 
-use std::time::{Duration, Instant};
-
 use flotilla_jepsen::client::{NoLogin, Sftp};
 use flotilla_jepsen::lab::Lab;
 use futures::future::join_all;
+
+use crate::order;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_session_is_refused_with_the_holder_and_the_slot_is_freed_at_once() {
@@ -15,13 +15,16 @@ async fn second_session_is_refused_with_the_holder_and_the_slot_is_freed_at_once
         Err(NoLogin::Disconnected(reason)) => {
             assert!(reason.contains("127.0.0.1") && reason.contains("node"), "the refusal names no holder: {reason:?}");
         }
+        Ok(_) => panic!("broken promise P1: a second session was let in"),
         other => panic!("expected a refusal with a reason, not {:?}", other.err()),
     }
     first.leave().await;
-    let before = Instant::now();
     let second = Sftp::login(lab.sftp_port(3), "single").await.unwrap();
     assert!(second.is_ok(), "{:?}\n{}", second.err(), lab.log_tails());
-    assert!(before.elapsed() < Duration::from_secs(2), "the slot took {:?} to come free", before.elapsed());
+    // The close freed the slot. No probe and no end of a lease had to.
+    let events = order::events(&lab.rest(3).unwrap(), 0).await;
+    let closed = events.iter().find(|event| event.is_of_user("session_closed", "single"));
+    assert_eq!(closed.map(|event| &event.details["reason"]), Some(&"connection closed".into()), "{events:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,6 +37,7 @@ async fn bursts_on_all_nodes_let_exactly_one_in() {
         // Each must be able to obtain an answer now, while all are held.
         let answers = join_all(live.iter().map(|sftp| sftp.raw.stat("/"))).await;
         let served = answers.iter().filter(|answer| answer.is_ok()).count();
+        assert!(served <= 1, "broken promise P1: {served} sessions work in round {round}\n{}", lab.log_tails());
         assert_eq!((live.len(), served), (1, 1), "round {round}\n{}", lab.log_tails());
         join_all(live.into_iter().map(Sftp::leave)).await;
     }

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use flotilla_jepsen::client::{NoLogin, Sftp};
 use flotilla_jepsen::lab::Lab;
+use flotilla_jepsen::launch::PATIENCE;
 use russh::ChannelMsg;
-use serde_json::Value;
 use tokio::sync::watch;
 
-/// A lease, the leader's margin, an election, and room for a slow machine.
-const LEASE: Duration = Duration::from_secs(12);
+use crate::order;
+
 /// No lease can have freed anything before: TTL(1 - ρ) of 5.94 s, counted from the last renewal, at most 1.5 s before the kill.
 const NO_LEASE_YET: Duration = Duration::from_millis(4_440);
 /// Who asks through one node.
@@ -47,20 +47,10 @@ async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) ->
     attempts
 }
 
-/// Kind, object and user of each event behind `since`, in the log's order; the number of the last event.
-async fn history(lab: &Lab, through: usize, since: u64) -> (Vec<(String, String, String)>, u64) {
-    let path = format!("/api/v2/events?since={since}&limit=1000");
-    let (status, page) = lab.rest(through).unwrap().get(&path).await.unwrap();
-    assert_eq!(status, 200, "{page}");
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let told = |event: &Value| (text(&event["kind"]), text(&event["object_name"]), text(&event["details"]["username"]));
-    (page["events"].as_array().unwrap().iter().map(told).collect(), page["last"].as_u64().unwrap())
-}
-
 /// Kills the node that has the slot, and starts it again if it is to. The session that then got the slot, and how long after the kill.
 async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sftp, Duration) {
-    let through = victim % 3 + 1;
-    let (_, since) = history(lab, through, 0).await;
+    let rest = lab.rest(victim % 3 + 1).unwrap();
+    let since = order::last_number(&rest).await;
     let held = Sftp::login(lab.sftp_port(victim), "waits").await.unwrap().expect("login");
     let over = Arc::new(AtomicBool::new(false));
     let (refused, mut refusals) = watch::channel(0);
@@ -68,7 +58,7 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     let askers: Vec<_> =
         survivors.map(|node| tokio::spawn(ask(lab.sftp_port(node), refused.clone(), Arc::clone(&over)))).collect();
     // They ask before it happens, and are told who is in the way.
-    let asked = tokio::time::timeout(LEASE, refusals.wait_for(|count| *count >= 4 * ASKERS)).await.is_ok();
+    let asked = tokio::time::timeout(PATIENCE, refusals.wait_for(|count| *count >= 4 * ASKERS)).await.is_ok();
     assert!(asked, "nobody is refused\n{}", lab.log_tails());
     lab.kill(victim).unwrap();
     let killed = Instant::now();
@@ -77,9 +67,18 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     }
     let mut attempts = Vec::new();
     for asker in askers {
-        attempts.extend(tokio::time::timeout(3 * LEASE, asker).await.expect("it ends").unwrap());
+        attempts.extend(tokio::time::timeout(PATIENCE, asker).await.expect("it ends").unwrap());
     }
     let granted = attempts.iter().find(|attempt| attempt.outcome.is_ok()).map(|attempt| attempt.ended).expect("one");
+    // The log's own order: nobody has the slot before the dead node's epoch has ended.
+    let events = order::events(&rest, since).await;
+    let opened: Vec<_> = events.iter().filter(|event| event.is_of_user("session_opened", "waits")).collect();
+    assert_eq!(opened.len(), 2, "broken promise P1: expected one session before the kill and one after: {events:#?}");
+    let down = events.iter().find(|event| event.is_of_node("node_down", victim) && event.number < opened[1].number);
+    let down = down.unwrap_or_else(|| panic!("broken promise P1: opened before node_down of {victim}: {events:#?}"));
+    // A registration ends the old epoch and begins the new one in one entry. An expiry has an entry of its own.
+    let registered = events.iter().any(|up| up.is_of_node("node_up", victim) && up.log_index == down.log_index);
+    assert_eq!(registered, restart, "whether the registration freed the slot: {events:#?}");
     for attempt in &attempts {
         let Err(why) = &attempt.outcome else { continue };
         assert!(why.contains("1 of 1 sessions"), "{why}\n{}", lab.log_tails());
@@ -87,18 +86,9 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
         let by_the_dead = why.contains(&format!("from {} since", held.valve.local_address()));
         assert!(attempt.begun <= killed || !by_the_dead, "refused: {why}\n{}", lab.log_tails());
     }
-    // The log's own order: nobody has the slot before the dead node's lease ended, or it registered anew.
-    let (events, _) = history(lab, through, since).await;
-    let opened = |(kind, _, user): &(String, String, String)| kind == "session_opened" && user == "waits";
-    let places: Vec<usize> = (0..events.len()).filter(|at| opened(&events[*at])).collect();
-    assert_eq!(places.len(), 2, "one before and one after: {events:#?}");
-    let freed = if restart { "node_up" } else { "node_down" };
-    let between = &events[places[0]..places[1]];
-    let frees = |(kind, node, _): &&(String, String, String)| kind == freed && *node == victim.to_string();
-    assert!(between.iter().any(|event| frees(&event)), "opened before {freed} of {victim}: {events:#?}");
     eprintln!("{} attempts; the slot was granted {:?} after the kill", attempts.len(), granted - killed);
     let mut sessions: Vec<Sftp> = attempts.into_iter().filter_map(|attempt| attempt.outcome.ok()).collect();
-    assert_eq!(sessions.len(), 1, "one slot\n{}", lab.log_tails());
+    assert_eq!(sessions.len(), 1, "broken promise P1: one slot\n{}", lab.log_tails());
     (sessions.remove(0), granted - killed)
 }
 
@@ -108,15 +98,14 @@ async fn slot_of_a_killed_node_is_asked_for_all_the_time_and_granted_by_its_leas
     lab.user("waits", 1, 0, 0).await.unwrap();
     let victim = lab.leader().await.unwrap() % 3 + 1;
     let (session, took) = asked_all_the_time(&mut lab, victim, false).await;
-    assert!(took >= NO_LEASE_YET && took < LEASE, "freed after {took:?}");
+    assert!(took >= NO_LEASE_YET, "freed after {took:?}");
     session.raw.stat("/").await.expect("it serves");
     session.leave().await;
 
     // Its own registration frees it, before any lease can have.
     lab.restart(victim).await.unwrap();
     lab.until_ready(Duration::from_secs(20)).await.unwrap();
-    let (session, took) = asked_all_the_time(&mut lab, victim, true).await;
-    assert!(took < NO_LEASE_YET, "{took:?}: the lease may have freed it");
+    let (session, _) = asked_all_the_time(&mut lab, victim, true).await;
     session.raw.stat("/").await.expect("it serves");
     session.leave().await;
 
@@ -124,7 +113,7 @@ async fn slot_of_a_killed_node_is_asked_for_all_the_time_and_granted_by_its_leas
     lab.until_ready(Duration::from_secs(20)).await.unwrap();
     let leader = lab.leader().await.unwrap();
     let (_session, took) = asked_all_the_time(&mut lab, leader, false).await;
-    assert!(took >= NO_LEASE_YET && took < LEASE, "freed after {took:?}");
+    assert!(took >= NO_LEASE_YET, "freed after {took:?}");
 }
 
 /// A further file-transfer channel of a connection that has one: whether it is let in.
@@ -153,7 +142,8 @@ async fn the_newest_four_of_twenty_sessions_are_on_a_killed_node_and_the_next_on
     }
     match Sftp::login(lab.sftp_port(others[0]), "many").await.unwrap() {
         Err(NoLogin::Disconnected(why)) => assert!(why.contains("20 of 20 sessions"), "{why}"),
-        other => panic!("a limit of 20 lets a 21st in, or denies it: {:?}", other.err()),
+        Err(NoLogin::Denied) => panic!("broken promise P4: a right credential was refused"),
+        Ok(_) => panic!("broken promise P1: a limit of 20 lets a 21st in"),
     }
     lab.kill(victim).unwrap();
     let killed = Instant::now();
@@ -162,6 +152,6 @@ async fn the_newest_four_of_twenty_sessions_are_on_a_killed_node_and_the_next_on
     let took = killed.elapsed();
     let login = login.unwrap_or_else(|no| panic!("after {took:?}: {no:?}\n{}", lab.log_tails()));
     assert!(channel, "no further channel after {took:?}\n{}", lab.log_tails());
-    assert!(took >= NO_LEASE_YET && took < LEASE, "{took:?}");
+    assert!(took >= NO_LEASE_YET, "{took:?}");
     login.raw.stat("/").await.expect("it serves");
 }

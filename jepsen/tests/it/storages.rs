@@ -39,7 +39,7 @@ async fn a_storage_without_its_marker_or_of_another_cluster_is_refused_and_comes
 
     std::fs::write(&marker, text).unwrap();
     lab.until_ready(SOON).await.unwrap();
-    assert_eq!(sftp.download("/kept").await.unwrap().len() as u64, MIB);
+    assert_eq!(sftp.download("/kept").await.unwrap().len() as u64, MIB, "broken promise P5");
     assert!(matches!(sftp.upload("/new", MIB, 32768).await, Upload::Stored));
 
     // A node whose folder is not the one that the others share.
@@ -53,9 +53,12 @@ async fn a_storage_without_its_marker_or_of_another_cluster_is_refused_and_comes
     lab.restart(3).await.unwrap();
     refused(&lab, 3, "is it the same folder as on the other nodes?").await;
     if let Ok(there) = Sftp::login(lab.sftp_port(3), "marked").await.unwrap() {
-        assert!(matches!(there.upload("/elsewhere", 1000, 1000).await, Upload::Refused(_)));
+        assert!(matches!(there.upload("/elsewhere", 1000, 1000).await, Upload::Refused(_)), "broken promise P5");
     }
-    assert!(!own_folder.join("marked/elsewhere").exists(), "a file went where no other node sees it");
+    assert!(
+        !own_folder.join("marked/elsewhere").exists(),
+        "broken promise P5: a file went where no other node sees it"
+    );
     std::fs::remove_dir_all(&conf_d).unwrap();
     lab.stop(3).await.unwrap();
     lab.restart(3).await.unwrap();
@@ -81,9 +84,9 @@ async fn a_full_disk_under_the_files_fails_uploads_clearly_and_is_over_when_room
     }
     // A CLOSE after a WRITE that failed fails.
     assert!(sftp.raw.write(&handle, 32768, vec![1; MIB as usize / 8]).await.is_err());
-    assert!(sftp.raw.close(&handle).await.is_err());
-    assert_eq!(sftp.download("/good").await.unwrap(), good, "what was there is whole");
-    assert_eq!(lab.stored("roomy").unwrap(), (4 * MIB, 1), "nothing else became visible");
+    assert!(sftp.raw.close(&handle).await.is_err(), "broken promise P5");
+    assert_eq!(sftp.download("/good").await.unwrap(), good, "broken promise P5: what was there is whole");
+    assert_eq!(lab.stored("roomy").unwrap(), (4 * MIB, 1), "broken promise P5: nothing else became visible");
     counted(&lab, "roomy", 4 * MIB, 1).await;
 
     drop(filling);

@@ -29,7 +29,8 @@ async fn cut_uploads_are_resumed_through_another_node_without_a_wrong_byte() {
     let mut resumed = String::new();
     for round in 0..std::env::var("FLOTILLA_ROUNDS").map_or(2, |rounds| rounds.parse().unwrap()) {
         let (kills, is_back_first) = (round % 3 == 1, round % 6 == 4);
-        play(&lab, "resume", &if kills { format!("interrupt {}", lab.pid(2)) } else { "interrupt".into() }).await;
+        let victim = if kills { lab.pid(2).to_string() } else { String::new() };
+        play(&lab, "resume", &format!("interrupt {round} {victim}")).await;
         if is_back_first {
             lab.restart(2).await.unwrap();
         }

@@ -18,11 +18,11 @@ async fn three_nodes_elect_a_leader_and_every_node_proposes() {
         let name = format!("token-{}", node.handle.node());
         let submitted = node.handle.submit(request(), "test", put_token(&name), LONG).await.expect("an answer");
         submitted.reply.expect("the token is taken");
-        assert!(node.handle.state().token(&name).is_some(), "applied at the node that asked");
+        assert!(node.handle.state().token(&name).is_some(), "broken promise P4: applied at the node that asked");
     }
     for node in &nodes {
         node.handle.barrier(LONG).await.expect("a read");
-        assert_eq!(node.handle.state().tokens().count(), 3);
+        assert_eq!(node.handle.state().tokens().count(), 3, "broken promise P4");
     }
 }
 

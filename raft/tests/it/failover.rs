@@ -22,7 +22,7 @@ async fn the_cluster_goes_on_when_its_leader_dies() {
     }
     nodes[first] = bed.start(first as u64 + 1).await;
     nodes[first].handle.barrier(LONG).await.expect("a read at the node that came back");
-    assert_eq!(nodes[first].handle.state().tokens().count(), 3);
+    assert_eq!(nodes[first].handle.state().tokens().count(), 3, "broken promise P4");
     for node in &nodes {
         node.handle.barrier(LONG).await.expect("a read");
     }
@@ -44,7 +44,7 @@ async fn writes_and_reads_in_flight_at_a_leader_that_freezes_are_answered_by_the
     };
     let (written, read) = tokio::join!(futures::future::join_all((0..12).map(write)), follower.barrier(LONG));
     assert_eq!((written.len(), read.is_ok()), (12, true));
-    assert_eq!(follower.state().tokens().count(), 13, "each once");
+    assert_eq!(follower.state().tokens().count(), 13, "broken promise P4: each once");
     assert!(began.elapsed() < Duration::from_secs(8), "nobody waited for the frozen one: {:?}", began.elapsed());
 }
 
@@ -57,9 +57,9 @@ async fn a_repeat_under_the_same_id_answers_the_same_and_does_nothing_twice() {
     let first = nodes[0].handle.submit(id, "test", put_token("once"), LONG).await.expect("an answer");
     let again = nodes[1].handle.submit(id, "test", put_token("once"), LONG).await.expect("an answer");
     assert_eq!(first.reply, Ok(Done::Revision(first.index)));
-    assert_eq!(again.reply, first.reply);
+    assert_eq!(again.reply, first.reply, "broken promise P4");
     let other = nodes[2].handle.submit(request(), "test", put_token("once"), LONG).await.expect("an answer");
-    assert!(other.reply.is_err(), "under another id it is another command, and the name is taken");
+    assert!(other.reply.is_err(), "broken promise P4: under another id it is another command, and the name is taken");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,7 +72,7 @@ async fn a_read_through_any_node_sees_what_was_acknowledged_through_another() {
         let name = format!("token-{round}");
         writer.submit(request(), "test", put_token(&name), LONG).await.expect("an answer");
         reader.barrier(LONG).await.expect("a read");
-        assert!(reader.state().token(&name).is_some(), "round {round}");
+        assert!(reader.state().token(&name).is_some(), "broken promise P4: round {round}");
     }
 }
 
@@ -85,7 +85,7 @@ async fn leadership_moves_when_asked_and_nothing_is_lost() {
     assert!(nodes[first].handle.transfer_leadership(LONG).await);
     assert_ne!(leader(&nodes).await, first);
     nodes[first].handle.submit(request(), "test", put_token("after"), LONG).await.expect("an answer");
-    assert_eq!(nodes[first].handle.state().tokens().count(), 2);
+    assert_eq!(nodes[first].handle.state().tokens().count(), 2, "broken promise P4");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -104,7 +104,7 @@ async fn without_a_quorum_commands_and_reads_say_so() {
     let refused = alone.submit(request(), "test", put_token("alone"), within).await.expect_err("no quorum");
     assert!(refused.is_definite(), "nobody takes a connection, so nothing was appended: {refused}");
     alone.barrier(within).await.expect_err("no quorum");
-    assert!(alone.state().token("alone").is_none());
+    assert!(alone.state().token("alone").is_none(), "broken promise P8");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,7 +119,7 @@ async fn a_whole_cluster_starts_again_with_what_it_had() {
     let nodes = bed.start_all().await;
     for node in &nodes {
         node.handle.barrier(LONG).await.expect("a read");
-        assert!(node.handle.state().token("kept").is_some());
+        assert!(node.handle.state().token("kept").is_some(), "broken promise P4");
         assert_eq!(node.handle.state().nodes().count(), 3);
     }
 }
@@ -146,5 +146,8 @@ async fn many_commands_of_all_nodes_are_each_applied_once() {
         assert_eq!(node.handle.state().tokens().count(), 600);
         hashes.push((node.handle.state().applied_index(), node.handle.state().hash()));
     }
-    assert!(hashes.iter().all(|(index, hash)| *index != hashes[0].0 || *hash == hashes[0].1), "one history");
+    assert!(
+        hashes.iter().all(|(index, hash)| *index != hashes[0].0 || *hash == hashes[0].1),
+        "broken promise P6: one history"
+    );
 }

@@ -14,7 +14,7 @@ async fn a_second_process_on_the_same_folder_is_refused() {
     let mut second = bed.config(1);
     second.listen = "127.0.0.1:0".parse().expect("an address");
     let refused = RaftNode::start(second).await.err().expect("it is refused");
-    assert!(matches!(refused, StartError::Folder(FolderError::Locked(_))), "{refused}");
+    assert!(matches!(refused, StartError::Folder(FolderError::Locked(_))), "broken promise: {refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,6 +97,6 @@ async fn a_store_that_was_set_back_is_refused_by_its_peers() {
     let why = tokio::time::timeout(LONG, refusal.wait_for(Option::is_some)).await.expect("in time");
     let why = why.expect("the node runs").clone().expect("a reason");
     assert!(why.contains("it was set back"), "{why}");
-    assert!(set_back.handle.state().token("later").is_none(), "it learned nothing");
+    assert!(set_back.handle.state().token("later").is_none(), "broken promise: it learned nothing");
     nodes[0].handle.submit(request(), "test", put_token("after"), LONG).await.expect("the others go on");
 }

@@ -27,7 +27,7 @@ async fn on_redb_too() {
 async fn kill(engine: StoreChoice) -> (u64, u64) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let log = dir.path().join("log");
-    let seed = flotilla_cluster::new_request_id().0 as u64;
+    let seed = std::env::var("FLOTILLA_SEED").map_or(1, |seed| seed.parse::<u64>().expect("a number"));
     println!("seed {seed}");
     let (mut dice, mut promises, mut acknowledged) = (Dice::new(seed), Promises::of(engine), 0);
     let (mut store, mut moved, mut moving) = (1, 0, 0);

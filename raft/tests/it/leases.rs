@@ -32,7 +32,7 @@ async fn the_lease_of_a_dead_node_expires_also_when_it_led() {
     let id = nodes[dead].handle.node();
     let lease = nodes[dead].handle.lease().expect("its lease");
     nodes[dead].kill();
-    assert!(lease.is_dead(), "a stopped node holds no lease");
+    assert!(lease.is_dead(), "broken promise P1: a stopped node holds no lease");
     let witness = &nodes[(dead + 1) % 3];
     until(witness, |state| state.node(id).is_some_and(|row| !row.alive)).await;
     assert!(!witness.handle.lease().expect("its lease").is_dead(), "the others keep theirs");
@@ -53,7 +53,7 @@ async fn a_registration_that_replaces_an_older_epoch_ends_nothing() {
     let late = register(2, 1, 1, Epoch(0));
     let answer = nodes[0].handle.submit(CommandId::Unnumbered, "test", late, LONG).await.expect("an answer");
     let overtaken = Refusal::RegistrationOvertaken { node: NodeId(2), replaces: Epoch(0), actual: lease.epoch() };
-    assert_eq!(answer.reply, Err(overtaken));
+    assert_eq!(answer.reply, Err(overtaken), "broken promise P1");
     assert!(!lease.is_dead());
 }
 
@@ -66,7 +66,7 @@ async fn a_node_whose_epoch_was_replaced_drops_its_lease_for_good_and_registers_
     let stolen = register(2, store, 1_000, lease.epoch());
     nodes[0].handle.submit(CommandId::Unnumbered, "test", stolen, LONG).await.expect("an answer").reply.expect("taken");
     until(&nodes[1], |state| !state.epoch_alive(NodeId(2), lease.epoch())).await;
-    assert!(lease.is_dead(), "dead before the index moved");
+    assert!(lease.is_dead(), "broken promise P1: dead before the index moved");
 }
 
 /// Its registration has no answer in time, is applied, and is seen in the state before the lease is there.
@@ -106,7 +106,7 @@ async fn the_cuts_of_all_nodes_up_to_an_index_are_confirmed_and_a_dead_node_is_n
     let dead = (first + 1) % 3;
     nodes[dead].kill();
     let missing = nodes[first].handle.cuts_effective(&all, index, Duration::from_secs(1)).await;
-    assert_eq!(missing, vec![nodes[dead].handle.node()]);
+    assert_eq!(missing, vec![nodes[dead].handle.node()], "broken promise P3");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -150,7 +150,7 @@ async fn a_cut_off_node_with_slow_clocks_has_ended_its_lease_before_fast_ones_en
     links.isolate(NodeId(1));
     assert!(!lease.is_dead(), "it knows of nothing yet");
     until(&nodes[1], |state| state.node(NodeId(1)).is_some_and(|row| !row.alive)).await;
-    assert!(lease.is_dead(), "its slots are free now: it must have ended by itself");
+    assert!(lease.is_dead(), "broken promise P1: its slots are free now: it must have ended by itself");
     links.heal();
     let new = nodes[0].handle.wait_for_lease(LONG).await.expect("a new lease");
     assert!(new.epoch() > lease.epoch());

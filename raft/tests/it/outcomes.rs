@@ -48,13 +48,13 @@ async fn an_entry_that_a_new_leader_overwrites_is_unknown_to_its_proposer_and_a_
     assert!(matches!(told, SubmitError::Unknown(_)), "the old leader cannot know: {told}");
     links.heal();
     handle.barrier(LONG).await.expect("it follows the new leader");
-    assert!(handle.state().token("lost").is_none(), "overwritten, and not done");
+    assert!(handle.state().token("lost").is_none(), "broken promise P4: overwritten, and not done");
     let third = 3 - old - new;
     let once = nodes[third].handle.submit(id, "test", put_token("lost"), LONG).await.expect("an answer");
     let again = handle.submit(id, "test", put_token("lost"), LONG).await.expect("an answer");
     assert_eq!(once.reply, Ok(flotilla_model::Done::Revision(once.index)));
-    assert_eq!(again.reply, once.reply, "the same answer through another node");
-    assert_eq!(handle.state().tokens().filter(|token| token.name == "lost").count(), 1);
+    assert_eq!(again.reply, once.reply, "broken promise P4: the same answer through another node");
+    assert_eq!(handle.state().tokens().filter(|token| token.name == "lost").count(), 1, "broken promise P4");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,10 +71,10 @@ async fn a_proposer_that_waits_through_the_change_of_leaders_is_answered_once_th
     links.heal();
     let submitted = waiting.await.expect("no panic").expect("an answer in the end");
     submitted.reply.expect("the token is taken");
-    assert!(handle.state().token("kept").is_some());
+    assert!(handle.state().token("kept").is_some(), "broken promise P4");
     for node in &nodes {
         node.handle.barrier(LONG).await.expect("a read");
-        assert_eq!(node.handle.state().tokens().count(), 2);
+        assert_eq!(node.handle.state().tokens().count(), 2, "broken promise P4");
     }
 }
 
@@ -93,7 +93,10 @@ async fn a_leader_cut_off_for_longer_than_its_lease_refuses_definitely_and_nothi
     handle.barrier(LONG).await.expect("it follows the new leader");
     nodes[(old + 1) % 3].handle.submit(request(), "test", put_token("behind"), LONG).await.expect("an answer");
     handle.barrier(LONG).await.expect("a read");
-    assert!(!definite || handle.state().token("never").is_none(), "said to be definite, and done all the same");
+    assert!(
+        !definite || handle.state().token("never").is_none(),
+        "broken promise P8: said to be definite, and done all the same"
+    );
     assert!(definite, "a leader that has heard of no quorum for so long appends nothing: {told}");
 }
 
@@ -136,7 +139,9 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
             nodes[other].handle.barrier(LONG).await.expect("a read");
             let done = nodes[other].handle.state().token(&name).is_some();
             match told {
-                Err(error) if error.is_definite() => assert!(!done, "round {round}: {error}, but it was done"),
+                Err(error) if error.is_definite() => {
+                    assert!(!done, "broken promise P8: round {round}: {error}, but it was done")
+                }
                 Err(_) if done => break 'caught (id, name),
                 _ => {}
             }
@@ -147,7 +152,11 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
     let (id, name) = told;
     let there = nodes[other].handle.state().token(&name).expect("it is there").revision;
     let again = nodes[other].handle.submit(id, "test", put_token(&name), LONG).await.expect("an answer");
-    assert_eq!(again.reply, Ok(flotilla_model::Done::Revision(there)), "the answer of the first time");
+    assert_eq!(
+        again.reply,
+        Ok(flotilla_model::Done::Revision(there)),
+        "broken promise P4: the answer of the first time"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,7 +54,10 @@ async fn a_removed_node_makes_no_second_cluster_beside_the_first() {
     nodes[1].handle.barrier(LONG).await.expect("the second node knows it, too");
     let why = refusal(recover_when_closed(&bed, 3).await);
     assert!(why.contains("node 1 is there") && why.contains("node 2 is there"), "{why}");
-    assert!(why.contains("node 3 was removed from the cluster") && why.contains("nothing was changed"), "{why}");
+    assert!(
+        why.contains("node 3 was removed from the cluster") && why.contains("nothing was changed"),
+        "broken promise: {why}"
+    );
     kill(&bed, &mut nodes, 1).await;
     kill(&bed, &mut nodes, 2).await;
     let recovered = recover_when_closed(&bed, 3).await.expect("nobody is there any more");

@@ -41,7 +41,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_snapshot_and_reconciles
         let recorder = Arc::new(Recorder::default());
         nodes[away].handle.set_agent(Arc::clone(&recorder) as _);
         nodes[away].handle.barrier(LONG).await.expect("it takes part again");
-        assert_eq!(nodes[away].handle.state().tokens().count(), round * 200);
+        assert_eq!(nodes[away].handle.state().tokens().count(), round * 200, "broken promise P4");
         let everything = recorder.everything.lock().expect("no panic").clone();
         if everything.last().is_some_and(|index| *index > left_at + 100) {
             put_tokens(&nodes[away], round * 200, round * 200 + 10).await;
@@ -90,7 +90,7 @@ async fn a_node_restarts_from_its_snapshot_and_the_log_behind_it() {
     assert_eq!(snapshots_of(&bed, 0).iter().filter(|name| name.ends_with(".fls")).count(), 1, "one snapshot is kept");
     let node = bed.start(1).await;
     node.handle.barrier(LONG).await.expect("a read");
-    assert_eq!(node.handle.state().tokens().count(), 120);
+    assert_eq!(node.handle.state().tokens().count(), 120, "broken promise P4");
     assert!(node.handle.state().applied_index() > index);
     assert_ne!(node.handle.state().hash(), [0; 32], "{hash:?}");
 }
@@ -163,7 +163,7 @@ async fn a_snapshot_that_comes_damaged_or_in_part_is_refused_and_the_next_one_ta
         put_tokens(&nodes[first], count, count + 100).await;
         count += 100;
         nodes[away].handle.barrier(LONG).await.expect("it takes part again");
-        assert_eq!(nodes[away].handle.state().tokens().count(), count);
+        assert_eq!(nodes[away].handle.state().tokens().count(), count, "broken promise P4");
     }
     panic!("twelve times away, and {} kinds of damage never sent", left.len());
 }
@@ -222,11 +222,11 @@ async fn a_node_that_is_killed_while_it_receives_or_installs_a_snapshot_starts_a
     nodes[away].kill();
     nodes[away] = bed.start(away as u64 + 1).await;
     nodes[away].handle.barrier(LONG).await.expect("it takes part again");
-    assert_eq!(nodes[away].handle.state().tokens().count(), count);
+    assert_eq!(nodes[away].handle.state().tokens().count(), count, "broken promise P4");
     assert_eq!(*nodes[away].handle.peer_refusal().borrow(), None);
     let (index, hash) = (nodes[away].handle.state().applied_index(), nodes[away].handle.state().hash());
     let leader = nodes[first].handle.state();
-    assert!(leader.applied_index() != index || leader.hash() == hash, "one state");
+    assert!(leader.applied_index() != index || leader.hash() == hash, "broken promise P6: one state");
     // One that the leader still sends is given up or taken; none stays.
     let left = || snapshots_of(&bed, away).into_iter().filter(|name| name.starts_with("receiving")).collect::<Vec<_>>();
     let until = tokio::time::Instant::now() + LONG;

@@ -56,7 +56,7 @@ async fn each_row_of_a_dirty_table_has_its_verdict_and_none_is_half_made() {
     assert_eq!(operator.get("events").await["events"], events["events"], "nothing has happened so far");
     operator.hears(0, "import apply old.plan --skip-refused", "350 users created").await;
     let users = operator.users().await;
-    assert_eq!(users.len(), 351);
+    assert_eq!(users.len(), 351, "broken promise: the import differs from its plan");
     for user in &users[1..] {
         let n: usize = user["username"].as_str().unwrap()[1..].parse().unwrap();
         let (quota, home) = match n % 20 {

@@ -28,8 +28,15 @@ async fn the_same_command_again_changes_what_changed_and_cuts_nobody_for_nothing
     operator.source_has("ann,#, bob,first-secret, cid,first-secret, dan,#, eve,#, fay,#,");
     sync("").await;
     let plan = operator.0.folder().join("old.plan");
-    assert!(!std::fs::read_to_string(&plan).unwrap().contains("first-secret"));
-    assert_eq!(plan.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    assert!(
+        !std::fs::read_to_string(&plan).unwrap().contains("first-secret"),
+        "broken promise: the plan holds a password"
+    );
+    assert_eq!(
+        plan.metadata().unwrap().permissions().mode() & 0o777,
+        0o600,
+        "broken promise: others can read the plan"
+    );
     let staying = [operator.login(2, "ann", PASSWORD).await, operator.login(3, "bob", "first-secret").await];
     let cid = operator.login(2, "cid", "first-secret").await;
     operator.until_upgraded("ann").await;
@@ -43,9 +50,9 @@ async fn the_same_command_again_changes_what_changed_and_cuts_nobody_for_nothing
     let plan = sync("").await;
     let verdicts = ["change", "conflict", "disable", "create"].map(|verdict| with_verdict(&plan, verdict).join(" "));
     assert_eq!(verdicts, ["ann bob cid", "dan demo eve", "fay", "gus"]);
-    assert!(cid.raw.stat("/").await.is_err(), "its password was taken away");
+    assert!(cid.raw.stat("/").await.is_err(), "broken promise P3: its password was taken away");
     operator.login(3, "cid", "second-secret").await.leave().await;
-    assert_eq!(operator.get("users/fay").await["status"], 0);
+    assert_eq!(operator.get("users/fay").await["status"], 0, "broken promise P3");
     assert_eq!(sync("").await["counts"]["unchanged"], 4);
     operator.hears(0, "import undo old", "5 users deleted or put back").await;
     assert_eq!(operator.settings().await, before);

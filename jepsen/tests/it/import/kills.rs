@@ -32,7 +32,11 @@ impl Operator {
     }
 
     async fn assert_nobody_is_seen(&self) {
-        assert_eq!(self.json("user list").await.as_array().unwrap().len(), 1);
+        assert_eq!(
+            self.json("user list").await.as_array().unwrap().len(),
+            1,
+            "broken promise: half an import is visible"
+        );
         self.run(3, "user show u0").await;
     }
 }

@@ -84,7 +84,10 @@ async fn the_tutorial_s_dump_loads_both_ways_and_nicola_logs_in() {
     let works = async |file: &str| {
         let session = operator.login(1, "nicola", bcrypt[2]).await;
         assert!(matches!(session.upload(file, 10, 10).await, Upload::Stored) && session.download(file).await.is_err());
-        assert!(Sftp::login_with(operator.0.sftp_port(1), "nicola", bcrypt[3]).await.unwrap().is_err());
+        assert!(
+            Sftp::login_with(operator.0.sftp_port(1), "nicola", bcrypt[3]).await.unwrap().is_err(),
+            "broken promise: a hash works as a password"
+        );
     };
     operator.write("backup.json", dump.to_string());
     operator.run(0, "import sftpgo backup.json --home /home=$FILES --apply").await;

@@ -48,18 +48,18 @@ async fn is_counted_exactly(lab: &Lab, share: &Share) {
         assert!(matches!(one.upload("/file", 3 * MIB, 32768).await, Upload::Stored));
         // Now all remember a large file.
         for session in &sessions {
-            assert_eq!(session.raw.stat("/file").await.unwrap().attrs.size, Some(3 * MIB));
+            assert_eq!(session.raw.stat("/file").await.unwrap().attrs.size, Some(3 * MIB), "broken promise P5");
         }
         used(lab, 3 * MIB).await;
         assert!(matches!(next.upload("/file", 1000, 1000).await, Upload::Stored));
-        assert_eq!(last.download("/file").await.unwrap().len(), 1000);
+        assert_eq!(last.download("/file").await.unwrap().len(), 1000, "broken promise P5");
         used(lab, 1000).await;
         last.raw.remove("/file").await.unwrap();
         used(lab, 0).await;
     }
     // Grown in place by one, removed by another.
     assert!(matches!(sessions[0].upload("/file", MIB, 32768).await, Upload::Stored));
-    assert_eq!(sessions[2].raw.stat("/file").await.unwrap().attrs.size, Some(MIB));
+    assert_eq!(sessions[2].raw.stat("/file").await.unwrap().attrs.size, Some(MIB), "broken promise P5");
     let grows = sessions[1].raw.open("/file", OpenFlags::WRITE, FileAttributes::empty()).await.unwrap().handle;
     for offset in (MIB..3 * MIB).step_by(32768) {
         sessions[1].raw.write(&grows, offset, pattern(offset, 32768)).await.unwrap();
@@ -70,9 +70,9 @@ async fn is_counted_exactly(lab: &Lab, share: &Share) {
     used(lab, 0).await;
 
     assert!(matches!(sessions[1].upload("/all", 4 * MIB, 32768).await, Upload::Stored));
-    assert!(matches!(sessions[2].upload("/more", 1, 1).await, Upload::Refused(_)));
+    assert!(matches!(sessions[2].upload("/more", 1, 1).await, Upload::Refused(_)), "broken promise P2");
     let stored = std::fs::read_dir(share.path(1).join("counted")).unwrap();
-    assert_eq!(stored.map(|file| file.unwrap().metadata().unwrap().len()).sum::<u64>(), 4 * MIB);
+    assert_eq!(stored.map(|file| file.unwrap().metadata().unwrap().len()).sum::<u64>(), 4 * MIB, "broken promise P2");
     let (is_done, told) = lab.cli(3, &["quota", "scan", "counted", "--wait"]).await.unwrap();
     assert!(is_done && told.contains(&format!("scanned: {} bytes in 1 files", 4 * MIB)), "{told}");
 }
@@ -83,13 +83,13 @@ async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     let session = Sftp::login(lab.sftp_port(1), "told").await.unwrap().expect("login");
     let disk = share.lines[0].disk();
     disk.fail_syncs(1);
-    assert!(matches!(session.upload("/file", 1000, 1000).await, Upload::Refused(_)));
-    assert!(session.raw.stat("/file").await.is_err(), "it got no name");
+    assert!(matches!(session.upload("/file", 1000, 1000).await, Upload::Refused(_)), "broken promise P5");
+    assert!(session.raw.stat("/file").await.is_err(), "broken promise P5: it got no name");
     assert!(matches!(session.upload("/file", 1000, 1000).await, Upload::Stored));
     let in_place = session.raw.open("/file", OpenFlags::WRITE, FileAttributes::empty()).await.unwrap().handle;
     session.raw.write(&in_place, 0, pattern(0, 1000)).await.unwrap();
     disk.fail_syncs(1);
-    assert!(session.raw.close(in_place).await.is_err());
+    assert!(session.raw.close(in_place).await.is_err(), "broken promise P5");
     assert_eq!(disk.fail_syncs(0), 0);
 }
 

@@ -10,15 +10,16 @@ by_putty() {
   exec psftp -batch -hostkey "$(cat fingerprint)" -i demo.ppk -P $((PORT + $1 - 1)) -b /dev/stdin demo@127.0.0.1 <<<"$2 source $3"
 }
 
-# interrupt [PID]: kills the clients at a random point, and before them this node.
+# interrupt SEED [PID]: kills the clients at a point that the seed chooses, and before them this node.
 interrupt() {
+  RANDOM=$1
   puttygen demo.key -o demo.ppk
   ssh-keyscan -t ed25519 -p "$PORT" 127.0.0.1 | ssh-keygen -lf - | cut -d' ' -f2 >fingerprint
   flotilla user update demo --upload-bandwidth 1000 --quota-size 100GB
   random $SIZE source
   for name in $NAMES; do "by_${name%.*}" 2 put "$name" & done
   soon staged $((6 * (2000000 + RANDOM * 40)))
-  kill -9 "$@" $(jobs -p) || true
+  kill -9 "${@:2}" $(jobs -p) || true
   wait
   says '^$' ls "$FILES/demo"
 }

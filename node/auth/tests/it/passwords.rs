@@ -157,15 +157,15 @@ async fn futures_join<F: Future<Output = Verdict>>(all: impl Iterator<Item = F>)
 async fn an_unknown_user_costs_about_what_a_wrong_password_costs() {
     let verifier = verifier(64);
     let hash = hash_password(b"secret").unwrap();
-    let mut known = Duration::ZERO;
-    let mut unknown = Duration::ZERO;
+    // A busy machine only adds time, so the fastest attempts show the work best.
+    let (mut known, mut unknown) = (Duration::MAX, Duration::MAX);
     for _ in 0..8 {
         let begun = Instant::now();
         verifier.verify("demo", 1, &hash, &"wrong".into()).await;
-        known += begun.elapsed();
+        known = known.min(begun.elapsed());
         let begun = Instant::now();
         verifier.refuse(None, &"wrong".into()).await;
-        unknown += begun.elapsed();
+        unknown = unknown.min(begun.elapsed());
     }
     let ratio = known.as_secs_f64() / unknown.as_secs_f64();
     assert!(

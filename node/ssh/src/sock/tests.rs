@@ -95,9 +95,8 @@ async fn after_a_shutdown_the_stream_is_dead_at_once_and_only_a_goodbye_waits_fo
     let (_connection, wire, mut sock, _client) = pair(PATIENCE, 1000).await;
     sock.shutdown().await.expect("it does not fail");
     timeout(PATIENCE, wire.dead()).await.expect("dead at the shutdown");
-    let start = Instant::now();
-    assert_eq!(sock.read(&mut [0; 8]).await.expect("an end"), 0);
-    assert!(start.elapsed() < Duration::from_secs(1));
+    let read = futures::FutureExt::now_or_never(sock.read(&mut [0; 8])).expect("it does not wait");
+    assert_eq!(read.expect("an end"), 0);
 
     let (_connection, wire, mut sock, mut client) = pair(PATIENCE, 1000).await;
     wire.say_goodbye();

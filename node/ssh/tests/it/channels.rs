@@ -83,7 +83,7 @@ async fn channels_of_one_connection_serve_side_by_side_and_take_a_slot_each() {
     }
     let mut fourth = client.channel_open_session().await.unwrap();
     fourth.request_subsystem(true, "sftp").await.unwrap();
-    assert!(!answer(&mut fourth).await);
+    assert!(!answer(&mut fourth).await, "broken promise P1");
     drop(sessions);
     let again = async {
         loop {
@@ -126,7 +126,7 @@ async fn refused_channels_make_room_for_others() {
     for _ in 0..12 {
         let mut further = client.channel_open_session().await.expect("one channel is open, ten may be");
         further.request_subsystem(true, "sftp").await.unwrap();
-        assert!(!answer(&mut further).await);
+        assert!(!answer(&mut further).await, "broken promise P1");
     }
     assert_eq!(first.canonicalize("x").await.unwrap(), "/x");
 }

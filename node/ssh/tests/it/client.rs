@@ -66,7 +66,7 @@ pub async fn connect_until(world: &World) -> (Handle<Trusting>, Farewell) {
 pub async fn refused_with(world: &World) -> String {
     let (mut handle, farewell) = connect_until(world).await;
     let answer = handle.authenticate_password(USER, PASSWORD).await;
-    assert!(!matches!(answer, Ok(AuthResult::Success)), "{answer:?}");
+    assert!(!matches!(answer, Ok(AuthResult::Success)), "broken promise: {answer:?}");
     farewell.text().await
 }
 

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_model::{Status, UserPatch};
 
@@ -22,13 +22,12 @@ async fn disabling_ends_an_idle_session_and_no_channel_opens_any_more() {
     let sftp = client::sftp(&client).await;
     sftp.create("before").await.unwrap();
     disable(&world);
-    let start = Instant::now();
-    assert!(client.channel_open_session().await.is_err());
-    assert!(start.elapsed() < Duration::from_secs(1));
+    assert!(client.channel_open_session().await.is_err(), "broken promise P3");
     // The client may wait for its own timeout here.
-    assert!(sftp.create("after").await.is_err());
-    assert!(!world.home("after").exists());
+    assert!(sftp.create("after").await.is_err(), "broken promise P3");
+    assert!(!world.home("after").exists(), "broken promise P3");
     eventually("the slot is back", || world.sessions() == 0).await;
+    assert_eq!(world.close_reasons(), ["the user was disabled"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,11 +43,10 @@ async fn disabling_ends_a_running_upload_and_nothing_of_it_is_visible() {
         .unwrap();
     eventually("the upload runs", || world.sessions() == 1 && staged(&world) > 8 << 20).await;
     disable(&world);
-    let start = Instant::now();
-    assert!(!openssh::ended(child).await.ok);
-    assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+    assert!(!openssh::ended(child).await.ok, "broken promise P3");
     eventually("the slot is back", || world.sessions() == 0).await;
-    assert!(!world.home("big").exists());
+    assert_eq!(world.close_reasons(), ["the user was disabled"]);
+    assert!(!world.home("big").exists(), "broken promise P5");
     assert_eq!(staged(&world), 0);
 }
 
@@ -151,6 +149,6 @@ async fn a_client_that_stopped_reading_gets_nothing_more_after_the_cut() {
     stalled.store(false, Ordering::SeqCst);
     let (bytes, reset) =
         tokio::task::spawn_blocking(move || counted.recv_timeout(Duration::from_secs(10)).unwrap()).await.unwrap();
-    assert!(reset, "the end must not look like a normal one");
-    assert!(bytes < 64 << 10, "{bytes} bytes came after the cut");
+    assert!(reset, "broken promise P3: the end must not look like a normal one");
+    assert!(bytes < 64 << 10, "broken promise P3: {bytes} bytes came after the cut");
 }

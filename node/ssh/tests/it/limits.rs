@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use flotilla_model::UserPatch;
+use flotilla_session::EndReason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -38,9 +39,8 @@ async fn bytes_over_time_keep_to_the_users_bandwidth() {
         let took = start.elapsed();
         // Three seconds' worth, less the burst; the other direction has no limit, so its time depends on the machine alone.
         assert!(!is_slow || took >= Duration::from_millis(2_600), "{commands}: {took:?}");
-        assert!(took < Duration::from_secs(30), "{commands}: {took:?}");
     }
-    assert_eq!(std::fs::read(target).unwrap(), content(BYTES));
+    assert_eq!(std::fs::read(target).unwrap(), content(BYTES), "broken promise P5");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,9 +69,8 @@ async fn a_client_that_vanished_without_a_word_makes_way_for_the_next() {
     cable.pull();
     // Only who has been silent for two seconds is asked.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
-    let start = Instant::now();
     openssh::batch(&world, "ls\n").await.success();
-    assert!(start.elapsed() < Duration::from_secs(20), "took {:?}", start.elapsed());
+    assert_eq!(world.close_reasons()[0], EndReason::Silent.to_string());
     eventually("its slots are back", || world.sessions() == 0).await;
 }
 

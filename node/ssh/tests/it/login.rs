@@ -1,6 +1,6 @@
 //! Logins, refused and not.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::UserPatch;
@@ -17,7 +17,7 @@ async fn a_password_opens_a_session_that_lists_and_downloads() {
     let target = world.scratch("got");
     let said = openssh::batch(&world, &format!("ls -l\nget hello.txt {}\n", target.display())).await.success();
     assert!(said.out.contains("hello.txt"), "{}", said.out);
-    assert_eq!(std::fs::read(target).unwrap(), b"hello");
+    assert_eq!(std::fs::read(target).unwrap(), b"hello", "broken promise P5");
     eventually("the slot is back", || world.sessions() == 0).await;
 }
 
@@ -67,7 +67,7 @@ async fn wrong_passwords_and_unknown_users_are_denied_alike_and_six_are_enough()
     let mut unknown = client::connect(&world).await;
     for _ in 0..6 {
         let answer = unknown.authenticate_password("nobody", PASSWORD).await.unwrap();
-        let AuthResult::Failure { remaining_methods, .. } = answer else { panic!("nobody was let in") };
+        let AuthResult::Failure { remaining_methods, .. } = answer else { panic!("broken promise: nobody was let in") };
         assert!(remaining_methods.contains(&russh::MethodKind::Password));
     }
     assert!(unknown.authenticate_password("nobody", PASSWORD).await.is_err(), "the seventh is not answered");
@@ -78,7 +78,10 @@ async fn the_user_name_stands_with_the_first_attempt() {
     let world = World::build().await;
     let mut client = client::connect(&world).await;
     client.authenticate_password("somebody", PASSWORD).await.unwrap();
-    assert!(!matches!(client.authenticate_password(USER, PASSWORD).await, Ok(AuthResult::Success)));
+    assert!(
+        !matches!(client.authenticate_password(USER, PASSWORD).await, Ok(AuthResult::Success)),
+        "broken promise: the user name changed"
+    );
     eventually("the connection is closed", || world.handle.connections() == 0).await;
     assert_eq!(world.sessions(), 0);
 }
@@ -90,14 +93,13 @@ async fn the_second_session_is_refused_with_the_reason_and_a_close_frees_the_slo
     let first = client::logged_in(&world).await;
     let sftp = client::sftp(&first).await;
     let said = openssh::batch(&world, "pwd\n").await;
-    assert!(!said.ok);
+    assert!(!said.ok, "broken promise P1");
     assert!(said.err.contains("1 of 1 sessions") && said.err.contains("127.0.0.1"), "{}", said.err);
     assert!(!said.err.contains("Permission denied"), "{}", said.err);
     drop(sftp);
     drop(first);
-    let start = Instant::now();
     openssh::batch(&world, "pwd\n").await.success();
-    assert!(start.elapsed() < Duration::from_secs(2), "took {:?}", start.elapsed());
+    assert_eq!(world.close_reasons()[0], "connection closed", "no probe had to free the slot");
 }
 
 #[tokio::test]
@@ -105,7 +107,7 @@ async fn a_node_without_a_lease_says_why_and_never_denied() {
     let world = World::build().await;
     world.cluster.lease().unwrap().kill();
     let said = openssh::batch(&world, "pwd\n").await;
-    assert!(!said.ok);
+    assert!(!said.ok, "broken promise P8");
     assert!(said.err.contains("no quorum") && !said.err.contains("Permission denied"), "{}", said.err);
     let said = client::refused_with(&world).await;
     assert!(said.contains("no quorum"), "{said}");
@@ -156,7 +158,7 @@ async fn a_drain_lets_a_transfer_end_and_does_not_wait_for_who_transfers_nothing
     // An open file is a transfer, whatever its client's pace.
     file.write_all(b"after").await.unwrap();
     file.shutdown().await.unwrap();
-    assert_eq!(std::fs::read(world.home("slow.bin")).unwrap(), b"before after");
+    assert_eq!(std::fs::read(world.home("slow.bin")).unwrap(), b"before after", "broken promise P5");
     tokio::time::timeout(Duration::from_secs(30), &mut world.running).await.expect("then it ends, too").unwrap();
     drop((connected, idle, busy));
 }
@@ -169,6 +171,6 @@ async fn a_transfer_that_does_not_end_is_cut_when_the_drains_time_is_over() {
     let file = sftp.create("endless.bin").await.unwrap();
     world.drain.cancel();
     tokio::time::timeout(Duration::from_secs(30), &mut world.running).await.expect("the drain ends").unwrap();
-    assert!(!world.home("endless.bin").exists(), "nothing half done is visible");
+    assert!(!world.home("endless.bin").exists(), "broken promise P5: nothing half done is visible");
     drop(file);
 }

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::Cluster;
 use flotilla_model::UserPatch;
-use flotilla_model::event::Fact;
 use flotilla_ssh::Limits;
 use tokio::net::TcpStream;
 
@@ -36,16 +34,6 @@ async fn a_program_that_reads_nothing_keeps_its_session_for_as_long_as_it_rests(
     sftp.create("still-here").await.unwrap();
 }
 
-/// Why sessions ended, in their order.
-fn reasons(world: &World) -> Vec<String> {
-    let state = world.cluster.state();
-    let closed = state.events_after(0).unwrap().filter_map(|event| match &event.fact {
-        Fact::SessionClosed { reason, .. } => Some(reason.clone()),
-        _ => None,
-    });
-    closed.collect()
-}
-
 #[tokio::test]
 async fn a_client_whose_machine_is_gone_is_found_though_nobody_asks() {
     let world = World::with(|config| hasty(&mut config.limits)).await;
@@ -57,7 +45,7 @@ async fn a_client_whose_machine_is_gone_is_found_though_nobody_asks() {
     cable.pull();
     eventually("its session is over", || world.sessions() == 0).await;
     assert!(start.elapsed() >= Duration::from_millis(900), "{:?}", start.elapsed());
-    assert_eq!(reasons(&world), ["the client's machine does not answer any more"]);
+    assert_eq!(world.close_reasons(), ["the client's machine does not answer any more"]);
 }
 
 #[tokio::test]
@@ -79,7 +67,7 @@ async fn a_session_that_asks_for_nothing_ends_with_the_reason_and_one_that_does_
     // Its answers to our keepalives are no use of the session.
     assert_eq!(farewell.text().await, "idle for too long");
     eventually("its slot is back", || world.sessions() == 0).await;
-    assert_eq!(reasons(&world), ["idle for too long"]);
+    assert_eq!(world.close_reasons(), ["idle for too long"]);
 }
 
 #[tokio::test]

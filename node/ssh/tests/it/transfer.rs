@@ -13,8 +13,8 @@ async fn round_trip(extra: &[&str]) {
     std::fs::write(&source, &*CONTENT).unwrap();
     let commands = format!("put {} file\nget file {}\n", source.display(), target.display());
     openssh::run(openssh::sftp(&world, PASSWORD, extra), &commands).await.success();
-    assert!(std::fs::read(world.home("file")).unwrap() == *CONTENT, "stored bytes differ");
-    assert!(std::fs::read(target).unwrap() == *CONTENT, "downloaded bytes differ");
+    assert!(std::fs::read(world.home("file")).unwrap() == *CONTENT, "broken promise P5: stored bytes differ");
+    assert!(std::fs::read(target).unwrap() == *CONTENT, "broken promise P5: downloaded bytes differ");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::*;
+use flotilla_model::event::Fact;
 use flotilla_model::{UserPatch, UserSpec};
 use flotilla_session::{Core, CoreConfig};
 use flotilla_ssh::*;
@@ -104,6 +105,16 @@ impl World {
     /// Live sessions of the user in the log's state.
     pub fn sessions(&self) -> usize {
         self.cluster.state().user_sessions(&name(USER)).count()
+    }
+
+    /// Returns why each session ended, in the log's order.
+    pub fn close_reasons(&self) -> Vec<String> {
+        let state = self.cluster.state();
+        let closed = state.events_after(0).unwrap().filter_map(|event| match &event.fact {
+            Fact::SessionClosed { reason, .. } => Some(reason.clone()),
+            _ => None,
+        });
+        closed.collect()
     }
 }
 
