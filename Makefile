@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-needs test-programs deploy-check test-boot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -29,21 +29,28 @@ fix:             ## what verify would complain about, as far as tools can mend i
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, lftp, PuTTY, curl, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv
+test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, lftp, PuTTY, curl, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
 	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo apt-get install -y -qq "$${need[@]}" >/dev/null; \
 	else echo "what the tests need is here"; fi
+	@.ci/nextest --version >/dev/null
 
-# Most tests wait for processes: twice as many at once as there are processors.
-LANE = RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$((2 * $$(nproc)))} $(CARGO) test --workspace --locked --quiet --no-fail-fast \
-  --config "target.'cfg(unix)'.runner = ['$(CURDIR)/.ci/lane', '$(1)']"
-test: test-needs ## all tests, against real OpenSSH clients and real processes
+# The models only compute, so they take the processor time that the other tests leave while they wait.
+NEXTEST = .ci/nextest run --workspace --locked --cargo-quiet
+test: test-needs test-programs ## the Rust tests, with real clients and real processes; ends with the list of flaky tests
 	deploy/check.sh gate
-	$(CARGO) test --workspace --locked --quiet --no-run
-	@$(call LANE,models) & $(call LANE,others); others=$$?; wait $$! && exit $$others
+	said=$$($(CARGO) test --workspace --locked --quiet --doc) || { echo "$$said"; exit 1; }
+	@rm -rf target/test-reports
+	@nice -n 19 $(NEXTEST) --profile models --show-progress none & $(NEXTEST) --profile others; others=$$?; \
+	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
+
+TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)
+ROUNDS ?= 1
+shake: test-needs test-programs ## tests with random delays in their threads, to find races: TESTS='test(slots::)' ROUNDS=n
+	jepsen/scripts/shake.sh $(TARGET) $(NEXTEST) --retries 0 --stress-count $(ROUNDS) --filterset '$(TESTS)'
 
 deploy-check:    ## everything under deploy/, by the tools that are installed (deploy/check.sh install)
 	deploy/check.sh
@@ -53,7 +60,7 @@ test-programs:
 
 test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
 	deploy/boot.sh install
-	deploy/boot.sh $(TARGET)/debug/flotilla
+	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
@@ -102,18 +109,19 @@ jepsen:          ## one fault run: W=workloads F=faults N=nodes S=seconds OUT=fo
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(S) -o $(OUT) $(ARGS)
 
-# With the features of `make test`, which has built it all. A run in which too little happened to judge by (2) is followed by another one.
-SMOKE = $(TARGET)/debug/flotilla-jepsen run -w w1,w2,w4,w6 -f kill,pause,pause-holder,pause-holder,partition,fast-restart -s 90
-jepsen-smoke:    ## a fault run of some two minutes, the last part of .ci/run: three nodes, kill, pause, partition, fast restart
-	$(CARGO) test --workspace --locked --quiet --no-run
-	$(SMOKE) -o $(OUT) $(ARGS) || { [ $$? = 2 ] && $(SMOKE) -o $(OUT)/again $(ARGS); }
+# With the features of `make test`, which has built it all. Only a run that decided nothing gets a second one.
+jepsen-smoke: test-programs ## a fault run of some two minutes, the last part of .ci/run: three nodes, kill, pause, partition, fast restart
+	.ci/twice jepsen-smoke jepsen/scripts/smoke.sh $(TARGET)/debug/flotilla-jepsen $(OUT) --seed $(SEED) $(ARGS)
 
-# Before a release, or when sessions, quotas, storage or consensus have changed.
+# Before a release, or when sessions, quotas, storage or consensus have changed. The gate has fixed seeds; this tries new ones.
 LONG ?= 600
-test-long:       ## the stores' faults; then the simulation, and a run with all workloads and faults: LONG seconds each
-	$(MAKE) test-stores ARGS="-m long"
-	$(SIM) soak $(LONG) $(SEED)
-	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) -o $(OUT) $(ARGS)
+NEW_SEED := $(shell date +%s)
+test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, the stores' faults, then the simulation and a run with all faults for LONG seconds each
+	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
+	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::book::skew)::/)'
+	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores ARGS="-m long"
+	$(SIM) soak $(LONG) $(NEW_SEED)
+	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 
 soak:            ## HOURS=n: run after run on five nodes, all faults, all workloads
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
@@ -134,7 +142,7 @@ SIM = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked -
 sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed until one fails
 	$(SIM) soak $(SECONDS) $(SEED)
 
-sim-gate:        ## the simulation's share of .ci/run: same seed, same trace; then seeds for twelve minutes of processor time
+sim-gate:        ## the simulation's share of .ci/run: same seed, same trace; then 300 fixed seeds
 	$(SIM) gate
 
 sim-replay:      ## SEED=n: one run with its trace

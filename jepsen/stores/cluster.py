@@ -130,8 +130,8 @@ class User:
     def __init__(self, cluster, store, settings={}, place=None, direct=False, encrypted=False, **fields):
         self.cluster, self.clients = cluster, []
         record = cluster.record(**self.live_on(store, settings, place, direct, encrypted), **fields)
-        self.name, made = record["username"], cluster.rest("POST", "users", record)
-        assert made.ok, made.text
+        self.name = record["username"]
+        ok(cluster.rest("POST", "users", record))
 
     def live_on(self, store, settings={}, place=None, direct=False, encrypted=False):
         """The fields that name a new home. From now on that is where its files are looked for."""

@@ -1,6 +1,9 @@
 """Servers start when a test first needs them."""
 import contextlib
+import os
+import random
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -8,9 +11,23 @@ pytest.register_assert_rewrite("cluster")
 import servers
 from cluster import Cluster, User
 
+REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).parents[2] / "target/test-reports"))
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "long: a fault run, which `make test-long` has in the gate's place")
+
+def pytest_terminal_summary(terminalreporter):
+    """Records the tests that passed only on their second run, for .ci/flaky."""
+    stats = terminalreporter.stats
+    failed = {report.nodeid for report in stats.get("failed", []) + stats.get("error", [])}
+    for report in stats.get("rerun", []):
+        if report.nodeid not in failed:
+            REPORTS.mkdir(parents=True, exist_ok=True)
+            (REPORTS / f"stores {report.nodeid.replace('/', '-')}.flaky").write_text(report.longreprtext)
+            terminalreporter.line(f"FLAKY {report.nodeid}")
+
+
+@pytest.fixture(autouse=True)
+def seeded():
+    random.seed(os.environ.get("FLOTILLA_SEED", "1"))
 
 
 def shared(kind):

@@ -34,9 +34,14 @@ def soon(check, seconds=90):
         time.sleep(0.1)
 
 
+class CommandFailed(Exception):
+    pass
+
+
 def run(*line, **options):
     done = subprocess.run([str(word) for word in line], capture_output=True, text=True, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
+    if done.returncode != 0:
+        raise CommandFailed(done.stdout + done.stderr)
     return done.stdout
 
 

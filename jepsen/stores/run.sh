@@ -16,7 +16,7 @@ if ! command -v weed >/dev/null || ! command -v rclone >/dev/null; then
   command -v micromamba >/dev/null || { echo "put SeaweedFS's weed and rclone on the PATH, or install micromamba" >&2; exit 1; }
   micromamba create --quiet --yes --prefix "$TOOLS/weed" --channel conda-forge seaweedfs=4.18 rclone
 fi
-venv stores pytest pytest-timeout paramiko==5.1.0 boto3 requests
+venv stores pytest pytest-timeout pytest-rerunfailures paramiko==5.1.0 boto3 requests
 venv swift swift==2.38.3 PyECLib==1.8.0
 venv allmydata tahoe-lafs==1.20.0
 [ -z "${KEYSTONE:-}" ] || venv keystone keystone==30.0.0 swift==2.38.3 PyECLib==1.8.0

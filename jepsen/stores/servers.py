@@ -14,7 +14,8 @@ def plain(secret):
 
 
 def ok(answer):
-    assert answer.ok, f"{answer.status_code} for {answer.url}: {answer.text[:500]}"
+    if not answer.ok:
+        raise requests.HTTPError(f"{answer.status_code} for {answer.url}: {answer.text[:500]}")
     return answer
 
 

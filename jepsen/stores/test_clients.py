@@ -1,5 +1,6 @@
 """OpenSSH, lftp and rclone as people use them."""
 import os
+import subprocess
 
 import pytest
 
@@ -35,7 +36,7 @@ def test_each_client_sends_a_tree_and_fetches_it(name, encrypted, request, user_
     for way in [("tree", remote(user) + "rclone"), (remote(user) + "rclone", "rclone")]:
         run("rclone", "copy", "--retries=1", *way)
     for copy in ["openssh", "scp", "lftp", "rclone"]:
-        run("diff", "-r", "tree", copy)
+        assert subprocess.run(["diff", "-r", "tree", copy]).returncode == 0
         run("rclone", "purge", "--retries=1", remote(user) + copy)
     user.assert_holds({})
 

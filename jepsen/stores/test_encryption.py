@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from cluster import MIB, PASSPHRASE, PROGRAM, User
-from processes import run, soon
+from processes import CommandFailed, run, soon
 from servers import ok, plain
 
 TEXT = b"what a partner sends " * 10_000
@@ -86,7 +86,7 @@ def test_a_node_with_another_passphrase_or_none_refuses_the_storage(cluster_with
     cluster.restart(0)
     vault.passphrase_file.write_text("short")
     check = (PROGRAM, "config", "check", "--config", cluster.folder / "node1/flotilla.toml")
-    pytest.raises(AssertionError, run, *check).match(r"storage\[1\].passphrase_file.*16 characters")
+    pytest.raises(CommandFailed, run, *check).match(r"storage\[1\].passphrase_file.*16 characters")
 
 
 def test_a_users_passphrase_is_sealed_and_stays_with_its_place(s3, cluster):

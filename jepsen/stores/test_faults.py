@@ -160,6 +160,7 @@ def kill_and_start(s3, proxy):
     s3.await_writes()
 
 
+@pytest.mark.flaky(reruns=0)
 def test_the_fault_suites_uploads_are_valid_over_such_a_store_while_nodes_die(s3, tmp_path, aside):
     proxy, place = Proxy(s3.url), s3.place()
     proxy.usual = unreliably

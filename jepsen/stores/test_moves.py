@@ -10,7 +10,7 @@ import paramiko
 import pytest
 
 from cluster import MIB, STORES, User
-from processes import soon
+from processes import CommandFailed, soon
 from proxy import Hold, answer
 from servers import ok
 
@@ -164,7 +164,7 @@ def test_it_is_throttled_paused_and_taken_up_by_another_node_without_beginning_a
     move.cli("pause")
     move.until(lambda shown: shown["node"] == 0)
     first = puts(user.proxy)
-    pytest.raises(AssertionError, move.end).match("is paused")
+    pytest.raises(CommandFailed, move.end).match("is paused")
     assert puts(user.proxy) == first and user.client().read("f00") == FLAT["f00"]
     user.leave()
     move.cli("resume", "--bandwidth", "100")
@@ -204,7 +204,7 @@ def test_the_lock_says_why_and_a_cancel_ends_it(s3, cluster_with):
     move = Move(user, cluster.vault)
     move.until(lambda shown: shown["stage"] == "switching" and "late requests" in shown["waits_for"])
     pytest.raises((OSError, EOFError, paramiko.SSHException), user.clients[0].listdir)
-    pytest.raises(AssertionError, cluster.sftp, user.name, "ls").match("being moved to another storage")
+    pytest.raises(CommandFailed, cluster.sftp, user.name, "ls").match("being moved to another storage")
     move.cli("cancel")
     assert user.client().read("large") == TREE["large"]
     move.assert_cancelled()
@@ -235,7 +235,7 @@ def test_what_the_new_home_cannot_take_pauses_the_move(cluster, s3, user_on):
     sftp.symlink("large", "link")
     sftp.write("a/back\\slash", b"x")
     move = Move(user, s3)
-    pytest.raises(AssertionError, move.end).match(r"has paused.*/link: .*symlinks \(and 1 more\)")
+    pytest.raises(CommandFailed, move.end).match(r"has paused.*/link: .*symlinks \(and 1 more\)")
     for name in ["link", "a/back\\slash"]:
         sftp.remove(name)
     assert json.loads(move.cli("resume", "--wait"))["stage"] == "done"
@@ -249,7 +249,7 @@ def test_the_old_home_under_another_name_is_found_out_and_nothing_is_removed(s3,
     above = s3.place()
     user = filled(user_on(s3, place=above + "/home"), tree)
     move = Move(user, s3, {"place": above if below is None else user.place + below})
-    pytest.raises(AssertionError, move.end).match(why)
+    pytest.raises(CommandFailed, move.end).match(why)
     move.cli("cancel", "--wait")
     vars(user).update(move.before)
     assert s3.sizes(above) == {"home/" + name: len(data) for name, data in tree.items()}

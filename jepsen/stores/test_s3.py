@@ -8,6 +8,7 @@ import botocore.credentials
 import pytest
 
 from cluster import MIB, NO_CLOUD, User
+from processes import CommandFailed
 from proxy import Proxy, answer
 from servers import plain
 
@@ -107,7 +108,7 @@ def test_a_bucket_is_reached_by_its_own_name_over_tls_and_only_with_a_trusted_ce
     with_hosts = ("unshare", "--map-root-user", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "-")
     user = User(cluster, s3, {"endpoint": f"https://s3.test:{s3.ports['s3.port.https']}"})
     cluster.restart(0, *with_hosts)
-    pytest.raises(AssertionError, cluster.sftp, user.name, f"put {hosts} f")
+    pytest.raises(CommandFailed, cluster.sftp, user.name, f"put {hosts} f")
     assert b"invalid peer certificate" in cluster.all_written()
     cluster.restart(0, *with_hosts, "env", f"SSL_CERT_FILE={s3.certificate}")
     user.client().write("f", data := os.urandom(9 * MIB))

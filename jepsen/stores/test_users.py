@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from cluster import PROGRAM, User
-from processes import run
+from processes import CommandFailed, run
 from servers import ok, plain
 
 
@@ -86,7 +86,7 @@ def test_a_mistake_in_a_record_is_named(s3, cluster, key, value):
 
 
 def assert_login_says(user, why):
-    pytest.raises(AssertionError, user.cluster.sftp, user.name, "ls").match(why)
+    pytest.raises(CommandFailed, user.cluster.sftp, user.name, "ls").match(why)
 
 
 def test_a_login_says_what_is_wrong_with_its_store(s3, swift, swift_as_s3, cluster_with):
@@ -118,4 +118,4 @@ def test_configured_stores_serve_homes_where_users_own_may_not_reach(s3, swift, 
     check = (PROGRAM, "config", "check", "--config", cluster.folder / "node1/flotilla.toml")
     run(*check)
     (tmp_path / "tahoe").write_text("no capability")
-    pytest.raises(AssertionError, run, *check).match(r"storage\[2\].tahoe.root_cap")
+    pytest.raises(CommandFailed, run, *check).match(r"storage\[2\].tahoe.root_cap")

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod dependencies;
+mod gate;
 mod log_lines;
 mod metrics;
 mod pages;

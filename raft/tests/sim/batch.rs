@@ -123,6 +123,8 @@ pub enum Bound {
     Clock(Duration),
     /// The time of the processor, so that a busy machine finds as much.
     Processor(Duration),
+    /// Exactly this many seeds.
+    Seeds(u64),
 }
 
 /// Seeds to run, beginning with the first.
@@ -140,13 +142,18 @@ impl Batch<'_> {
         let began = Instant::now();
         let (next, failed) = (AtomicU64::new(self.first), AtomicBool::new(false));
         let done = Mutex::new((Sum::default(), None::<Outcome>));
-        let goes_on = || match self.bound {
-            Bound::Clock(within) => began.elapsed() < within,
-            Bound::Processor(within) => done.lock().expect("a batch").0.processor() < within,
+        let next_seed = || {
+            let seed = next.fetch_add(1, Ordering::Relaxed);
+            let is_within_bound = match self.bound {
+                Bound::Clock(within) => began.elapsed() < within,
+                Bound::Processor(within) => done.lock().expect("a batch").0.processor() < within,
+                Bound::Seeds(count) => seed - self.first < count,
+            };
+            (is_within_bound && !failed.load(Ordering::Relaxed)).then_some(seed)
         };
         let one_after_the_other = || {
-            while !failed.load(Ordering::Relaxed) && goes_on() {
-                let outcome = apart(next.fetch_add(1, Ordering::Relaxed), self.bug);
+            while let Some(seed) = next_seed() {
+                let outcome = apart(seed, self.bug);
                 let (sum, first) = &mut *done.lock().expect("a batch");
                 sum.add(&outcome);
                 if outcome.violation.is_some() {

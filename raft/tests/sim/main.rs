@@ -24,6 +24,9 @@ use run::{Options, Outcome};
 
 const USAGE: &str = "sim gate [FIRST_SEED] | soak SECONDS [FIRST_SEED] | replay SEED | hunt BUG SEED SECONDS | score [SECONDS] [BUG...]";
 
+/// The number of seeds in the gate. It is fixed, so a fast machine runs no seed that a slow one has not run.
+const GATE_SEEDS: u64 = 300;
+
 fn main() -> ExitCode {
     run::catch_panics();
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -65,7 +68,7 @@ fn report(failed: Option<Outcome>, sum: &Sum, took: Duration) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The gate's share: some seeds twice, then seeds for twelve minutes of processor time, however busy the machine is.
+/// Runs the gate's share: three seeds twice, to compare their traces, and then [`GATE_SEEDS`] seeds.
 fn gate(first: u64) -> ExitCode {
     for seed in first..first + 3 {
         let [one, two] = [0, 1].map(|_| replayed(seed));
@@ -84,7 +87,7 @@ fn gate(first: u64) -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    soak_until(Bound::Processor(Duration::from_secs(720)), first)
+    soak_until(Bound::Seeds(GATE_SEEDS), first)
 }
 
 /// The trace in a process of its own, as `make sim-replay` prints it. An error is the last thing that the process said.
