@@ -12,14 +12,15 @@
 #include <unistd.h>
 
 /* One call in this many is delayed. */
-#define ONE_IN 2000
-#define MAX_DELAY_NS 8000000
-/* After a delay, a thread is left alone for this many times as long. So a busy thread loses a quarter of its time. */
-#define REST_FACTOR 3
+#define ONE_IN 250
+#define MAX_DELAY_NS 4000000
+/* A busy thread loses at most half of its time. A thread that was idle can save up this much for a burst of delays. */
+#define BURST_NS 200000000
 
 #define PER_THREAD static __thread __attribute__((tls_model("initial-exec")))
 PER_THREAD uint64_t random_state;
-PER_THREAD uint64_t rest_until_ns;
+/* Each delay moves this time on by twice its length. The thread is not delayed while the time is in the future. */
+PER_THREAD uint64_t next_delay_ns;
 static int is_active;
 
 __attribute__((constructor)) static void start(void) {
@@ -45,11 +46,12 @@ static uint64_t next_random(void) {
 }
 
 static void delay(void) {
-    if (now_ns() < rest_until_ns) return;
+    uint64_t now = now_ns(), length = next_random() % MAX_DELAY_NS;
+    if (now < next_delay_ns) return;
+    if (next_delay_ns < now - BURST_NS) next_delay_ns = now - BURST_NS;
+    next_delay_ns += 2 * length;
     int saved_errno = errno;
-    struct timespec length = {.tv_nsec = (long)(next_random() % MAX_DELAY_NS)};
-    syscall(SYS_nanosleep, &length, NULL);
-    rest_until_ns = now_ns() + REST_FACTOR * (uint64_t)length.tv_nsec;
+    syscall(SYS_nanosleep, &(struct timespec){.tv_nsec = (long)length}, NULL);
     errno = saved_errno;
 }
 
