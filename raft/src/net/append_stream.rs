@@ -52,7 +52,7 @@ pub async fn open(
 ) -> Result<BoxStream<'static, Answer>, RPCError<TypeConfig>> {
     // Ended, the engine looks for what it has to do now.
     let us = Arc::clone(&peers);
-    let mut requests = requests.take_while(move |request| std::future::ready(!us.us().log.lacks_entries_for(request)));
+    let mut requests = requests.take_while(move |request| std::future::ready(us.us().log.may_send(request)));
     let Some(first) = requests.next().await else { return Ok(Box::pin(futures::stream::empty())) };
     let requests = futures::stream::once(std::future::ready(first)).chain(requests);
     let sent = InFlight::default();

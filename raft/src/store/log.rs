@@ -221,12 +221,17 @@ impl Drop for Closer {
 pub struct Shown(Weak<Inner>);
 
 impl Shown {
-    /// Whether a request brings nothing because what its follower lacks is purged: it needs a snapshot.
-    pub fn lacks_entries_for(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    /// Returns whether an append stream may send this request. Otherwise the stream ends, in two cases:
+    /// - The follower's next entry is purged, so it needs a snapshot.
+    /// - This node has voted in a later term. openraft 0.10.0-alpha.37 reads the commit after it has checked its
+    ///   leadership (upstream #2245), so the request may pair old entries with a later term's commit. The engine saves
+    ///   that term's vote before it publishes the commit, and this check runs after the commit was read.
+    pub fn may_send(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
+        let known = inner.known.lock().expect("no panic while the log's bookkeeping is locked");
         let next = request.prev_log_id.map_or(0, |id| id.index + 1);
-        let purged = || inner.known.lock().expect("no panic while the log's bookkeeping is locked").is_purged(next);
-        request.entries.is_empty() && purged()
+        let needs_snapshot = request.entries.is_empty() && known.is_purged(next);
+        !needs_snapshot && known.vote.is_none_or(|vote| vote.leader_id.term <= request.vote.leader_id.term)
     }
 
     /// The term of the vote and the index of the last entry; `None` when the store is gone.

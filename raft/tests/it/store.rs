@@ -344,3 +344,18 @@ async fn redb_keeps_truncations_and_purges_and_notices_damage() {
     let noticed = error.contains("corrupted") || error.contains("entry 17 does not match its checksum");
     assert!(noticed && error.contains(log.to_str().expect("a path that is text")), "{error}");
 }
+
+#[tokio::test]
+async fn an_append_of_an_earlier_term_is_not_sent_with_a_later_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = filled(dir.path()).await;
+    let append = |commit| openraft::raft::AppendEntriesRequest {
+        vote: Vote::new_committed(3, 1),
+        prev_log_id: Some(log_id(39)),
+        entries: vec![entry(40, 1)],
+        leader_commit: Some(commit),
+    };
+    assert!(store.shown().may_send(&append(log_id(39))));
+    store.save_vote(&Vote::new(5, 1)).await.unwrap();
+    assert!(!store.shown().may_send(&append(log_id_of(5, 41))));
+}

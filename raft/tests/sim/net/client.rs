@@ -99,7 +99,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         let (net, from, to) = (self.net.clone(), self.from, self.to);
         let log = self.log.clone();
-        let input = input.take_while(move |request| std::future::ready(!log.lacks_entries_for(request)));
+        let input = input.take_while(move |request| std::future::ready(log.may_send(request)));
         Box::pin(async move { Ok(super::stream::open(net, from, to, input, CALL).await) })
     }
 
