@@ -68,6 +68,11 @@ impl Scp<'_> {
         }
     }
 
+    /// Returns whether the client confirms a file after its last byte. libssh2 ends the stream instead of sending a 0.
+    async fn is_file_confirmed(&mut self) -> io::Result<bool> {
+        Ok(self.streams.input.fill_buf().await?.is_empty() || self.is_acknowledged().await?)
+    }
+
     async fn answer(&mut self, path: &[u8], outcome: Result<(), Failure>) -> io::Result<()> {
         match outcome {
             Ok(()) => self.streams.output.write_u8(0).await,

@@ -103,7 +103,7 @@ impl Scp<'_> {
             }
             offset += length;
         }
-        if self.is_acknowledged().await? {
+        if self.is_file_confirmed().await? {
             return Ok(written);
         }
         // A client that cannot read its file sends filler, which nobody may resume behind.

@@ -111,7 +111,7 @@ impl Scp<'_> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         self.answer(path, Ok(())).await?;
-        self.is_acknowledged().await
+        self.is_file_confirmed().await
     }
 
     async fn announce(&mut self, kind: char, found: &FileStat, name: &[u8]) -> io::Result<bool> {
