@@ -69,8 +69,10 @@ fn extended<'a>(from: &mut Cursor<'a>) -> Result<Extended<'a>, &'static str> {
             to: from.string()?,
             at: from.u64()?,
         },
-        // paramiko sends the first name.
-        b"check-file" | b"check-file-handle" => Extended::CheckHandle { handle: from.string()?, check: check(from)? },
+        b"check-file" => {
+            Extended::CheckHandle { handle: from.string()?, check: Check { names_extension: true, ..check(from)? } }
+        }
+        b"check-file-handle" => Extended::CheckHandle { handle: from.string()?, check: check(from)? },
         b"check-file-name" => Extended::CheckName { path: from.string()?, check: check(from)? },
         name => Extended::Unknown { name },
     })
@@ -79,7 +81,7 @@ fn extended<'a>(from: &mut Cursor<'a>) -> Result<Extended<'a>, &'static str> {
 fn check(from: &mut Cursor<'_>) -> Result<Check, &'static str> {
     let mut names = from.string()?.split(|byte| *byte == b',');
     let algorithm = names.find(|name| crate::checksum::Checksum::named(name).is_some()).map(<[u8]>::to_vec);
-    Ok(Check { algorithm, offset: from.u64()?, length: from.u64()?, block: from.u32()? })
+    Ok(Check { algorithm, offset: from.u64()?, length: from.u64()?, block: from.u32()?, names_extension: false })
 }
 
 /// Flags that version 3 does not know are ignored, as OpenSSH does.

@@ -232,9 +232,11 @@ pub fn space_available(id: u32, SpaceLeft { space, .. }: &SpaceLeft) -> Bytes {
     finish(out)
 }
 
-pub fn checksums(id: u32, algorithm: &[u8], sums: &[u8]) -> Bytes {
+pub fn checksums(id: u32, names_extension: bool, algorithm: &[u8], sums: &[u8]) -> Bytes {
     let mut out = begin_answer(kind::EXTENDED_REPLY, id, 32 + sums.len());
-    put_string(&mut out, b"check-file");
+    if names_extension {
+        put_string(&mut out, b"check-file");
+    }
     put_string(&mut out, algorithm);
     out.extend_from_slice(sums);
     finish(out)

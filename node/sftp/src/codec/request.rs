@@ -169,6 +169,9 @@ pub struct Check {
     pub offset: u64,
     pub length: u64,
     pub block: u32,
+    /// paramiko asks for `check-file` and expects that name before the algorithm. The two requests of
+    /// draft-ietf-secsh-filexfer-extensions-00, section 3, are answered without it.
+    pub names_extension: bool,
 }
 
 /// A packet that cannot be decoded. With an id it is answered BAD_MESSAGE; either way the channel is closed.

@@ -46,7 +46,7 @@ pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<
     let size = file.stat().await?.size;
     let end = if asked.length == 0 { size } else { size.min(asked.offset.saturating_add(asked.length)) };
     if asked.block == 0 {
-        return Ok(reply::checksums(id, &algorithm, &sum.of(file, asked.offset..end).await?));
+        return Ok(reply::checksums(id, asked.names_extension, &algorithm, &sum.of(file, asked.offset..end).await?));
     }
     let blocks = end.saturating_sub(asked.offset).div_ceil(asked.block.into());
     if asked.block < MIN_BLOCK || blocks > (MAX_SUMS / sum.clone().finish().len()) as u64 {
@@ -58,7 +58,7 @@ pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<
     for start in (asked.offset..end).step_by(asked.block as usize) {
         sums.extend(sum.clone().of(file, start..end.min(start + u64::from(asked.block))).await?);
     }
-    Ok(reply::checksums(id, &algorithm, &sums))
+    Ok(reply::checksums(id, asked.names_extension, &algorithm, &sums))
 }
 
 pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: Check) -> Result<Bytes, Failure> {
