@@ -58,6 +58,7 @@ enum Command {
     /// Runs a node.
     Serve(serve::ServeArgs),
     /// Serves SFTP on standard input and output through this machine's node: for `Subsystem sftp` in sshd_config.
+    #[command(visible_alias = "startsubsys")]
     Subsystem(subsystem::command::SubsystemArgs),
     /// Checks, shows or describes a node's configuration.
     #[command(subcommand)]

@@ -57,6 +57,11 @@ async fn copies_links_scp_and_checksums_are_counted_judged_and_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scp_stores_the_same_files_as_openssh_for_each_form_and_client() {
+    play(&Lab::start(1).await.unwrap(), "scp", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_classic_ways_can_be_chosen() {
     let classic = "log.compat = 'sftpgo-0.9'\n[sftp]\nupload_mode = 0\nsetstat_mode = 1\numask = '007'\n\
                    create_missing_folders = true\ncommands = ['pwd']";
@@ -94,6 +99,6 @@ async fn behind_a_real_sshd_the_clusters_limits_hold() {
         .await;
     let command =
         format!("{} subsystem -c {} -j -p -v -d {files}", binary().unwrap().display(), lab.folder().display());
-    let _sshd = Sshd::start(&lab, &command).unwrap();
+    let _sshd = Sshd::start(&lab, &format!("/opt/wrapper\nForceCommand {command}")).unwrap();
     play(&lab, "subsystem", "").await;
 }

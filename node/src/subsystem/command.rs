@@ -1,7 +1,7 @@
 //! `flotilla subsystem`, as sshd starts it.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixDatagram, UnixStream};
@@ -14,6 +14,8 @@ use super::Hello;
 use crate::config::SubsystemSection;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+/// The wait for the first SFTP packet of a client that asked for an unknown command.
+const INIT_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct SubsystemArgs {
@@ -38,7 +40,24 @@ pub fn run(arguments: &SubsystemArgs) -> Result<()> {
     relay(arguments).inspect_err(|error| arguments.journal(3, &format!("{error:#}")))
 }
 
+/// Under `ForceCommand`, sshd also starts this program for shells and commands, and their clients wait for output.
+/// For SFTP, the original command is the `Subsystem` line. That may name a wrapper script, so the first byte decides
+/// where the name does not: an SFTP client speaks first, and begins with a packet's length.
+fn client_wants_sftp() -> bool {
+    let Some(command) = std::env::var_os("SSH_ORIGINAL_COMMAND") else { return !io::stdin().is_terminal() };
+    match command.to_string_lossy().split_whitespace().next().and_then(|program| program.rsplit('/').next()) {
+        Some("flotilla" | "internal-sftp" | "sftp-server") => true,
+        Some("scp") => false,
+        _ => {
+            let (sender, is_packet) = std::sync::mpsc::channel();
+            std::thread::spawn(move || sender.send(matches!(io::stdin().lock().fill_buf(), Ok([0, ..]))));
+            is_packet.recv_timeout(INIT_WITHIN).unwrap_or(false)
+        }
+    }
+}
+
 fn relay(arguments: &SubsystemArgs) -> Result<()> {
+    ensure!(client_wants_sftp(), "this service allows SFTP only");
     let path = arguments.socket().unwrap_or_else(|| SubsystemSection::default().socket);
     let connected = UnixStream::connect(&path);
     let mut socket = connected.with_context(|| format!("no node with a [subsystem] section at {}", path.display()))?;

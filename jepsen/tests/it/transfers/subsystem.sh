@@ -8,13 +8,19 @@ refused base_home_dir flotilla subsystem -c . -d /
 sftp n9 'put f ../../f'; cmp f "$FILES/$ME/f"
 fails sftp n9 'get /etc/passwd'
 
+# ForceCommand sends commands here too. Their clients keep the input open.
+mkfifo silent
+refused 'SFTP only' ssh n9 id -u <>silent
+refused 'SFTP only' scp -O f n9:
+refused 'SFTP only' scp -O n9:f back
+
 # A user of a dump gets that record's folder and limits.
 cat >dump <<END
 {"users": [{"username": "$ME", "status": 1, "home_dir": "$FILES/mapped", "quota_files": 5, "upload_bandwidth": 128, "max_sessions": 1,
   "public_keys": ["$(ssh-keygen -yf demo.key)"], "permissions": {"/": ["*"], "/test": ["list", "upload"]}}]}
 END
 curl -sS --fail-with-body -H "Authorization: Bearer $FLOTILLA_TOKEN" --json @dump "$FLOTILLA_ENDPOINT/api/v2/loaddata"
-refused 'add -p' flotilla subsystem -c .
+refused 'add -p' flotilla startsubsys -c .
 sftp n9 'mkdir test' 'put f test/f' 'put f '{2,3,4,5}; cmp f "$FILES/mapped/test/f"
 refused denied sftp n9 'get test/f back'
 fails sftp n9 'put f 6'
