@@ -141,7 +141,8 @@ impl Greeted {
     /// Exchanges keys. No time limit.
     pub async fn connect(address: SocketAddr) -> Result<Greeted, NoLogin> {
         let (sender, farewell) = watch::channel(None);
-        let config = client::Config { window_size: 16 << 20, ..client::Config::default() };
+        let mut config = client::Config::default();
+        config.window_size = 16 << 20;
         let connected = match Tap::connect(address).await {
             Ok((tap, valve)) => client::connect_stream(Arc::new(config), tap, Trusting { farewell: sender })
                 .await

@@ -14,6 +14,8 @@ mod running;
 mod subsystem;
 
 use flotilla_auth::Secret;
+use russh::client::GexParams;
+use russh::kex::dh::groups::DhGroup;
 use russh::server::{Auth, ChannelOpenHandle, Msg, PublicKeyOffer, Session, VerifiedPublicKey};
 use russh::{Channel, ChannelId, ChannelOpenFailure, Pty};
 use tracing::{Instrument, Span};
@@ -86,6 +88,10 @@ impl Drop for Handler {
 
 impl russh::server::Handler for Handler {
     type Error = Ended;
+
+    async fn lookup_dh_gex_group(&mut self, wanted: &GexParams) -> Result<Option<DhGroup>, Ended> {
+        Ok(crate::policy::exchange_group(wanted))
+    }
 
     async fn authentication_banner(&mut self) -> Result<Option<String>, Ended> {
         self.say_if_unavailable().instrument(self.span()).await;

@@ -4,7 +4,7 @@ use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 
 /// Why no RSA host key is made, and none is taken unasked.
-pub const RSA_RISK: &str = "an RSA host key may leak to somebody who times very many connections: its signatures do not take constant time (RUSTSEC-2023-0071)";
+pub const RSA_RISK: &str = "an RSA host key may leak to somebody who times very many connections: the library's constant-time hardening is not finished (RUSTSEC-2023-0071)";
 
 /// The private keys that this server proves itself with. Not printable.
 #[derive(Clone)]

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use russh::client::GexParams;
+use russh::kex::dh::groups::{DH_GROUP14, DH_GROUP15, DH_GROUP16, DhGroup};
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg};
 use russh::{MethodKind, MethodSet, Preferred, SshId, cipher, compression, kex, mac, server};
 
@@ -30,6 +32,7 @@ const OLDER_KEX: &[kex::Name] = &[
     kex::ECDH_SHA2_NISTP521,
     kex::DH_G16_SHA512,
     kex::DH_G14_SHA256,
+    kex::DH_GEX_SHA256,
 ];
 /// They stand in the same list, but are no key exchange. The strict one is the answer to Terrapin.
 const KEX_EXTENSIONS: &[kex::Name] = &[kex::EXTENSION_SUPPORT_AS_SERVER, kex::EXTENSION_OPENSSH_STRICT_KEX_AS_SERVER];
@@ -80,6 +83,14 @@ fn preferred(algorithms: Algorithms) -> Preferred {
     }
 }
 
+/// Chooses the group of a group exchange: the smallest of the preferred size or more, else the largest that the client
+/// accepts. Groups over 4096 bits would cost too much processor time before a login.
+pub(crate) fn exchange_group(wanted: &GexParams) -> Option<DhGroup> {
+    let sizes = wanted.min_group_size()..=wanted.max_group_size();
+    let mut groups = [DH_GROUP14, DH_GROUP15, DH_GROUP16].into_iter().filter(|group| sizes.contains(&group.bit_size()));
+    groups.clone().find(|group| group.bit_size() >= wanted.preferred_group_size()).or_else(|| groups.next_back())
+}
+
 fn rekey(limits: &Limits) -> russh::Limits {
     let bytes = limits.rekey_bytes.clamp(1 << 16, 1 << 30);
     russh::Limits::new(bytes, bytes, REKEY_TIME)
@@ -87,25 +98,25 @@ fn rekey(limits: &Limits) -> russh::Limits {
 
 pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Config {
     let limits = &config.limits;
-    server::Config {
-        server_id: SshId::Standard(Cow::Borrowed(IDENTIFICATION)),
-        methods: methods(),
-        // It would also pad each unknown offered key. Passwords are made equal by the verifier.
-        auth_rejection_time: Duration::ZERO,
-        auth_rejection_time_initial: Some(Duration::ZERO),
-        keys: host_keys.keys().to_vec(),
-        certificates: Vec::new(),
-        limits: rekey(limits),
-        window_size: WINDOW,
-        maximum_packet_size: MAX_PACKET,
-        channel_buffer_size: 1,
-        event_buffer_size: EVENTS,
-        preferred: preferred(config.algorithms),
-        max_auth_attempts: limits.password_attempts + limits.key_offers + SPARE_ATTEMPTS,
-        // Who is gone, or idle, is judged in `pulse`: russh takes a client that reads nothing for one that is gone.
-        inactivity_timeout: None,
-        keepalive_interval: None,
-        keepalive_max: 0,
-        nodelay: true,
-    }
+    let mut russh = server::Config::default();
+    russh.server_id = SshId::Standard(Cow::Borrowed(IDENTIFICATION));
+    russh.methods = methods();
+    // It would also pad each unknown offered key. Passwords are made equal by the verifier.
+    russh.auth_rejection_time = Duration::ZERO;
+    russh.auth_rejection_time_initial = Some(Duration::ZERO);
+    russh.keys = host_keys.keys().to_vec();
+    russh.certificates = Vec::new();
+    russh.limits = rekey(limits);
+    russh.window_size = WINDOW;
+    russh.maximum_packet_size = MAX_PACKET;
+    russh.channel_buffer_size = 1;
+    russh.event_buffer_size = EVENTS;
+    russh.preferred = preferred(config.algorithms);
+    russh.max_auth_attempts = limits.password_attempts + limits.key_offers + SPARE_ATTEMPTS;
+    // Who is gone, or idle, is judged in `pulse`: russh takes a client that reads nothing for one that is gone.
+    russh.inactivity_timeout = None;
+    russh.keepalive_interval = None;
+    russh.keepalive_max = 0;
+    russh.nodelay = true;
+    russh
 }

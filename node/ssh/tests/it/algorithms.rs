@@ -6,7 +6,8 @@ use crate::openssh;
 use crate::world::{PASSWORD, World};
 
 /// What older clients need (each alone), and what all of today have.
-const OLDER: [&str; 7] = [
+const OLDER: [&str; 8] = [
+    "KexAlgorithms=diffie-hellman-group-exchange-sha256",
     "KexAlgorithms=ecdh-sha2-nistp256",
     "KexAlgorithms=ecdh-sha2-nistp384",
     "KexAlgorithms=ecdh-sha2-nistp521",

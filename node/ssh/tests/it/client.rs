@@ -42,7 +42,9 @@ pub async fn over(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) 
 }
 
 fn config() -> Arc<client::Config> {
-    Arc::new(client::Config { inactivity_timeout: Some(Duration::from_secs(60)), ..Default::default() })
+    let mut config = client::Config::default();
+    config.inactivity_timeout = Some(Duration::from_secs(60));
+    Arc::new(config)
 }
 
 /// What the server says when it disconnects.
