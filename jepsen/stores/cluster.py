@@ -86,9 +86,9 @@ class Cluster(Processes):
         self.running["dev"].wait()
         super().stop()
 
-    def restart(self, node, *wrapper, until=None):
+    def restart(self, node, *wrapper, until=None, signal=9):
         process = os.pidfd_open(self.pids[node])
-        os.kill(self.pids[node], 9)
+        os.kill(self.pids[node], signal)
         assert select.select([process], [], [], 90)[0], "the killed node has not ended"
         os.close(process)
         name = f"after-{self.pids[node]}"

@@ -30,6 +30,7 @@ fn code_of(failure: &Failure) -> u32 {
         | Failure::Invalid(_)
         | Failure::TooManyHandles
         | Failure::UploadTaken
+        | Failure::CannotResume
         | Failure::UploadFailed(_)
         | Failure::SessionOver(_)
         | Failure::Unavailable(_) => code::FAILURE,

@@ -4,7 +4,7 @@
 //! A model plays the world (who sends what, what is lost, repeated, late, who stands still, how time passes) and calls the product
 //! for every decision: `State::apply` for the log, `LeaseBook` and `Lease` for leases, the ledger's own books for quota. Each has its
 //! bound, states what it looks at, and has variants that break a rule on purpose: a search that misses one of those shows nothing.
-//! `objects` alone states its rules itself.
+//! `objects` and `replace` state their rules themselves.
 
 pub mod credits;
 pub mod escrow;
@@ -14,6 +14,7 @@ pub mod live;
 pub mod logs;
 pub mod objects;
 pub mod quota;
+pub mod replace;
 pub mod scan;
 pub mod slots;
 mod world;

@@ -114,7 +114,9 @@ pub enum Command {
 }
 
 /// The highest feature level that this program knows.
-pub const FEATURE_LEVEL: u32 = 7;
+pub const FEATURE_LEVEL: u32 = 8;
+/// From this level on the log has a note of each upload that replaces a file.
+pub const REPLACEMENTS: u32 = 8;
 /// From this level on a user's files may be moved.
 pub const MOVES: u32 = 7;
 /// From this level on a user that an import took over can be put back after any number of runs.

@@ -26,7 +26,7 @@ refused denied sftp n9 'get test/f back'
 fails sftp n9 'put f 6'
 sftp n9 'rm 5'
 
-# It is slowed down and holds the user's one session. Killed, it leaves nothing.
+# It is slowed down and holds the user's one session. Killed, it leaves the old file.
 begun=$SECONDS
 (exec sftp -D "$PROGRAM subsystem -c . -p" -b - <<<'put large 4') &
 soon staged 500000
@@ -34,7 +34,8 @@ soon staged 500000
 refused '1 of 1 sessions' ssh "$ME@n1" pwd
 kill -9 $(cat /proc/$!/task/$!/children)
 soon fails says "$ME" flotilla session list
-fails staged 1; cmp f "$FILES/mapped/4"
+cmp f "$FILES/mapped/4"
+sftp n9 'put f 4'; soon fails staged 1
 soon counts 4000 4 "$ME"
 
 sftp n9 'put large 4' &

@@ -1,5 +1,6 @@
 //! An open directory of a session.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -16,6 +17,8 @@ pub(crate) struct OpenDirectory {
     pub dir: Box<dyn Dir>,
     /// The user's interrupted uploads, which come first.
     pub kept: Vec<DirEntry>,
+    /// Their names. The stored files of these names are left out.
+    pub hidden: HashSet<Vec<u8>>,
     pub _handle: OwnedSemaphorePermit,
 }
 
@@ -26,8 +29,14 @@ impl OpenDir for OpenDirectory {
         if !self.kept.is_empty() {
             return Ok(self.kept.drain(..max.min(self.kept.len())).collect());
         }
-        let entries = self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))?;
-        self.session.note_listed(&self.path, &entries);
-        Ok(entries)
+        loop {
+            let mut entries = self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))?;
+            let is_end = entries.is_empty();
+            entries.retain(|entry| !self.hidden.contains(&entry.name));
+            if is_end || !entries.is_empty() {
+                self.session.note_listed(&self.path, &entries);
+                return Ok(entries);
+            }
+        }
     }
 }

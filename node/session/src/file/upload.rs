@@ -2,12 +2,14 @@
 
 mod end;
 mod note;
+mod replacement;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use flotilla_model::UploadTarget;
+use flotilla_model::command::NoteStep;
 use flotilla_vfs::{FileStat, InodeName, SetStat, Staged, VfsResult};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
@@ -37,6 +39,10 @@ pub(crate) struct Upload {
     written: Mutex<Written>,
     /// Locked while the log is told about it.
     note: AsyncMutex<Note>,
+    /// Its note is that of a replacement, and outlives a failure (11.7).
+    pub replaces: AtomicBool,
+    /// A replacement without TRUNC must reach this size without a gap. 0: it need not.
+    least_size: AtomicU64,
     /// It is published, discarded or kept.
     unstaged: CancellationToken,
     /// Writes share it; what changes the whole file, publishes or discards it has it alone.
@@ -69,6 +75,8 @@ impl Upload {
             room,
             written: Mutex::new(Written::new(size)),
             note: AsyncMutex::new(note),
+            replaces: AtomicBool::new(false),
+            least_size: AtomicU64::new(0),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(size),
@@ -193,7 +201,9 @@ impl Upload {
     }
 
     async fn charge_to(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
-        self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await
+        self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await?;
+        // The quota has no room for a part beside the old file.
+        if self.room.has_borrowed() { self.give_up_part(session).await } else { Ok(()) }
     }
 
     /// Attributes; a new size of a staged file is charged or given back exactly, since nobody else sees the file.
@@ -235,8 +245,9 @@ impl Upload {
         }
         self.charge_to(session, change, largest).await?;
         if size < largest {
-            self.forget_note(session).await?;
+            self.give_up_part(session).await?;
         }
+        self.least_size.fetch_min(size, Ordering::AcqRel);
         let _shrinks = self.room.resumed().filter(|stored| size < *stored).map(|_| change.account.shrinking());
         self.room.shrink_resumed(size);
         let wanted = SetStat { size: Some(size), ..SetStat::default() };
@@ -305,8 +316,8 @@ impl Upload {
         if self.room.borrows().await {
             return Err(Failure::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
         }
-        self.forget_note(session).await?;
-        let renamed = self.staged.retarget(to.as_bytes(), &rights.guard()).await;
-        renamed.map(|()| true).map_err(|error| session.failure(error))
+        self.give_up_part(session).await?;
+        self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| session.failure(error))?;
+        self.end_replacement(session, NoteStep::Forget).await.map(|()| true)
     }
 }

@@ -115,6 +115,14 @@ impl OpenFile for UploadHandle {
         let work = self.session.begin().await?;
         self.session.authorize_attributes(&self.transfer, &wanted)?;
         self.upload.set_stat(&self.session, &work, wanted).await?;
+        // A version that is emptied replaces its base as a whole.
+        if wanted.size == Some(0)
+            && self.upload.is_version.load(Ordering::Acquire)
+            && !self.upload.staged().is_published()
+            && self.session.log_knows_replacements()
+        {
+            self.upload.note_replacement(&self.session, 0).await?;
+        }
         self.session.log_attributes(self.transfer.path(), wanted);
         Ok(())
     }
@@ -130,14 +138,8 @@ impl OpenFile for UploadHandle {
         if self.closed.swap(true, Ordering::AcqRel) {
             return Err(Failure::Invalid("file is closed already".into()));
         }
-        let outcome = self.finish().await;
         // What could not be published has no handle any more; a published one is not touched by this.
-        match &outcome {
-            Ok(()) => {}
-            Err(Failure::SessionOver(_)) => self.upload.abandon(&self.session).await,
-            Err(failure) => _ = self.upload.fail(&self.session, &failure.to_string()).await,
-        }
-        self.end(outcome).await
+        self.end(self.upload.unless_failed(&self.session, self.finish().await).await).await
     }
 
     fn frees_room(&self) -> bool {

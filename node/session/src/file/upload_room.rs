@@ -1,6 +1,6 @@
 //! An upload's room: free room, else that of the file which it replaces, else that of kept uploads (`docs/protocol.md` 10).
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use flotilla_model::command::{LoanStep, UploadCommand};
 use flotilla_model::reply::AccountDone;
@@ -22,6 +22,7 @@ pub(crate) struct UploadRoom {
     resumed: Option<AtomicU64>,
     /// The file whose room it has, and that file's size. Locked while room is sought.
     loan: Mutex<Option<(CreditedInode, u64)>>,
+    has_borrowed: AtomicBool,
 }
 
 /// Where an upload will be published.
@@ -44,7 +45,12 @@ impl Place<'_> {
 
 impl UploadRoom {
     pub fn new(charge: Charge, resumed: Option<u64>) -> Self {
-        UploadRoom { charge, resumed: resumed.map(AtomicU64::new), loan: Mutex::default() }
+        UploadRoom {
+            charge,
+            resumed: resumed.map(AtomicU64::new),
+            loan: Mutex::default(),
+            has_borrowed: AtomicBool::new(false),
+        }
     }
 
     pub fn resumed(&self) -> Option<u64> {
@@ -72,7 +78,7 @@ impl UploadRoom {
             session.services.captures.measured(session.account_id()).await;
             self.charge.raise_if_free(bytes, files, &work.guard).await
         };
-        let may_borrow = loan.is_none() && self.resumed.is_none() && session.log_knows_uploads();
+        let may_borrow = loan.is_none() && session.log_knows_uploads();
         if may_borrow && place.replaced(session, work).await.is_some() && !is_free().await {
             *loan = self.borrow(session, work, place).await?;
         }
@@ -98,6 +104,7 @@ impl UploadRoom {
                 // Should the log have lent it, nothing that is held may go back.
                 let lent = lent.inspect_err(|_| self.write_off(session))?;
                 if let Ok(Done::Account(AccountDone::Granted { index, limits, amount })) = lent.reply {
+                    self.has_borrowed.store(true, Ordering::Release);
                     self.charge.take_loan(limits, amount, index);
                     return Ok(Some((file, size)));
                 }
@@ -116,13 +123,19 @@ impl UploadRoom {
         place.replaced(session, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
     }
 
+    /// Unlike `borrows`, this does not wait for a search for room.
+    pub fn has_borrowed(&self) -> bool {
+        self.has_borrowed.load(Ordering::Acquire)
+    }
+
     pub async fn borrows(&self) -> bool {
         self.loan.lock().await.is_some()
     }
 
     /// Borrowed room stays: others must not get it while the old file stands.
     pub async fn lower_to(&self, size: u64) {
-        let (bytes, files) = self.cost(size.max(self.loan.lock().await.map_or(0, |(_, lent)| lent)));
+        let (bytes, files) = self.cost(size);
+        let (bytes, files) = self.loan.lock().await.map_or((bytes, files), |(_, lent)| (bytes.max(lent), 1));
         self.charge.lower_to(bytes, files);
     }
 

@@ -44,8 +44,9 @@ impl Inner {
     /// A file is noted before it becomes a part. So one that a later state does not know is nobody's.
     pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
-        let is_unnoted =
-            |file: &String| self.cluster.state().noted_uploads(row.id).iter().all(|noted| noted.file != *file);
+        let is_unnoted = |file: &String| {
+            self.cluster.state().noted_uploads(row.id).iter().all(|noted| noted.file != *file || !noted.has_file())
+        };
         let mut files = parts.list(guard).await?;
         if !files.iter().any(is_unnoted) {
             return Ok(());

@@ -1,191 +1,213 @@
-//! The user's interrupted uploads: shown at their names, and removed (`docs/protocol.md` 11).
+//! Shows a user's interrupted uploads at their names, and decides how an OPEN resumes them (`docs/protocol.md` 11).
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_model::command::NoteStep;
-use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
-use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, Parts, VfsError};
+use flotilla_model::{NotedUpload, State, UploadTarget};
+use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
 use tokio::time::Instant;
 
 use super::{Session, Work, named};
-use crate::files::Failure;
-use crate::path::VPath;
+use crate::{Failure, VPath};
 
-/// Kept uploads of one account. The oldest makes way for the next.
-const MAX_KEPT: usize = 16;
 /// A client that resumes asks for the length just before.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
-const MAX_SHOWN: usize = 64;
+/// As many as an account has notes.
+const MAX_SHOWN: usize = 1_024;
+const BARRIER_WITHIN: Duration = Duration::from_secs(5);
 
-/// What the client was told of kept uploads. It will send only what follows these lengths.
+/// The source of a size that the client was shown. It will send only the bytes after that size.
+#[derive(PartialEq)]
+enum Size {
+    OfPart(String, u64),
+    OfStored(u64),
+}
+
+/// The sizes that the client was shown at names with a note.
 #[derive(Default)]
-pub(super) struct Shown(Mutex<VecDeque<(NotedUpload, Instant)>>);
+pub(super) struct Shown(Mutex<VecDeque<(UploadTarget, Size, Instant)>>);
 
 impl Shown {
-    fn all(&self) -> MutexGuard<'_, VecDeque<(NotedUpload, Instant)>> {
+    fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, Size, Instant)>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|(_, since)| since.elapsed() < SHOWN_FOR);
+        all.retain(|(.., since)| since.elapsed() < SHOWN_FOR);
         all
     }
 
-    fn take(&self, target: &UploadTarget) -> Option<NotedUpload> {
-        let mut all = self.all();
-        let at = all.iter().position(|(noted, _)| noted.target == *target)?;
-        all.remove(at).map(|(noted, _)| noted)
+    pub fn any(&self, at: impl Fn(&UploadTarget) -> bool) -> bool {
+        self.all().iter().any(|(target, ..)| at(target))
     }
 
-    fn show(&self, noted: &NotedUpload, folder: &FileStat) -> FileStat {
-        self.take(&noted.target);
+    pub fn forget(&self, at: impl Fn(&UploadTarget) -> bool) {
+        self.all().retain(|(target, ..)| !at(target));
+    }
+
+    fn take(&self, target: &UploadTarget) -> Option<Size> {
         let mut all = self.all();
-        all.push_front((noted.clone(), Instant::now()));
+        let at = all.iter().position(|(other, ..)| other == target)?;
+        all.remove(at).map(|(_, size, _)| size)
+    }
+
+    fn add(&self, target: &UploadTarget, size: Size) {
+        self.take(target);
+        let mut all = self.all();
+        all.push_front((target.clone(), size, Instant::now()));
         all.truncate(MAX_SHOWN);
-        let time = ((noted.modified.0 / 1_000).cast_signed(), 0);
-        let (kind, size, inode) = (FileKind::File, noted.length, InodeName::default());
-        FileStat { kind, size, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..*folder }
     }
 }
 
-pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
-    UploadTarget { folder: named(folder), name: path.name().to_vec() }
+/// The effect of the user's notes on an OPEN without TRUNC.
+pub(crate) enum Resume {
+    /// The OPEN concerns the stored file, or a free name.
+    No,
+    Part(NotedUpload),
+    /// The client was shown an empty file, and sends all of it again.
+    FromStart,
+    /// The client may take the old file, of this size, for its own upload.
+    OnlyWhole(u64),
 }
 
-/// For whoever wants to read or rename a kept upload.
+/// The error for a client that wants to read or rename an interrupted upload.
 fn interrupted(length: u64) -> Failure {
     Failure::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
 }
 
 impl Session {
-    pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, Failure> {
-        self.storage.storage.parts(self.account_id.0).ok_or(Failure::Unsupported("resuming on this storage"))
-    }
-
-    fn own_notes(&self, state: &State, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
-        let is_own = |noted: &&NotedUpload| noted.incarnation == self.incarnation && noted.username == self.username;
-        state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| at(&noted.target)).cloned().collect()
-    }
-
-    async fn offered(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
-        let writers =
-            |state: &State| self.own_notes(state, &at).iter().filter_map(|noted| state.living_writer(noted)).collect();
-        self.outwait_ghosts(writers).await;
-        let state = self.state();
-        let mut notes = self.own_notes(&state, &at);
-        notes.retain(|noted| state.living_writer(noted).is_none() && !state.is_expired(self.account_id, noted));
-        notes
-    }
-
-    /// The folder of a path. `None` too where no upload of that name is known, which spares nearly every request the look.
-    async fn folder_of(&self, work: &Work, path: &VPath) -> Option<FileStat> {
-        let is_named = |target: &UploadTarget| target.name == path.name();
-        let was_shown = self.shown.all().iter().any(|(noted, _)| is_named(&noted.target));
-        if !was_shown && self.own_notes(&self.state(), is_named).is_empty() {
-            return None;
+    /// Returns the user's unexpired notes of these targets, oldest first, after dead writers have ended.
+    async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
+        let notes = |state: &State| {
+            self.own_notes(state, |noted| at(&noted.target) && !state.is_expired(self.account_id, noted))
+        };
+        if notes(&self.state()).iter().any(|noted| noted.writer != Some(self.id)) {
+            // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
+            let _ = self.services.cluster.barrier(BARRIER_WITHIN).await;
+            self.outwait_ghosts(|state| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect())
+                .await;
         }
-        self.root.stat(path.parent().as_bytes(), true, &work.guard).await.ok()
+        notes(&self.state())
     }
 
-    /// What a client is told of a name: what was `found` there, or else a kept upload.
+    /// Returns whether the user sees this upload in the place of the `stored` file.
+    fn is_offered(&self, noted: &NotedUpload, stored: Option<&FileStat>) -> bool {
+        let hides = |stored: &FileStat| stored.kind == FileKind::File && self.log_knows_replacements();
+        self.state().living_writer(noted).is_none() && !noted.has_failed() && stored.map_or(noted.length > 0, hides)
+    }
+
+    /// Returns the entry of an interrupted upload, or `None` if the client sees the `stored` one. Remembers which.
+    async fn show(
+        &self,
+        work: &Work,
+        path: &VPath,
+        noted: &NotedUpload,
+        stored: Option<&FileStat>,
+    ) -> Result<Option<FileStat>, Failure> {
+        // curl asks for a download's size after its OPEN.
+        let is_read = || self.transfers().iter().any(|open| !open.upload && open.path == path.shown());
+        if !self.is_offered(noted, stored) || is_read() {
+            stored.inspect(|stored| self.shown.add(&noted.target, Size::OfStored(stored.size)));
+            return Ok(None);
+        }
+        let owner = match stored {
+            Some(stored) => stored.clone(),
+            None => self
+                .root
+                .stat(path.parent().as_bytes(), true, &work.guard)
+                .await
+                .map_err(|error| self.failure(error))?,
+        };
+        self.shown.add(&noted.target, Size::OfPart(noted.file.clone(), noted.length));
+        let time = ((noted.modified.0 / 1_000).cast_signed(), 0);
+        let (kind, size, inode) = (FileKind::File, noted.length, InodeName::default());
+        Ok(Some(FileStat { kind, size, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..owner }))
+    }
+
+    /// As `noted_target`, through a symlink at the path's end, as an upload goes.
+    async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
+        if self.state().noted_uploads(self.account_id).is_empty() && !self.shown.any(|_| true) {
+            return Ok(None);
+        }
+        self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
+    }
+
+    async fn stored_at(&self, work: &Work, path: &VPath, follow: bool) -> Result<Option<FileStat>, Failure> {
+        match self.root.stat(path.as_bytes(), follow, &work.guard).await {
+            Err(VfsError::NotFound) => Ok(None),
+            found => found.map(Some).map_err(|error| self.failure(error)),
+        }
+    }
+
+    /// Returns the entry that a client sees at a name: an interrupted upload, or else the result of `stat`.
+    /// The notes come first, because their writer may publish while it is awaited.
     pub(crate) async fn or_kept(
         &self,
         work: &Work,
         path: &VPath,
-        found: Result<FileStat, Failure>,
+        stat: impl Future<Output = Result<FileStat, Failure>>,
     ) -> Result<FileStat, Failure> {
-        let Some(folder) = self.folder_of(work, path).await else { return found };
-        let target = target_of(folder.inode, path);
+        let Some(target) = self.followed_target(work, path).await? else { return stat.await };
         self.shown.take(&target);
-        let Err(Failure::NotFound) = found else { return found };
-        self.offered(|at| *at == target).await.pop().map_or(found, |noted| Ok(self.shown.show(&noted, &folder)))
+        match (self.current_notes(|at| *at == target).await.pop(), stat.await) {
+            (_, Ok(other)) if other.kind != FileKind::File => Ok(other),
+            (Some(noted), found @ (Ok(_) | Err(Failure::NotFound))) => {
+                self.show(work, path, &noted, found.as_ref().ok()).await?.map_or(found, Ok)
+            }
+            (_, found) => found,
+        }
     }
 
-    /// Says what is there where a failure says that nothing is.
+    /// Names the interrupted upload at a path where a failure says that nothing is there.
     pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: Failure) -> Failure {
-        self.or_kept(work, path, Err(failure)).await.map_or_else(|failure| failure, |kept| interrupted(kept.size))
+        self.or_kept(work, path, async { Err(failure) })
+            .await
+            .map_or_else(|failure| failure, |kept| interrupted(kept.size))
     }
 
-    /// The kept uploads of a folder, for its listing.
-    pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Vec<DirEntry> {
+    /// Refuses the stored file to a client that was shown another size for it. That client would cut its copy short.
+    pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), Failure> {
+        let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
+        if self.own_notes(&self.state(), |noted| noted.target == target).is_empty() {
+            return Ok(());
+        }
+        match self.shown.all().iter().find(|(other, ..)| *other == target) {
+            Some((_, Size::OfPart(_, length), _)) => Err(interrupted(*length)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the interrupted uploads of a folder, for its listing.
+    pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Result<Vec<DirEntry>, Failure> {
         if self.own_notes(&self.state(), |_| true).is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
-        let Ok(folder) = self.root.stat(path.as_bytes(), true, &work.guard).await else { return Vec::new() };
-        let mut entries = Vec::new();
-        for noted in self.offered(|at| at.folder == named(folder.inode)).await {
-            let stored = self.root.stat(path.join(&noted.target.name).as_bytes(), false, &work.guard).await;
-            if let Err(VfsError::NotFound) = stored {
-                entries.push(DirEntry { stat: self.shown.show(&noted, &folder), name: noted.target.name });
+        let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
+        let mut entries = Vec::<DirEntry>::new();
+        for noted in
+            self.current_notes(|at| at.folder == named(folder)).await.into_iter().filter(|noted| !noted.has_failed())
+        {
+            let path = path.join(&noted.target.name);
+            let shown = self.show(work, &path, &noted, self.stored_at(work, &path, false).await?.as_ref()).await?;
+            entries.retain(|earlier| earlier.name != noted.target.name);
+            entries.extend(shown.map(|stat| DirEntry { stat, name: noted.target.name }));
+        }
+        Ok(entries)
+    }
+
+    /// Fails if the size that the client was shown no longer holds, since its bytes would not fit.
+    pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, Failure> {
+        let Some(target) = self.followed_target(work, path).await? else { return Ok(Resume::No) };
+        let noted = self.current_notes(|at| at.covers(&target)).await.pop();
+        let stored = self.stored_at(work, path, true).await?;
+        let old_size = stored.as_ref().map(|stored| stored.size);
+        let otherwise =
+            old_size.filter(|_| noted.is_some() && self.log_knows_replacements()).map_or(Resume::No, Resume::OnlyWhole);
+        match (self.shown.take(&target), noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
+            (Some(shown), Some(noted)) if shown == Size::OfPart(noted.file.clone(), noted.length) => {
+                Ok(if noted.length == 0 { Resume::FromStart } else { Resume::Part(noted) })
             }
+            (None, Some(noted)) if noted.length > 0 => Ok(Resume::Part(noted)),
+            (shown, _) if shown.is_none() || shown == old_size.map(Size::OfStored) => Ok(otherwise),
+            _ => Err(Failure::UploadTaken),
         }
-        entries
-    }
-
-    /// The upload in which an OPEN without TRUNC goes on. It fails if that is not what the client was shown: its bytes would not fit.
-    pub(crate) async fn to_resume(
-        &self,
-        work: &Work,
-        path: &VPath,
-        is_free: bool,
-    ) -> Result<Option<NotedUpload>, Failure> {
-        let Some(folder) = self.folder_of(work, path).await else { return Ok(None) };
-        let target = target_of(folder.inode, path);
-        let offered = self.offered(|at| is_free && *at == target).await.pop();
-        let content = |noted: &NotedUpload| (noted.file.clone(), noted.length);
-        match self.shown.take(&target) {
-            Some(shown) if offered.as_ref().map(content) != Some(content(&shown)) => Err(Failure::UploadTaken),
-            _ => Ok(offered),
-        }
-    }
-
-    /// Whatever a user puts at a name ends their earlier uploads to it. Else one of those could be resumed with other content.
-    /// Returns whether a kept one was among them.
-    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, Failure> {
-        let Some(folder) = self.folder_of(work, path).await else { return Ok(false) };
-        let target = target_of(folder.inode, path);
-        self.end_notes(|at| *at == target).await
-    }
-
-    pub(crate) async fn end_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Result<bool, Failure> {
-        self.shown.all().retain(|(noted, _)| !at(&noted.target));
-        let state = self.state();
-        let notes = self.own_notes(&state, at);
-        for noted in &notes {
-            self.remove_part(&noted.file).await?;
-        }
-        Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
-    }
-
-    /// The account's kept uploads that can be removed now, oldest first.
-    pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
-        let state = self.state();
-        let notes = state.noted_uploads(self.account_id).iter();
-        notes.filter(|noted| state.is_at_rest(self.account_id, noted)).cloned().collect()
-    }
-
-    /// Removes the oldest kept uploads until this much is freed and few enough are left. None goes for room that all would not free.
-    pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), Failure> {
-        let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
-        let helps = room.fits(kept.iter().map(size).sum());
-        for (removed, noted) in kept.iter().enumerate() {
-            if (helps && room.is_positive()) || kept.len() - removed > MAX_KEPT {
-                self.remove_part(&noted.file).await?;
-                room -= size(noted);
-            }
-        }
-        Ok(())
-    }
-
-    /// Forgets a note. A file that is not among the parts is its writer's to remove, or a fence's.
-    pub(crate) async fn remove_part(&self, file: &str) -> Result<(), Failure> {
-        self.note(file, NoteStep::Forget).await?;
-        let account = self.account()?;
-        let measuring = account.measuring();
-        match self.parts()?.remove(file, self.epoch(), &self.lease_guard()).await {
-            Ok(caught) => self.credit(account, measuring, caught).await,
-            Err(VfsError::NotFound) => {}
-            Err(_) => account.mark(),
-        }
-        Ok(())
     }
 }

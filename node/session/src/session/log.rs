@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{Owed, Patience, Submitted};
-use flotilla_model::command::{AccountCommand, NoteStep, UploadCommand};
+use flotilla_model::command::{AccountCommand, NoteStep, REPLACEMENTS, UploadCommand};
 use flotilla_model::{Command, CreditedInode, SessionId, State, TRANSFERS};
 use flotilla_vfs::{GuardRef, InodeName};
 use tokio::time::{sleep, timeout};
@@ -25,6 +25,10 @@ impl Session {
 
     pub(crate) fn log_knows_uploads(&self) -> bool {
         self.state().feature_level() >= TRANSFERS
+    }
+
+    pub(crate) fn log_knows_replacements(&self) -> bool {
+        self.state().feature_level() >= REPLACEMENTS
     }
 
     /// For what a session does to clear up, also after a cut.

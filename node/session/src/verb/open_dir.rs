@@ -13,7 +13,8 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDi
     let rights = session.authorize(&work, &path, &[Permission::List])?;
     let handle = session.take_handle()?;
     let dir = session.root.open_dir(path.as_bytes(), &rights.guard()).await.map_err(|error| session.failure(error))?;
-    let kept = session.kept_in(&work, &path).await;
+    let kept = session.kept_in(&work, &path).await?;
+    let hidden = kept.iter().map(|entry| entry.name.clone()).collect();
     session.note_listing(&path);
-    Ok(Box::new(OpenDirectory { session: session.arc(), path, dir, kept, _handle: handle }))
+    Ok(Box::new(OpenDirectory { session: session.arc(), path, dir, kept, hidden, _handle: handle }))
 }

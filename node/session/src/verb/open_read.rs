@@ -24,6 +24,7 @@ pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<A
             return Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, None), flags, handle));
         }
     }
+    session.check_readable(work, &path).await?;
     let opened = session.open_to_read(&path, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,

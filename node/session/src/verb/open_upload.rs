@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{NotedUpload, Permission};
+use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
 use super::resume;
@@ -11,9 +11,16 @@ use crate::file::{Transfer, Upload, UploadHandle};
 use crate::files::{Failure, OpenFile, OpenFlags};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, Session};
+use crate::session::{Change, Resume, Session};
 
-/// Begins an upload, or goes on in a `kept` one.
+/// The state of an upload's name at its OPEN.
+pub(super) struct Start {
+    pub resume: Resume,
+    /// A stored file has the name.
+    pub replaces: bool,
+}
+
+/// Begins an upload, or resumes an interrupted one.
 pub(super) async fn begin(
     session: &Session,
     change: &Change<'_>,
@@ -21,21 +28,38 @@ pub(super) async fn begin(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-    kept: Option<NotedUpload>,
+    Start { resume, replaces }: Start,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
     let (handle, config) = (session.take_handle()?, &session.services.config);
-    let upload = match &kept {
-        Some(kept) => resume::run(session, change, rights, &path, kept).await?,
-        None => {
-            session.end_notes_at(change, &path).await?;
-            stage(session, change, rights, &path, attributes, None).await?
+    let is_staged = !config.in_place || session.root.has_versions();
+    let replaces = replaces && session.log_knows_replacements();
+    let (upload, least_size) = match &resume {
+        Resume::Part(kept) => (resume::run(session, change, rights, &path, kept, replaces).await?, kept.length + 1),
+        // An append ignores offsets, so a missing beginning would not show.
+        Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(Failure::CannotResume),
+        other => {
+            if !replaces {
+                session.end_notes_at(change, &path).await?;
+            }
+            let least_size = match other {
+                Resume::OnlyWhole(old_size) => *old_size,
+                Resume::FromStart => 1,
+                _ => 0,
+            };
+            (stage(session, change, rights, &path, attributes, None).await?, least_size)
         }
     };
-    if !config.in_place || session.root.has_versions() {
-        upload.keep_track(session, if kept.is_some() { std::time::Duration::ZERO } else { config.keep_after });
-    } else if let Err(failure) = upload.close(session, change).await {
-        upload.fail(session, &failure.to_string()).await;
-        return Err(failure);
+    let begun = match (is_staged, replaces) {
+        (false, _) => upload.close(session, change).await,
+        (true, true) => upload.note_replacement(session, least_size).await,
+        (true, false) => Ok(()),
+    };
+    upload.unless_failed(session, begun).await?;
+    if is_staged {
+        upload.keep_track(
+            session,
+            if matches!(resume, Resume::Part(_)) { std::time::Duration::ZERO } else { config.keep_after },
+        );
     }
     Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }

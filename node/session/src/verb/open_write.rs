@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
 
+use super::open_upload::Start;
 use super::stage::NEW_FILE_MODE;
 use super::{open_upload, version};
 use crate::file::{InPlace, Transfer};
@@ -12,7 +13,7 @@ use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::path::VPath;
 use crate::rights::{Rights, allows};
-use crate::session::{Change, Session, Work, settle};
+use crate::session::{Change, Resume, Session, Work, settle};
 
 pub(super) async fn run(
     session: &Session,
@@ -37,20 +38,22 @@ pub(super) async fn run(
         return exclusive(session, &change, path, flags, attributes).await;
     }
     let existing = existing(session, work, &path, flags).await?;
-    let kept = if flags.truncate { None } else { session.to_resume(work, &path, existing.is_none()).await? };
+    let resume = if flags.truncate { Resume::No } else { session.to_resume(work, &path).await? };
+    let is_resumed = !matches!(resume, Resume::No);
+    let start = Start { resume, replaces: matches!(existing, Some(Existing::File | Existing::Link)) };
     match existing {
-        None if !flags.create && kept.is_none() => Err(Failure::NotFound),
+        None if !flags.create && !is_resumed => Err(Failure::NotFound),
         None => {
             let mut wanted = vec![Permission::Upload];
             // Another session has written what is kept.
-            wanted.extend((kept.is_some() && flags.read).then_some(Permission::Download));
+            wanted.extend((is_resumed && flags.read).then_some(Permission::Download));
             let rights = session.authorize(work, &path.parent(), &wanted)?;
-            open_upload::begin(session, &change, &rights, path, flags, attributes, kept).await
+            open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
         }
         Some(kind) => {
             let rights = authorize_existing(session, work, &path, flags, kind)?;
-            if flags.truncate || kind == Existing::DanglingLink {
-                open_upload::begin(session, &change, &rights, path, flags, attributes, kept).await
+            if flags.truncate || is_resumed || kind == Existing::DanglingLink {
+                open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
             } else if session.root.has_versions() {
                 version::open(session, &change, &rights, path, flags, None).await
             } else {

@@ -20,7 +20,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let removed = session.root.writable(&change).remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| session.failure(error))?;
     if let Some(folder) = folder {
-        session.end_notes(|target| target.folder == named(folder.inode)).await?;
+        session.end_notes(|target| target.folder == named(folder.inode), None).await?;
     }
     session.tell_command(FileVerb::Rmdir, &path, None).await
 }

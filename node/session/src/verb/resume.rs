@@ -1,6 +1,7 @@
 //! OPEN that goes on in an interrupted upload (`docs/protocol.md` 11.5).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
@@ -21,14 +22,15 @@ pub(super) async fn run(
     rights: &Arc<Rights>,
     path: &VPath,
     kept: &NotedUpload,
+    replaces: bool,
 ) -> Result<Arc<Upload>, Failure> {
     let is_at_rest = session.state().is_at_rest(session.account_id(), kept);
     // A dead writer's file becomes a part with its fence, and the writer may have died a moment ago.
     session.account()?.fence_now(&work.guard).await.map_err(|error| session.failure(error))?;
     let change = &session.begin_change(work).await?;
     let resumed = match is_at_rest {
-        true => take(session, change, rights, path, kept).await,
-        false => copy(session, change, rights, path, kept).await,
+        true => take(session, change, rights, path, kept, replaces).await,
+        false => copy(session, change, rights, path, kept, replaces).await,
     };
     let Err(Failure::NotFound) = resumed else { return resumed };
     session.remove_part(&kept.file).await?;
@@ -41,6 +43,7 @@ async fn take(
     rights: &Arc<Rights>,
     path: &VPath,
     NotedUpload { file, length, .. }: &NotedUpload,
+    replaces: bool,
 ) -> Result<Arc<Upload>, Failure> {
     if !session.note(file, NoteStep::Resume { length: *length }).await? {
         return Err(Failure::UploadTaken);
@@ -60,6 +63,7 @@ async fn take(
     let size = staged.fstat(&guard).await.map_or(0, |found| found.size);
     let room = UploadRoom::new(change.account.charge(), Some(size.min(*length)));
     let upload = session.add_upload(Upload::new(staged, room, 0));
+    upload.replaces.store(replaces, Ordering::Release);
     // A killed node leaves more than it had noted, and all of it is counted. The rest of the upload needs that room.
     let _shrinks = (size != *length).then(|| change.account.shrinking());
     let mut measuring = change.account.measuring();
@@ -68,7 +72,7 @@ async fn take(
     if cut.is_ok() && size > *length {
         measuring.credit_tail(upload.staged().inode(), size - length);
     }
-    unless_failed(session, upload, cut.map_err(|error| session.failure(error))).await
+    upload.unless_failed(session, cut.map_err(|error| session.failure(error))).await.map(|()| upload)
 }
 
 /// The writer's node may only be frozen, and write once more when it thaws. So its file is never published.
@@ -78,6 +82,7 @@ async fn copy(
     rights: &Arc<Rights>,
     path: &VPath,
     kept: &NotedUpload,
+    replaces: bool,
 ) -> Result<Arc<Upload>, Failure> {
     let failure = |error| session.failure(error);
     let part = session.parts()?.open(&kept.file, &change.guard).await.map_err(failure)?;
@@ -92,19 +97,8 @@ async fn copy(
             upload.write_at(session, change, offset, data).await?;
         }
         drop(part);
-        session.remove_part(&kept.file).await
+        // A replacement ends the earlier note once it has its own.
+        if replaces { Ok(()) } else { session.end_notes(|at| *at == kept.target, None).await.map(drop) }
     };
-    let copied = copied.await;
-    unless_failed(session, upload, copied).await
-}
-
-async fn unless_failed(
-    session: &Session,
-    upload: Arc<Upload>,
-    done: Result<(), Failure>,
-) -> Result<Arc<Upload>, Failure> {
-    if let Err(failure) = &done {
-        upload.fail(session, &failure.to_string()).await;
-    }
-    done.map(|()| upload)
+    upload.unless_failed(session, copied.await).await.map(|()| upload)
 }

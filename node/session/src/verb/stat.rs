@@ -15,8 +15,10 @@ pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<
         session.authorize_own(&work, &path, &upload, &[Permission::List]).await?;
         return upload.stat(session, &work).await;
     }
-    let found = session.root.stat(path.as_bytes(), follow, &rights.guard()).await;
-    session.or_kept(&work, &path, found.map_err(|error| session.failure(error))).await
+    let found = async {
+        session.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| session.failure(error))
+    };
+    session.or_kept(&work, &path, found).await
 }
 
 impl Session {

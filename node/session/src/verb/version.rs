@@ -105,9 +105,7 @@ impl Target<'_> {
             Ok(()) => upload.close(self.session, self.change).await,
             failed => failed,
         };
-        if let Err(failure) = &done {
-            upload.fail(self.session, &failure.to_string()).await;
-        }
+        let done = upload.unless_failed(self.session, done).await;
         upload.remove_handle(self.session).await;
         done
     }

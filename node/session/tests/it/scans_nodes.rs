@@ -53,7 +53,7 @@ impl Town {
     async fn of_today() -> Town {
         let town =
             Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
-        town.fleet.admin(Command::RaiseFeatureLevel(flotilla_model::TRANSFERS)).unwrap();
+        town.fleet.admin(Command::RaiseFeatureLevel(flotilla_model::command::FEATURE_LEVEL)).unwrap();
         town
     }
 

@@ -5,5 +5,6 @@ mod escrow;
 mod lease;
 mod live;
 mod objects;
+mod replace;
 mod scan;
 mod slots;

@@ -20,6 +20,15 @@ pub enum NoteStep {
         length: u64,
     },
     Forget,
+    /// As `Begin`, for an upload over a stored file. This note lasts for `keep_ms` even without a part.
+    Replace {
+        target: UploadTarget,
+        keep_ms: u64,
+    },
+    /// The note stays without a writer or a part. `has_failed`: its client was answered with an error.
+    DropPart {
+        has_failed: bool,
+    },
 }
 
 /// What a session says about the file that one of its uploads replaces.

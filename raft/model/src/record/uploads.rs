@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::REPLACEMENTS;
 use crate::{Account, AccountId, Amount, CreditedInode, LogIndex, LogTime, SessionId, State, Username, WallTime};
 
 /// From this feature level on the log knows uploads, and what users do with files.
@@ -55,6 +56,38 @@ pub enum LoanStage {
     Repaid,
 }
 
+impl UploadTarget {
+    /// Stands for every folder. A move gives it to the notes that it carries over, since the new home has other inodes.
+    pub(crate) const ANY_FOLDER: CreditedInode = CreditedInode { inode: 0, birth_ns: 0 };
+
+    /// Returns whether a note of this target concerns `other`.
+    pub fn covers(&self, other: &UploadTarget) -> bool {
+        self.name == other.name && [other.folder, Self::ANY_FOLDER].contains(&self.folder)
+    }
+}
+
+impl NotedUpload {
+    /// Begins `file` in the note of a failed replacement. The stored record has no room for another field.
+    const FAILED: &str = "failed:";
+
+    /// Returns whether the note only prevents a resume. Its user is shown the stored file.
+    pub fn has_failed(&self) -> bool {
+        self.file.starts_with(Self::FAILED)
+    }
+
+    /// Returns whether a file may belong to the note, in staging or among the parts.
+    pub fn has_file(&self) -> bool {
+        self.length > 0 || self.writer.is_some()
+    }
+
+    pub(crate) fn drop_part(&mut self, has_failed: bool) {
+        (self.length, self.writer) = (0, None);
+        if has_failed && !self.has_failed() {
+            self.file.insert_str(0, Self::FAILED);
+        }
+    }
+}
+
 impl Uploads {
     /// Room that is counted twice, for a file and for the upload that replaces it.
     pub fn lent(&self, row: &Account) -> Amount {
@@ -104,7 +137,8 @@ impl State {
 
     pub fn is_expired(&self, account: AccountId, noted: &NotedUpload) -> bool {
         let owner = self.user(&noted.username).filter(|user| user.incarnation == noted.incarnation);
-        let is_useless = noted.length == 0 || owner.is_none_or(|user| user.account != account);
+        let is_empty = noted.length == 0 && self.feature_level() < REPLACEMENTS;
+        let is_useless = is_empty || owner.is_none_or(|user| user.account != account);
         self.living_writer(noted).is_none() && (is_useless || noted.expires <= self.time())
     }
 

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
+use flotilla_model::command::NoteStep;
 use flotilla_vfs::VfsError;
 
 use super::note::Note;
@@ -13,7 +14,26 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work};
 
+/// The end of an upload that is not published.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    /// Its client is answered with an error.
+    Failed,
+    Interrupted,
+    /// It is interrupted, and becomes a part.
+    Kept,
+}
+
 impl Upload {
+    /// Fails the upload if a step of it has failed.
+    pub async fn unless_failed(&self, session: &Session, step: Result<(), Failure>) -> Result<(), Failure> {
+        match &step {
+            Ok(()) => {}
+            Err(Failure::SessionOver(_)) => self.abandon(session).await,
+            Err(failure) => _ = self.fail(session, &failure.to_string()).await,
+        }
+        step
+    }
     /// The upload failed: the staged file goes at once and its room is given back, since others may wait for it. `false`: it was
     /// published or discarded before.
     pub async fn fail(&self, session: &Session, text: &str) -> bool {
@@ -21,7 +41,7 @@ impl Upload {
         let mut phase = self.phase.write().await;
         let is_staged = matches!(*phase, Phase::Staged);
         if is_staged {
-            *phase = self.unstage(session, text, false).await;
+            *phase = self.unstage(session, text, End::Failed).await;
         }
         is_staged
     }
@@ -31,15 +51,16 @@ impl Upload {
         self.room.charge.fail();
         let mut phase = self.phase.write().await;
         if matches!(*phase, Phase::Staged) {
-            *phase = self.unstage(session, "the session ended before CLOSE", self.may_be_kept(session).await).await;
+            let end = if self.may_be_kept(session).await { End::Kept } else { End::Interrupted };
+            *phase = self.unstage(session, "the session ended before CLOSE", end).await;
         }
     }
 
-    async fn unstage(&self, session: &Session, why: &str, keeps: bool) -> Phase {
+    async fn unstage(&self, session: &Session, why: &str, end: End) -> Phase {
         self.state.fail(why);
         self.unstaged.cancel();
         session.remove_upload(self);
-        match if keeps { self.keep(session).await } else { self.discard(session).await } {
+        match if end == End::Kept { self.keep(session).await } else { self.discard(session).await } {
             Ok(()) => {}
             // The lease is over, and the fence keeps what the log knows of.
             Err(Failure::SessionOver(_) | Failure::Storage(VfsError::Stopped(_))) => self.room.write_off(session),
@@ -51,15 +72,19 @@ impl Upload {
             }
         }
         self.room.give_back(session).await;
+        if end != End::Kept {
+            let has_failed = end == End::Failed && session.check().is_ok();
+            let _ = self.end_replacement(session, NoteStep::DropPart { has_failed }).await;
+        }
         Phase::Discarded
     }
 
     async fn discard(&self, session: &Session) -> Result<(), Failure> {
-        self.forget_note(session).await?;
+        self.give_up_part(session).await?;
         let Some(stored) = self.room.resumed() else { return Ok(self.staged.discard().await?) };
         // What counts as stored is credited as any removed file is.
         self.make_part(session, stored).await?;
-        session.remove_part(self.staged.name()).await
+        session.delete_part(self.staged.name()).await
     }
 
     /// A CLOSE: the first one publishes. OK means stored (P5).
@@ -76,9 +101,10 @@ impl Upload {
         if is_published {
             return session.before_answer(work).await;
         }
-        self.forget_note(session).await?;
+        self.give_up_part(session).await?;
+        self.check_whole()?;
         let target = self.noted_target();
-        session.end_notes(|at| *at == target).await?;
+        session.end_notes(|at| at.covers(&target), Some(self.staged.name())).await?;
         // What was announced at OPEN and not written is not stored.
         self.room.lower_to(self.size.load(Ordering::Acquire)).await;
         // Before anybody can find and remove it.
@@ -95,7 +121,7 @@ impl Upload {
                     drop(change.account.moving());
                 }
                 let failure = session.failure(error);
-                *phase = self.unstage(session, &failure.to_string(), false).await;
+                *phase = self.unstage(session, &failure.to_string(), End::Failed).await;
                 return Err(failure);
             }
             published => published,
@@ -108,7 +134,9 @@ impl Upload {
         drop(phase);
         let credited = session.credit_taken(change.account, measuring, published).await;
         self.room.end_loan(session).await;
-        credited?;
+        // After an error the old file may still be at the name.
+        let step = if credited.is_ok() { NoteStep::Forget } else { NoteStep::DropPart { has_failed: true } };
+        credited.and(self.end_replacement(session, step).await)?;
         session.before_answer(work).await
     }
 

@@ -1,6 +1,7 @@
 //! An upload's note in the log, by which it is kept when it is cut (`docs/protocol.md` 11).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_model::Amount;
@@ -13,6 +14,10 @@ use crate::session::Session;
 
 /// The pause between two synced lengths doubles up to this.
 const LONGEST_PAUSE: Duration = Duration::from_secs(16);
+/// The life of a replacement's note where no upload is kept.
+const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
+/// A running replacement without a part renews its note this often.
+const RENEW_EVERY: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Note {
@@ -20,14 +25,14 @@ pub(super) enum Note {
     /// The log may have it. Its client may have left before that, and begun the file anew elsewhere.
     Unconfirmed,
     Confirmed,
-    /// The log does not have it, and will not.
+    /// No part will be kept. Only a replacement still has a note.
     Never,
 }
 
 impl Upload {
     /// Notes the upload once it has lasted for `after`, and then its length again and again. Short uploads cost the log nothing.
     pub fn keep_track(self: &Arc<Self>, session: &Session, after: Duration) {
-        if session.services.config.keep.is_zero() || !session.log_knows_uploads() {
+        if !session.log_knows_uploads() {
             return;
         }
         let (upload, session) = (Arc::clone(self), session.arc());
@@ -36,11 +41,20 @@ impl Upload {
             while upload.unstaged.run_until_cancelled(sleep(pause)).await.is_some() {
                 match upload.checkpoint(&session, noted).await {
                     Ok(Some(length)) => noted = length,
-                    Ok(None) | Err(_) => return,
+                    Ok(None) => return upload.renew_note(&session).await,
+                    Err(_) => return,
                 }
                 pause = (pause * 2).clamp(Duration::from_millis(100), LONGEST_PAUSE);
             }
         });
+    }
+
+    async fn renew_note(&self, session: &Session) {
+        while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
+            && self.replaces.load(Ordering::Acquire)
+        {
+            let _ = session.note_length(self.staged.name(), 0, false).await;
+        }
     }
 
     /// The length that the log has now. `None`: the upload will not be kept.
@@ -64,12 +78,16 @@ impl Upload {
         Ok((stands && session.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
-    /// One that would replace a file is not kept: a client would see the old file's size, and append to that.
+    /// A replacement has had its note since before its OPEN was answered.
     async fn begin_note(&self, session: &Session) -> Result<Note, Failure> {
         let mut note = self.note.lock().await;
         if *note == Note::NotYet {
             *note = Note::Never;
-            if session.parts().is_ok() && self.is_name_free(session).await {
+            let can_keep =
+                session.parts().is_ok() && !session.services.config.keep.is_zero() && !self.room.has_borrowed();
+            if can_keep && self.replaces.load(Ordering::Acquire) {
+                *note = Note::Confirmed;
+            } else if can_keep && self.is_name_free(session).await {
                 let begun = session.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
                 *note = if begun { Note::Unconfirmed } else { Note::Never };
             }
@@ -87,11 +105,15 @@ impl Upload {
         matches!(self.staged.in_the_way(&session.lease_guard()).await, Ok(None))
     }
 
-    /// Before the file is published, renamed, shortened or unlinked. After an error a fence may still keep it.
-    pub(super) async fn forget_note(&self, session: &Session) -> Result<(), Failure> {
+    /// Takes the length out of the log before the file is published, renamed, shortened or unlinked. After an error
+    /// a fence may still keep the file.
+    pub(super) async fn give_up_part(&self, session: &Session) -> Result<(), Failure> {
         let mut note = self.note.lock().await;
         if matches!(*note, Note::Unconfirmed | Note::Confirmed) {
-            session.note(self.staged.name(), NoteStep::Forget).await?;
+            match self.replaces.load(Ordering::Acquire) {
+                true => session.note_length(self.staged.name(), 0, false).await?,
+                false => session.note(self.staged.name(), NoteStep::Forget).await?,
+            };
         }
         *note = Note::Never;
         Ok(())
@@ -100,7 +122,11 @@ impl Upload {
     pub(super) async fn may_be_kept(&self, session: &Session) -> bool {
         let is_noted = *self.note.lock().await == Note::Confirmed;
         let is_wanted = !session.services.config.keep.is_zero() && self.length_to_keep() > 0;
-        is_noted && is_wanted && self.state.check().is_ok() && self.is_name_free(session).await
+        is_noted
+            && is_wanted
+            && self.state.check().is_ok()
+            && !self.room.has_borrowed()
+            && (self.replaces.load(Ordering::Acquire) || self.is_name_free(session).await)
     }
 
     pub(super) async fn keep(&self, session: &Session) -> Result<(), Failure> {
@@ -109,7 +135,7 @@ impl Upload {
         self.make_part(session, length).await?;
         if !session.note_length(self.staged.name(), length, true).await? {
             // Its user has put something else at the name meanwhile.
-            return session.remove_part(self.staged.name()).await;
+            return session.delete_part(self.staged.name()).await;
         }
         session.evict(Amount::ZERO).await
     }
@@ -127,7 +153,11 @@ impl Upload {
 
 impl Session {
     pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, Failure> {
-        let keep_ms = u64::try_from(self.services.config.keep.as_millis()).unwrap_or(u64::MAX);
-        self.note(file, NoteStep::Synced { length, keep_ms, is_over }).await
+        self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
+    }
+
+    pub(super) fn note_lifetime_ms(&self) -> u64 {
+        let lifetime = Some(self.services.config.keep).filter(|keep| !keep.is_zero()).unwrap_or(NOTE_LIFETIME);
+        u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
     }
 }

@@ -205,3 +205,76 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     append(second.session(), b"two").await.unwrap().close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
 }
+
+/// Stores a file at `/f`.
+async fn town_with(old: &[u8]) -> Town {
+    let town = Town::of_today().await;
+    put(town.session(0).await.session(), "/f", old).await.unwrap();
+    town
+}
+
+#[tokio::test]
+async fn an_interrupted_replacement_is_resumed_from_its_own_length_at_a_tight_quota() {
+    let half = QUOTA as usize / 2;
+    let town = town_with(&vec![1; half]).await;
+    town.interrupt("/f", b"new ").await;
+    let second = town.session(1).await;
+    assert_eq!(get(second.session(), "/f").await.unwrap(), vec![1; half]);
+    assert_eq!((size(&second, "/f").await, list(second.session(), "/").await.unwrap()), (Some(4), vec!["f".into()]));
+    assert!(get(second.session(), "/f").await.unwrap_err().to_string().contains("interrupted upload"));
+    let rest = vec![2; QUOTA as usize - 4];
+    append(second.session(), &rest).await.unwrap().close().await.unwrap();
+    assert_eq!(town.on_disk("f").unwrap(), [b"new ", &rest[..]].concat());
+    town.assert_counts(2 * half, 1).await;
+    assert_eq!(town.fleet.state().all_uploads().count(), 0);
+}
+
+#[tokio::test]
+async fn a_replacement_without_a_part_starts_again() {
+    for how in ["cut", "dead node", "evicted", "through a link"] {
+        let town = town_with(b"old").await;
+        let (first, second) = (town.session(0).await, town.session(1).await);
+        if how == "through a link" {
+            first.session().rename(b"/f", b"/real").await.unwrap();
+            first.session().symlink(b"real", b"/f").await.unwrap();
+        }
+        let _file = begin(first.session(), "/f", b"n").await;
+        if how == "dead node" {
+            town.update(UserPatch { quota_size: Some(1 << 40), ..UserPatch::default() });
+            town.fleet.expire(&town.fleet.nodes[0]);
+        } else {
+            cut(first).await;
+        }
+        if how == "evicted" {
+            town.interrupt("/f", &[1; 300_000]).await;
+            put(second.session(), "/other", &[2; 300_000]).await.unwrap();
+        }
+        let third = town.session(1).await;
+        assert_eq!((size(&third, "/f").await, town.on_disk("f").unwrap()), (Some(0), b"old".into()), "{how}");
+        append(third.session(), b"the new").await.unwrap().close().await.unwrap();
+        assert_eq!(town.on_disk("f").unwrap(), b"the new", "{how}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
+    for has_failed in [false, true] {
+        let town = town_with(b"old").await;
+        let (first, file) = town.noted(0, "/f", b"ne").await;
+        if has_failed {
+            file.write(2 * QUOTA, b"x"[..].into()).await.unwrap_err();
+        }
+        let second = town.session(1).await;
+        let alive = first.session().connection().job();
+        assert_eq!(size(&second, "/f").await, Some(3));
+        drop(alive);
+        cut(first).await;
+        for (offset, data, stored) in [(3, " one", "old"), (0, "", "old"), (0, "n", "old"), (0, "new one", "new one")] {
+            let file =
+                second.session().open(b"/f", OpenFlags { truncate: false, ..ANEW }, SetStat::default()).await.unwrap();
+            file.write(offset, data.into()).await.unwrap();
+            assert_eq!((file.close().await.is_ok(), town.on_disk("f").unwrap()), (data == stored, stored.into()));
+            assert_eq!(matches!(append(second.session(), b"").await, Err(Failure::CannotResume)), data != stored);
+        }
+    }
+}

@@ -1,9 +1,9 @@
 //! The two accounts of a user whose files are moved (`docs/protocol.md` 15.4).
 
 use super::{Scope, edit, inspected};
-use crate::command::Inspected;
+use crate::command::{Inspected, REPLACEMENTS};
 use crate::reply::{AccountDone, AccountRefusal};
-use crate::{AccountId, Amount, Refusal, State};
+use crate::{AccountId, Amount, NotedUpload, Refusal, State, UploadTarget};
 
 /// Refuses unless nothing can be stored in the account any more: no session, no grant, no dead epoch that may write or publish.
 pub(in crate::apply) fn check_left_alone(state: &State, account: AccountId) -> Result<(), Refusal> {
@@ -15,10 +15,27 @@ pub(in crate::apply) fn check_left_alone(state: &State, account: AccountId) -> R
 }
 
 /// The old account goes, since no scan will clear its dead epochs. The new one is counted, so the first upload need not wait.
-pub(in crate::apply) fn hand_over(scope: &mut Scope<'_>, old: AccountId, new: AccountId, found: Amount) {
+pub(in crate::apply) fn hand_over(
+    scope: &mut Scope<'_>,
+    old: AccountId,
+    new: AccountId,
+    found: Amount,
+    notes: Vec<NotedUpload>,
+) {
     let _ = edit(scope, old, |sheet| {
         sheet.row.holders.clear();
         Ok(AccountDone::Nothing)
     });
     let _ = inspected::apply(scope, &Inspected { account: new, found, uncounted: false });
+    if scope.state.feature_level() >= REPLACEMENTS {
+        // The lock has cut these uploads, and their clients will try to resume in the new home (11.7).
+        let _ = edit(scope, new, |sheet| {
+            for mut noted in notes {
+                noted.drop_part(true);
+                noted.target.folder = UploadTarget::ANY_FOLDER;
+                sheet.uploads.noted.push(noted);
+            }
+            Ok(AccountDone::Nothing)
+        });
+    }
 }

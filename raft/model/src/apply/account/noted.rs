@@ -1,13 +1,17 @@
 //! Notes uploads that may be kept, and gives a kept one to one session (`docs/protocol.md` 11).
 
 use super::sheet::Sheet;
-use crate::command::NoteStep;
+use crate::command::{NoteStep, REPLACEMENTS};
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{LogTime, NotedUpload, Session, UploadTarget};
 
 /// Running and kept ones of one account.
 const MAX_NOTED: usize = 64;
+/// The same from `REPLACEMENTS` on, where a replacement cannot begin without its note.
+const MAX_WITH_REPLACEMENTS: usize = 1_024;
 const MAX_NAME: usize = 255;
+/// A name in an object store may be as long as a key.
+const MAX_KEY: usize = 1_024;
 
 pub(super) fn apply(
     sheet: &mut Sheet<'_>,
@@ -19,7 +23,9 @@ pub(super) fn apply(
     let noted = sheet.uploads.noted.iter_mut().find(|noted| noted.file == file);
     let own = noted.filter(|noted| (&noted.username, noted.incarnation) == (&session.username, session.incarnation));
     match (step, own) {
-        (NoteStep::Begin(target), None) => begin(sheet, session, file, target)?,
+        (NoteStep::Begin(target), None) => begin(sheet, session, file, target, None)?,
+        (NoteStep::Replace { target, keep_ms }, None) => begin(sheet, session, file, target, Some(*keep_ms))?,
+        (&NoteStep::DropPart { has_failed }, _) => drop_part(sheet, session, file, has_failed)?,
         (&NoteStep::Synced { length, keep_ms, is_over }, Some(noted)) if noted.writer == Some(session.id) => {
             (noted.length, noted.modified) = (length, sheet.wall);
             noted.expires = LogTime(state.time().0.saturating_add(keep_ms));
@@ -34,11 +40,41 @@ pub(super) fn apply(
     Ok(AccountDone::Nothing)
 }
 
-fn begin(sheet: &mut Sheet<'_>, session: &Session, file: &str, target: &UploadTarget) -> Result<(), AccountRefusal> {
-    if sheet.uploads.noted.len() >= MAX_NOTED || file.len().max(target.name.len()) > MAX_NAME {
+/// Any session of the account may evict a part, unless another has resumed it meanwhile.
+fn drop_part(sheet: &mut Sheet<'_>, session: &Session, file: &str, has_failed: bool) -> Result<(), AccountRefusal> {
+    let state = sheet.state();
+    let Some(noted) = sheet.uploads.noted.iter_mut().find(|noted| noted.file == file) else { return Ok(()) };
+    if state.living_writer(noted).is_some_and(|writer| writer != session.id) {
+        return Err(AccountRefusal::UploadTaken);
+    }
+    noted.drop_part(has_failed);
+    Ok(())
+}
+
+/// Returns whether another note fits. The oldest one without a writer or a part makes way.
+fn make_way(sheet: &mut Sheet<'_>) -> bool {
+    let (state, all) = (sheet.state(), &mut sheet.uploads.noted);
+    if state.feature_level() < REPLACEMENTS {
+        return all.len() < MAX_NOTED;
+    }
+    let is_idle = |noted: &NotedUpload| noted.length == 0 && state.living_writer(noted).is_none();
+    all.len() < MAX_WITH_REPLACEMENTS || all.iter().position(is_idle).map(|at| all.remove(at)).is_some()
+}
+
+/// A replacement has `keep_ms`. Its note may join earlier ones of its name, so that the name is never without one.
+fn begin(
+    sheet: &mut Sheet<'_>,
+    session: &Session,
+    file: &str,
+    target: &UploadTarget,
+    keep_ms: Option<u64>,
+) -> Result<(), AccountRefusal> {
+    if !make_way(sheet) || file.len().max(target.name.len()) > keep_ms.map_or(MAX_NAME, |_| MAX_KEY) {
         return Err(AccountRefusal::TooLarge);
     }
-    if sheet.uploads.noted.iter().any(|noted| noted.target == *target && noted.username == session.username) {
+    if keep_ms.is_none()
+        && sheet.uploads.noted.iter().any(|noted| noted.target == *target && noted.username == session.username)
+    {
         return Err(AccountRefusal::UploadTaken);
     }
     sheet.uploads.noted.push(NotedUpload {
@@ -49,7 +85,7 @@ fn begin(sheet: &mut Sheet<'_>, session: &Session, file: &str, target: &UploadTa
         writer: Some(session.id),
         length: 0,
         modified: sheet.wall,
-        expires: sheet.state().time(),
+        expires: LogTime(sheet.state().time().0.saturating_add(keep_ms.unwrap_or(0))),
     });
     Ok(())
 }

@@ -71,6 +71,7 @@ fn lock(scope: &mut Scope<'_>, row: Move) -> Result<Move, Refusal> {
 fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refusal> {
     let user = change_user::expect(scope, &row.username, None)?;
     account::check_left_alone(scope.state, user.account)?;
+    let notes = scope.state.noted_uploads(user.account).to_vec();
     let (old, new) =
         (scope.state.filesystem(&row.username).cloned(), scope.state.other_filesystem(&row.username).cloned());
     let switched = Move { stage: MoveStage::Removing, failures: 0, error: String::new(), ..at_rest(row.clone()) };
@@ -86,7 +87,7 @@ fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refus
         }
     }
     let moved = change_user::expect(scope, &row.username, None)?;
-    account::hand_over(scope, user.account, moved.account, found);
+    account::hand_over(scope, user.account, moved.account, found, notes);
     tell(scope, &switched, MoveMoment::Switched);
     Ok(switched)
 }

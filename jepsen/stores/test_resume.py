@@ -1,0 +1,69 @@
+"""Clients that resume a replacement never join the old file and the new one."""
+import os
+import subprocess
+
+import pytest
+
+from cluster import MIB, User
+from processes import run, soon
+from servers import ok
+
+
+def lftp(user, script, node=0):
+    ssh = " ".join(["ssh", *user.cluster.ssh_options(node)])
+    settings = f"set net:reconnect-interval-base 1; set net:reconnect-interval-multiplier 1; set sftp:connect-program '{ssh}'"
+    return ["lftp", "--norc", "-c", f"{settings}; open sftp://{user.name}:@127.0.0.1; {script}"]
+
+
+def sessions(user):
+    return [one for one in user.cluster.rest("GET", "connections").json() if one["username"] == user.name]
+
+
+def home(request, cluster, name):
+    return cluster.files if name == "folder" else request.getfixturevalue(name)
+
+
+@pytest.mark.parametrize("name", ["folder", "vault", "s3", "swift", "tahoe"])
+def test_each_client_finishes_an_interrupted_replacement(name, request, cluster, user_on, tmp_path):
+    user, source = user_on(home(request, cluster, name)), tmp_path / "new"
+    other = user_on(user.store, place=user.place).client(2)
+    (tmp_path / "key.pub").write_text(cluster.public_key)
+    curl = ["curl", "-sSk", "-C", "-", "-T", source, "--key", cluster.key, "--pubkey", tmp_path / "key.pub", f"sftp://{user.name}@127.0.0.1:{cluster.ports[1]}/f"]
+    resumes = [lambda: cluster.sftp(user.name, f"reput {source} f"), lambda: run(*lftp(user, f"put -c {source} -o f", 1)), lambda: run(*curl)]
+    for resume, size in zip(resumes, [5000, 3000, 1000]):
+        source.write_bytes(new := os.urandom(size))
+        user.client().write("f", old := os.urandom(3000))
+        file = user.clients[0].open("f", "w", 0)
+        file.write(new[:500])
+        user.leave()
+        soon(lambda: not sessions(user))
+        assert other.read("f") == old
+        resume()
+        assert other.read("f") == new
+
+
+@pytest.mark.parametrize("name", ["folder", "s3"])
+def test_lftp_retries_by_itself_after_a_kick_a_drain_and_a_kill(name, request, cluster_with, tmp_path):
+    cluster, source = cluster_with("sftp.drain_seconds = 0\n[stores]\nallowed_addresses = ['127.0.0.1/32']\n", 1), tmp_path / "new"
+    user = User(cluster, home(request, cluster, name), upload_bandwidth=700)
+    user.client().write("f", b"old")
+
+    for cut in [lambda: ok(cluster.rest("DELETE", "connections/" + sessions(user)[0]["connection_id"])), lambda: cluster.restart(0, signal=15), lambda: cluster.restart(0)]:
+        user.leave()
+        source.write_bytes(new := os.urandom(2 * MIB))
+        client = subprocess.Popen(lftp(user, f"put {source} -o f"))
+        request.addfinalizer(client.kill)
+        soon(lambda: sessions(user)[0]["active_transfers"][0]["size"] > MIB)
+        cut()
+        assert (client.wait(90), user.client().read("f")) == (0, new)
+
+
+@pytest.mark.parametrize("size", [1000, 3000, 5000])
+def test_lftp_fails_where_its_old_connection_still_seems_alive(size, cluster, user_on, tmp_path):
+    user, source = user_on(cluster.files), tmp_path / "new"
+    source.write_bytes(os.urandom(size))
+    user.client().write("f", old := os.urandom(3000))
+    held = user.clients[0].open("f", "w", 0)
+    held.write(b"new")
+    assert subprocess.run(lftp(user, f"set net:max-retries 2; put -c {source} -o f")).returncode != 0
+    assert user.client().read("f") == old

@@ -1,0 +1,35 @@
+//! The note of an upload over a stored file, which keeps a client from resuming in the old file (`docs/protocol.md` 11.7).
+
+use std::sync::atomic::Ordering;
+
+use flotilla_model::command::NoteStep;
+
+use super::Upload;
+use crate::{Failure, Session};
+
+impl Upload {
+    /// Logs the replacement before its client is answered, and then ends the user's earlier notes of the name.
+    pub async fn note_replacement(&self, session: &Session, least_size: u64) -> Result<(), Failure> {
+        self.least_size.store(least_size, Ordering::Release);
+        let (file, target) = (self.staged.name(), self.noted_target());
+        let step = NoteStep::Replace { target: target.clone(), keep_ms: session.note_lifetime_ms() };
+        if !self.replaces.swap(true, Ordering::AcqRel) && !session.note(file, step).await? {
+            return Err(Failure::Invalid("too many files are being replaced in this home: try again".into()));
+        }
+        session.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
+    }
+
+    /// Refuses a replacement whose client took the old file for its beginning (11.9).
+    pub(super) fn check_whole(&self) -> Result<(), Failure> {
+        let (least, size) = (self.least_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
+        if least > 0 && self.written().whole < least.max(size) { Err(Failure::CannotResume) } else { Ok(()) }
+    }
+
+    /// Logs the end of a replacement. Other uploads have no note by now.
+    pub(super) async fn end_replacement(&self, session: &Session, step: NoteStep) -> Result<(), Failure> {
+        if self.replaces.swap(false, Ordering::AcqRel) {
+            session.note(self.staged.name(), step).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,104 @@
+//! Finds and ends the notes of a user's uploads, and removes their parts (`docs/protocol.md` 11).
+
+use flotilla_model::command::NoteStep;
+use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
+use flotilla_vfs::{InodeName, Parts, VfsError};
+
+use super::{Session, Work, named};
+use crate::{Failure, VPath};
+
+/// Kept uploads of one account. The oldest makes way for the next.
+const MAX_KEPT: usize = 16;
+
+pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
+    UploadTarget { folder: named(folder), name: path.name().to_vec() }
+}
+
+impl Session {
+    pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, Failure> {
+        self.storage.storage.parts(self.account_id.0).ok_or(Failure::Unsupported("resuming on this storage"))
+    }
+
+    pub(super) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
+        let is_own = |noted: &&NotedUpload| noted.incarnation == self.incarnation && noted.username == self.username;
+        state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
+    }
+
+    /// Returns the target that a path names. `None`: no upload of that name is known, so the storage is not asked.
+    pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
+        let is_named = |target: &UploadTarget| target.name == path.name();
+        if !self.shown.any(is_named) && self.own_notes(&self.state(), |noted| is_named(&noted.target)).is_empty() {
+            return Ok(None);
+        }
+        match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
+            Ok(folder) => Ok(Some(target_of(folder, path))),
+            Err(VfsError::NotFound | VfsError::NotDirectory) => Ok(None),
+            Err(error) => Err(self.failure(error)),
+        }
+    }
+
+    /// Ends the user's earlier uploads to a name that gets a new file. Else one could be resumed with other content.
+    /// Returns whether a kept one was among them.
+    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, Failure> {
+        let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
+        self.end_notes(|at| at.covers(&target), None).await
+    }
+
+    /// Ends the user's notes of these targets, except that of the staged file `except`.
+    pub(crate) async fn end_notes(
+        &self,
+        at: impl Fn(&UploadTarget) -> bool,
+        except: Option<&str>,
+    ) -> Result<bool, Failure> {
+        self.shown.forget(&at);
+        let state = self.state();
+        let notes = self.own_notes(&state, |noted| at(&noted.target) && Some(&*noted.file) != except);
+        for noted in &notes {
+            self.note(&noted.file, NoteStep::Forget).await?;
+            if noted.has_file() {
+                self.delete_part(&noted.file).await?;
+            }
+        }
+        Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
+    }
+
+    /// The account's kept uploads that can be removed now, oldest first.
+    pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
+        let state = self.state();
+        let notes = state.noted_uploads(self.account_id).iter();
+        notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
+    }
+
+    /// Removes the oldest kept uploads until this much is freed and few enough are left. None goes for room that all
+    /// would not free.
+    pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), Failure> {
+        let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
+        let helps = room.fits(kept.iter().map(size).sum());
+        for (removed, noted) in kept.iter().enumerate() {
+            if (helps && room.is_positive()) || kept.len() - removed > MAX_KEPT {
+                self.remove_part(&noted.file).await?;
+                room -= size(noted);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a note's part. The note stays, because the upload may have been a replacement (11.7).
+    pub(crate) async fn remove_part(&self, file: &str) -> Result<(), Failure> {
+        let step =
+            if self.log_knows_replacements() { NoteStep::DropPart { has_failed: false } } else { NoteStep::Forget };
+        if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
+    }
+
+    /// Deletes and credits a part that the log no longer offers. Its writer or a fence deletes a file in staging.
+    pub(crate) async fn delete_part(&self, file: &str) -> Result<(), Failure> {
+        let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
+        let measuring = account.measuring();
+        match parts.remove(file, self.epoch(), &self.lease_guard()).await {
+            Ok(caught) => self.credit(account, measuring, caught).await,
+            Err(VfsError::NotFound) => {}
+            Err(_) => account.mark(),
+        }
+        Ok(())
+    }
+}

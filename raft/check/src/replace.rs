@@ -1,0 +1,170 @@
+//! A client replaces a file, is interrupted, and resumes from the size that it is shown (`docs/protocol.md` 11.7 to 11.9).
+//!
+//! The model states the rules itself. A file is a list of blocks. The client may lose its line at any step, and the
+//! node may notice that much later, or die. The log is linearizable here, as it is for a session that has just begun.
+
+use stateright::{Model, Property};
+
+/// The product's rules, or those rules with one left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Variant {
+    Product,
+    /// OPEN is answered before the log has the note.
+    NotesLate,
+    /// The note ends where no part can be kept, or when its part is evicted.
+    ForgetsWithPart,
+    ForgetsBeforePublish,
+    /// The note keeps its length while the exchange puts the old file into staging.
+    PublishesWithLength,
+    /// OPEN without TRUNC resumes a part although the client was shown another size.
+    IgnoresShownSize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Block {
+    Old,
+    New(usize),
+}
+
+const NEW: [Block; 3] = [Block::New(0), Block::New(1), Block::New(2)];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Client {
+    Starting,
+    Writing { offset: usize },
+    Reconnecting,
+    Shown { size: usize, is_part: bool },
+    Succeeded,
+    Failed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Writer {
+    Staging,
+    Closing,
+    Published,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct S {
+    stored: Vec<Block>,
+    /// The file in staging or among the parts.
+    staged: Vec<Block>,
+    noted_length: Option<usize>,
+    writer: Option<Writer>,
+    client: Client,
+    has_resumed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Client,
+    LoseLine,
+    Checkpoint,
+    Publish,
+    EndWriter,
+    DropPart,
+}
+
+pub struct Replace {
+    pub variant: Variant,
+    pub old_size: usize,
+}
+
+impl Replace {
+    fn client(&self, s: &mut S) -> Option<Client> {
+        let part = s.noted_length.filter(|_| s.writer.is_none());
+        Some(match s.client {
+            Client::Starting => {
+                (s.writer, s.noted_length) = (Some(Writer::Staging), (self.variant != Variant::NotesLate).then_some(0));
+                Client::Writing { offset: 0 }
+            }
+            Client::Writing { offset } if offset < NEW.len() => {
+                s.staged.push(NEW[offset]);
+                Client::Writing { offset: offset + 1 }
+            }
+            Client::Writing { .. } if s.writer == Some(Writer::Staging) => {
+                s.noted_length = match self.variant {
+                    Variant::ForgetsBeforePublish => None,
+                    Variant::PublishesWithLength => s.noted_length,
+                    _ => s.noted_length.map(|_| 0),
+                };
+                s.writer = Some(Writer::Closing);
+                s.client
+            }
+            Client::Reconnecting => Client::Shown { size: part.unwrap_or(s.stored.len()), is_part: part.is_some() },
+            Client::Shown { size, is_part } => self.resume(s, size, is_part),
+            _ => return None,
+        })
+    }
+
+    fn resume(&self, s: &mut S, size: usize, is_part: bool) -> Client {
+        let fits = |length| (is_part && length == size) || self.variant == Variant::IgnoresShownSize;
+        match s.noted_length {
+            Some(length) if s.writer.is_none() && fits(length) => {
+                s.staged.truncate(length);
+                (s.writer, s.has_resumed) = (Some(Writer::Staging), length > 0);
+                Client::Writing { offset: size }
+            }
+            None if !is_part && size == s.stored.len() => {
+                s.stored.extend(NEW.iter().skip(size));
+                Client::Succeeded
+            }
+            _ => Client::Failed,
+        }
+    }
+}
+
+impl Model for Replace {
+    type State = S;
+    type Action = Step;
+
+    fn init_states(&self) -> Vec<S> {
+        let stored = vec![Block::Old; self.old_size];
+        vec![S {
+            stored,
+            staged: Vec::new(),
+            noted_length: None,
+            writer: None,
+            client: Client::Starting,
+            has_resumed: false,
+        }]
+    }
+
+    fn actions(&self, _: &S, steps: &mut Vec<Step>) {
+        steps.extend([Step::Client, Step::LoseLine, Step::Checkpoint, Step::Publish, Step::EndWriter, Step::DropPart]);
+    }
+
+    fn next_state(&self, s: &S, step: Step) -> Option<S> {
+        let (mut s, is_connected) = (s.clone(), matches!(s.client, Client::Writing { .. }));
+        match (step, s.writer) {
+            (Step::Client, _) => s.client = self.client(&mut s)?,
+            (Step::LoseLine, _) if is_connected => s.client = Client::Reconnecting,
+            (Step::Checkpoint, Some(Writer::Staging)) => s.noted_length = Some(s.staged.len().saturating_sub(1)),
+            (Step::Publish, Some(Writer::Closing)) => {
+                std::mem::swap(&mut s.stored, &mut s.staged);
+                s.writer = Some(Writer::Published);
+            }
+            (Step::Publish, Some(Writer::Published)) => {
+                (s.writer, s.noted_length) = (None, None);
+                s.client = if is_connected { Client::Succeeded } else { s.client };
+            }
+            (Step::EndWriter, Some(_)) if !is_connected => s.writer = None,
+            (Step::DropPart, None) => {
+                s.noted_length = s.noted_length.filter(|_| self.variant != Variant::ForgetsWithPart).map(|_| 0)
+            }
+            _ => return None,
+        }
+        Some(s)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::always("success means the new file", |_, s: &S| s.client != Client::Succeeded || s.stored == NEW),
+            Property::always("the name holds a whole file", |model: &Self, s: &S| {
+                s.stored == NEW || s.stored == vec![Block::Old; model.old_size]
+            }),
+            Property::sometimes("a part is resumed", |_, s: &S| s.client == Client::Succeeded && s.has_resumed),
+        ]
+    }
+}

@@ -1,0 +1,23 @@
+//! The model of interrupted replacements and its variants.
+
+use flotilla_check::explore::{Bound, Found, explore};
+use flotilla_check::replace::Replace;
+use flotilla_check::replace::Variant::{self, *};
+
+fn search(variant: Variant) -> impl Iterator<Item = Found> {
+    (1..=4).map(move |old_size| {
+        explore(&format!("replace {old_size} blocks"), Replace { variant, old_size }, Bound::default())
+    })
+}
+
+#[test]
+fn a_resumed_replacement_never_joins_two_files() {
+    search(Product).for_each(|found| found.assert_holds());
+}
+
+#[test]
+fn each_rule_of_replacements_is_needed() {
+    for variant in [NotesLate, ForgetsWithPart, ForgetsBeforePublish, PublishesWithLength, IgnoresShownSize] {
+        assert!(search(variant).any(|found| found.violation.is_some()), "{variant:?}");
+    }
+}
