@@ -115,7 +115,7 @@ class Swift(Processes):
         run(python, "-c", self.RING, *(word for pair in ports.items() for word in pair), "object-1", ports["object"], cwd=self.folder)
         self.spawn("memcached", "memcached", "-l", "127.0.0.1", "-p", self.cache, "-u", getpass.getuser())
         for name, port in ports.items():
-            filters = ["memcache", *(["authtoken", "keystoneauth"] if keystone else ["s3api", "tempauth"]), "slo"] if name == "proxy" else []
+            filters = ["memcache", *(["authtoken", "keystoneauth"] if keystone else ["s3api", "tempauth"]), "slo", "versioned_writes"] if name == "proxy" else []
             (self.folder / f"{name}.conf").write_text(self.conf(name, port, filters) + keystone)
             self.spawn(name, python, "-c", self.SERVE, name)
         for port in ports.values():
@@ -126,7 +126,7 @@ class Swift(Processes):
         # No updater runs here: a listing whose update timed out would stay wrong.
         patience = "conn_timeout = 30\nnode_timeout = 60\ncontainer_update_timeout = 60\n"
         return (f"[DEFAULT]\n{patience}swift_dir = {self.folder}\ndevices = {self.folder}\nmount_check = no\nbind_ip = 127.0.0.1\nbind_port = {port}\n"
-                f"workers = 0\nuser = {getpass.getuser()}\nlog_level = ERROR\naccount_autocreate = yes\nmemcache_servers = 127.0.0.1:{self.cache}\n"
+                f"workers = 0\nuser = {getpass.getuser()}\nlog_level = ERROR\naccount_autocreate = yes\nallow_versioned_writes = yes\nmemcache_servers = 127.0.0.1:{self.cache}\n"
                 f"{users}[pipeline:main]\npipeline = {' '.join(filters)} {name}-server\n[app:{name}-server]\nuse = egg:swift#{name}\n"
                 + "".join(f"[filter:{one}]\nuse = egg:swift#{one}\n" for one in filters if one != "authtoken"))
 

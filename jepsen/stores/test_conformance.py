@@ -1,4 +1,5 @@
 """Each operation on each storage. The outcomes are the table of docs/object-storage.md."""
+import contextlib
 import os
 from pathlib import Path
 
@@ -121,6 +122,17 @@ def write_out_of_order(sftp):
 def leave_a_gap(sftp):
     sftp.write("f", b"x", at=10)
     assert sftp.read("f") == bytes(10) + b"x"
+
+
+@operation
+def protect_a_file_from_names_below_it(sftp):
+    sftp.write("f", b"x")
+    sftp.write("g", b"y")
+    for act in [lambda: sftp.write("f/x", b""), lambda: sftp.write("f/d/x", b"", "wx"), lambda: sftp.mkdir("f/d"), lambda: sftp.rename("g", "f/g")]:
+        with contextlib.suppress(OSError):
+            act()
+            raise AssertionError
+    assert sftp.read("f") == b"x"
 
 
 @operation

@@ -1,6 +1,11 @@
 """What only S3 has: conditions, settings that become headers, and sources of credentials."""
+import base64
+import hashlib
 import json
 import os
+import re
+import socketserver
+import ssl
 
 import botocore.auth
 import botocore.awsrequest
@@ -8,7 +13,7 @@ import botocore.credentials
 import pytest
 
 from cluster import MIB, NO_CLOUD, User
-from processes import CommandFailed
+from processes import CommandFailed, run, soon
 from proxy import Proxy, answer
 from servers import plain
 
@@ -147,3 +152,92 @@ def test_each_source_of_credentials_signs_and_is_asked_again_after_an_expiry(s3,
         for _, headers in user.proxy.seen:
             assert f"Credential={key}" in headers["authorization"] if key else "authorization" not in headers
         user.leave()
+
+
+@pytest.mark.parametrize("body", [b"", b'<?xml version="1.0"?>\n  ', b"<CompleteMultipartUploadResult><ETag>1"])
+def test_an_answer_that_ends_early_is_repeated(s3, user_on, body):
+    user = user_on(s3)
+    sftp = user.client()
+    for name in "fg":
+        user.proxy.once(rf"POST \S*/{name}\?uploadId", lambda request: (200, {}, body))
+    sftp.write("f", bytes(2 * MIB))
+    sftp.rename("f", "g")
+    assert user.files() == {"g": 2 * MIB}
+
+
+def test_a_small_upload_is_repeated_after_a_500_and_charged_each_time(s3, user_on):
+    user = user_on(s3, quota_size=100 * MIB)
+    sftp, other = user.client(), user.client(1)
+
+    def stored_and_removed(request):
+        request.forward()
+        other.remove("f")
+        return answer(500, "InternalError")(request)
+    user.proxy.once(r"PUT \S*/f$", stored_and_removed)
+    sftp.write("f", b"data")
+    user.assert_holds({"f": 4})
+
+
+def test_a_strict_bucket_gets_checksums_and_types_and_a_rename_keeps_tags_and_class(s3, user_on):
+    def strict(request):
+        if request.headers["x-amz-copy-source"]:
+            return answer(501, "NotImplemented")(request)
+        if request.command == "PUT" and request.headers["content-md5"] != base64.b64encode(hashlib.md5(request.body).digest()).decode():
+            return answer(400, "InvalidRequest")(request)
+        said = request.forward()
+        return answer(403, "AccessDenied")(request) if said[0] == 404 and request.command in ("GET", "HEAD") else said
+    user = user_on(s3)
+    user.proxy.usual = strict
+    s3.s3.put_object(Bucket="bucket", Key=user.place + "/theirs", Body=b"x", Tagging="team=a%20b", StorageClass="STANDARD_IA")
+    sftp = user.client()
+    sftp.mkdir("d")
+    sftp.write("d/page.html.filepart", data := os.urandom(9 * MIB))
+    sftp.rename("d/page.html.filepart", "d/page.html")
+    sftp.rename("theirs", "moved")
+    page = s3.s3.get_object(Bucket="bucket", Key=user.place + "/d/page.html")
+    assert (page["ContentType"], page["Body"].read()) == ("text/html", data)
+    [begun] = [headers for line, headers in user.proxy.seen if line.endswith("/moved?uploads=")]
+    assert (begun["x-amz-tagging"], begun["x-amz-storage-class"]) == ("team=a%20b", "STANDARD_IA")
+
+
+def test_the_log_has_the_reason_of_a_refusal(s3, user_on):
+    user = user_on(s3)
+    user.proxy.once(r"PUT \S*/f$", lambda request: (403, {"x-amz-request-id": "R7"}, b"<Error><Code>AccessDenied</Code><Message>no kms:Key</Message></Error>"))
+    pytest.raises(PermissionError, user.client().write, "f", b"x")
+    soon(lambda: '"code":"AccessDenied","error":"no kms:Key","request_id":"R7"' in (user.cluster.folder / "node1/node.log").read_text())
+
+
+def test_a_scan_sweeps_old_leftovers_and_spares_the_uploads_of_others(swift_as_s3, user_on):
+    def aged(request):
+        status, headers, body = request.forward()
+        return status, headers, re.sub(rb"(<LastModified>|<Initiated>)\d{4}", rb"\g<1>2001", body)
+    store, user = swift_as_s3, user_on(swift_as_s3)
+    store.put(user.place, ".flotilla/probe-0", b"x")
+    ids = {name: store.s3.create_multipart_upload(Bucket="bucket", Key=f"{user.place}/{name}")["UploadId"] for name in [".flotilla/probe-1", "empty", "theirs"]}
+    store.s3.upload_part(Bucket="bucket", Key=user.place + "/theirs", UploadId=ids["theirs"], PartNumber=1, Body=b"x")
+    user.cluster.cli("quota", "scan", user.name, "--wait")
+    assert len(user.sizes()) == 4
+    user.proxy.usual = aged
+    user.cluster.cli("quota", "scan", user.name, "--wait")
+    assert list(user.sizes()) == [".flotilla/upload/" + ids["theirs"]]
+
+
+def test_a_self_signed_store_is_reached_through_https_proxy_with_its_ca_file(s3, cluster_with, tmp_path):
+    run(*"openssl req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -subj /CN=store".split(), cwd=tmp_path)
+    tls, store, tunnels = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), Proxy(s3.url), []
+    tls.load_cert_chain(tmp_path / "crt", tmp_path / "key")
+
+    class Tunnel(socketserver.StreamRequestHandler):
+        def handle(self):
+            tunnels.append(b"".join(iter(self.rfile.readline, b"\r\n")))
+            self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
+            store.finish_request(tls.wrap_socket(self.connection.dup(), server_side=True), self.client_address)
+    proxy = Proxy(None)
+    proxy.RequestHandlerClass = Tunnel
+    cluster = cluster_with("", 1, {"HTTPS_PROXY": proxy.url.replace("//", "//a:b@")})
+    settings = {"endpoint": "https://store.invalid", "force_path_style": True}
+    user = User(cluster, s3, settings | {"ca_file": str(tmp_path / "crt")})
+    user.client().write("f", b"x")
+    assert user.files() == {"f": 1} and tunnels[0].startswith(b"CONNECT store.invalid:443") and b"Basic YTpi" in tunnels[0]
+    other = User(cluster, s3, settings | {"ca_file": str(s3.certificate)})
+    pytest.raises(CommandFailed, cluster.sftp, other.name, "ls")

@@ -76,16 +76,15 @@ impl Stores {
     fn of_section(&self, section: &StorageSection) -> Result<Arc<dyn Storage>, String> {
         let secret = section.secret_file.as_deref().map(secret_in).transpose();
         let secret = secret.map_err(|why| format!("secret_file: {why}"))?.unwrap_or_default();
-        let (secret, http) = (secret.as_str(), &self.clients()?.anywhere);
+        let (secret, for_keys) = (secret.as_str(), &self.clients()?.anywhere);
+        let http = for_keys.trusting(section.ca_file.as_deref())?;
         let store: Box<dyn Store> = match (&section.s3, &section.swift, &section.tahoe) {
             (Some(s3), None, None) => {
                 let secrets = S3Secrets { access_secret: secret.to_owned(), ..S3Secrets::default() };
-                Box::new(S3::new(s3.clone(), &secrets, http.clone(), http).map_err(within("s3"))?)
+                Box::new(S3::new(s3.clone(), &secrets, http, for_keys).map_err(within("s3"))?)
             }
-            (None, Some(swift), None) => {
-                Box::new(Swift::new(swift.clone(), secret, http.clone()).map_err(within("swift"))?)
-            }
-            (None, None, Some(tahoe)) => Box::new(Tahoe::new(tahoe, secret, http.clone()).map_err(within("tahoe"))?),
+            (None, Some(swift), None) => Box::new(Swift::new(swift.clone(), secret, http).map_err(within("swift"))?),
+            (None, None, Some(tahoe)) => Box::new(Tahoe::new(tahoe, secret, http).map_err(within("tahoe"))?),
             _ => return Err("name: give it only one of s3, swift and tahoe".into()),
         };
         let prefix = section.key_prefix.as_deref().unwrap_or_default();
@@ -106,6 +105,8 @@ impl Stores {
             late: self.section.late_seconds.map(|seconds| Duration::from_secs(seconds.into())),
             rename_folders: self.section.rename_folders,
             counted: Default::default(),
+            is_encrypted: passphrase.is_some(),
+            serves_ciphertext: self.section.serve_ciphertext,
         };
         let open =
             |counted| ObjectStorage::new(name, store, Options { counted, ..options }, Arc::clone(&self.memory)) as _;

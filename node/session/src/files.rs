@@ -39,7 +39,7 @@ pub enum Failure {
     UploadFailed(String),
     #[error("the interrupted upload was resumed or removed meanwhile: ask for the file's size again")]
     UploadTaken,
-    #[error("an upload over this file was not finished, and cannot be resumed: upload the whole file")]
+    #[error("an earlier upload to this name cannot be resumed: upload the whole file")]
     CannotResume,
     /// The session is over: close the channel, answer nothing.
     #[error("session ended: {0}")]

@@ -18,6 +18,8 @@ pub struct StorageSection {
     pub tahoe: Option<TahoeSettings>,
     /// Holds S3's secret key, Swift's password or Tahoe's root capability.
     pub secret_file: Option<PathBuf>,
+    /// The store's certificate or its CA, in PEM. Left out: the system's CA certificates.
+    pub ca_file: Option<PathBuf>,
     /// All homes lie below it. On Swift it begins with a container.
     pub key_prefix: Option<String>,
     /// MiB, 5 to 2000. Left out: 8.
@@ -49,7 +51,10 @@ pub struct StoresSection {
     /// How long a scan waits for late requests and listings. Left out: 60, and 600 on Swift.
     pub late_seconds: Option<u32>,
     /// Transfers that begin no further apart form a series, for which the store is asked ahead. 0: none do.
+    /// A series can serve a file that another program or user has just replaced.
     pub series_gap_ms: u16,
+    /// A store without a passphrase serves files in Flotilla's encrypted format, instead of refusing them.
+    pub serve_ciphertext: bool,
     /// With this section Swift's service checks the passwords of users whom the cluster does not know.
     pub pass_through: Option<PassThrough>,
 }
@@ -61,7 +66,8 @@ impl Default for StoresSection {
             allowed_addresses: Vec::new(),
             rename_folders: false,
             late_seconds: None,
-            series_gap_ms: 250,
+            series_gap_ms: 0,
+            serve_ciphertext: false,
             pass_through: None,
         }
     }

@@ -63,6 +63,7 @@ struct Common {
     #[serde(default)]
     key_prefix: String,
     upload_part_size: Option<u64>,
+    ca_file: Option<std::path::PathBuf>,
     #[serde(flatten)]
     of_the_kind: Value,
 }
@@ -87,7 +88,7 @@ impl Filesystem {
         let mut settings = said[table].as_object().cloned().ok_or(format!("{table}: give a JSON object"))?;
         settings.retain(|name, value| !unset.contains(value) && !IGNORED.contains(&name.as_str()));
         if settings.contains_key("skip_tls_verify") {
-            return Err(format!("{table}.skip_tls_verify: add the store's CA to the system's instead"));
+            return Err(format!("{table}.skip_tls_verify: name the store's certificate in ca_file instead"));
         }
         let passphrase = sftpgo_secret::read(&said[CRYPT]["passphrase"])
             .and_then(|said| {
@@ -141,16 +142,17 @@ impl Filesystem {
         let passphrase = self.stored_passphrase().as_deref().map(Passphrase::new).transpose();
         let passphrase = passphrase.map_err(|why| format!("{CRYPT}.passphrase: {why}"))?;
         let open = |common: Common| {
-            let (home, store) = self.store(&common.of_the_kind, key_prefix(&common.key_prefix)?, stores)?;
+            let (home, store) = self.store(&common, stores)?;
             let storage = stores.storage(home.storage.as_str(), store, "", common.upload_part_size, passphrase)?;
             Ok((home, storage))
         };
         typed(&json!(self.settings)).and_then(open).map_err(within(self.provider.table()))
     }
 
-    fn store(&self, settings: &Value, path: &str, stores: &Stores) -> Result<(Root, Box<dyn Store>), String> {
+    fn store(&self, common: &Common, stores: &Stores) -> Result<(Root, Box<dyn Store>), String> {
+        let (settings, path) = (&common.of_the_kind, key_prefix(&common.key_prefix)?);
         let (clients, secret) = (stores.clients()?, |name: &str| self.secrets.get(name).cloned().unwrap_or_default());
-        let http = clients.of_users.clone();
+        let http = clients.of_users.trusting(common.ca_file.as_deref())?;
         // One file has two sizes, with and without the layer. So users who differ in that share no account.
         let layer = if self.passphrase.is_empty() { "" } else { "-encrypted" };
         let root_at = |kind: &str, place: &[&str], path| root_at(&[kind, layer].concat(), place, path);

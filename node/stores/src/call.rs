@@ -20,6 +20,8 @@ const REPEATED_FOR: Duration = Duration::from_secs(90);
 const IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_PATHS: &AsciiSet = &IN_VALUES.remove(b'/');
 
+pub const STORAGE_CLASS: &str = "x-amz-storage-class";
+
 pub fn escaped(path: &str) -> String {
     utf8_percent_encode(path, IN_PATHS).to_string()
 }
@@ -58,15 +60,16 @@ impl Call {
         if value.is_empty() { self } else { self.query(name, value) }
     }
 
-    /// An empty one is left out.
+    /// Replaces an earlier one of this name. An empty one changes nothing.
     pub fn header(mut self, name: &str, value: &str) -> Self {
+        self.headers.retain(|(other, _)| other != name || value.is_empty());
         self.headers.extend((!value.is_empty()).then(|| (name.to_owned(), value.to_owned())));
         self
     }
 
     /// Adds what `Answer::object` reads.
     pub fn describe(mut self, draft: &Draft, meta: &str) -> Self {
-        self.headers.extend_from_slice(&draft.attributes.foreign);
+        self = draft.attributes.foreign.iter().fold(self, |call, (name, value)| call.header(name, value));
         let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
         self.header(&[meta, "flotilla"].concat(), &draft.stamp).header(&[meta, "mtime"].concat(), &time)
     }
@@ -202,6 +205,9 @@ impl Answer {
             200..300 => return Ok(self),
             401 | 403 => VfsError::Denied,
             404 => VfsError::NotFound,
+            400 if self.code.is_empty() && String::from_utf8_lossy(&self.body).contains("HTTPS") => {
+                VfsError::StorageRefused("this port speaks TLS: begin the endpoint with https://".into())
+            }
             413 | 507 => VfsError::NoSpace,
             408 | 500 | 502.. => unsure(self.said()),
             _ => VfsError::StorageRefused(self.said()),
@@ -215,6 +221,11 @@ impl Answer {
 
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok()).unwrap_or_default()
+    }
+
+    /// Returns the ETag of a stored object. A 2xx without one, as a proxy may give it, proves nothing.
+    pub fn stored(self) -> VfsResult<String> {
+        Some(self.ok()?.header("etag").to_owned()).filter(|tag| !tag.is_empty()).ok_or_else(unconfirmed)
     }
 
     pub fn size(&self) -> VfsResult<u64> {
@@ -232,7 +243,16 @@ impl Answer {
         let is_kept = |name: &&str| match name.strip_prefix(meta) {
             // rclone's sum would be wrong for a new version.
             Some(name) => !["flotilla", "mtime", "md5chksum"].contains(&name),
-            None => ["content-type", "content-encoding", "content-disposition", "cache-control"].contains(name),
+            None => [
+                "content-type",
+                "content-encoding",
+                "content-disposition",
+                "cache-control",
+                "content-language",
+                "expires",
+                STORAGE_CLASS,
+            ]
+            .contains(name),
         };
         let foreign = self.headers.keys().map(|name| name.as_str()).filter(is_kept);
         Ok(Object {
@@ -241,6 +261,8 @@ impl Answer {
             size,
             modified: chrono::DateTime::parse_from_rfc2822(time).map_or(0, |time| time.timestamp()),
             tag: tag.to_owned(),
+            is_foreign: own("flotilla").is_empty(),
+            has_tags: !matches!(self.header("x-amz-tagging-count"), "" | "0"),
             stamp: match own("flotilla") {
                 "" => format!("{key} {tag} {time}"),
                 stamp => stamp.to_owned(),
@@ -253,6 +275,10 @@ impl Answer {
             ..Object::default()
         })
     }
+}
+
+pub fn unconfirmed() -> VfsError {
+    unsure("the store's answer does not confirm the change")
 }
 
 pub fn is_folder_type(content_type: &str) -> bool {

@@ -1,25 +1,27 @@
 //! One HTTP exchange, bounded in time and size. No redirection is followed, and no error names a path.
 
+mod connector;
+mod trust;
+
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
-use futures::future::BoxFuture;
 use http::{Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{HttpConnector, dns::Name};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use rustls::ClientConfig;
 use tokio::time::timeout;
 
-const CONNECT: Duration = Duration::from_secs(5);
+use self::connector::Connector;
+
 const SILENCE: Duration = Duration::from_secs(60);
 /// Shorter than servers keep a connection: a request on one that was just closed has an unknown outcome.
 const IDLE: Duration = Duration::from_secs(4);
@@ -30,55 +32,30 @@ pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 #[derive(Clone)]
 pub struct Http {
-    client: Client<HttpsConnector<HttpConnector<Resolver>>, Body>,
-    resolver: Resolver,
-}
-
-/// Judges addresses after a name is resolved.
-#[derive(Clone)]
-struct Resolver(Arc<dyn Fn(IpAddr) -> bool + Send + Sync>);
-
-impl Resolver {
-    fn judge(&self, address: IpAddr) -> io::Result<()> {
-        let refused = || io::Error::other(format!("{address} is not in stores.allowed_addresses"));
-        self.0(address.to_canonical()).then_some(()).ok_or_else(refused)
-    }
-}
-
-impl tower::Service<Name> for Resolver {
-    type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, name: Name) -> Self::Future {
-        let resolver = self.clone();
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let (allowed, others): (Vec<_>, Vec<_>) = found.partition(|one| resolver.judge(one.ip()).is_ok());
-            others.iter().filter(|_| allowed.is_empty()).try_for_each(|one| resolver.judge(one.ip()))?;
-            Ok(allowed.into_iter())
-        })
-    }
+    client: Client<HttpsConnector<Connector>, Body>,
+    connector: Connector,
 }
 
 impl Http {
     /// It trusts the system's CA certificates.
     pub fn new(may_reach: impl Fn(IpAddr) -> bool + Send + Sync + 'static) -> io::Result<Self> {
-        let resolver = Resolver(Arc::new(may_reach));
-        let mut tcp = HttpConnector::new_with_resolver(resolver.clone());
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT));
-        tcp.set_tcp_user_timeout(Some(SILENCE / 2));
-        let tls = HttpsConnectorBuilder::new()
-            .with_provider_and_native_roots(rustls::crypto::aws_lc_rs::default_provider())?;
+        let tls = ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
+        let tls = tls.with_safe_default_protocol_versions().map_err(io::Error::other)?;
+        Ok(Http::with(Connector::new(may_reach), tls.with_native_roots()?.with_no_client_auth()))
+    }
+
+    /// Returns a client that trusts only the certificates in `ca_file`, if one is given.
+    pub fn trusting(&self, ca_file: Option<&Path>) -> Result<Self, String> {
+        let Some(file) = ca_file else { return Ok(self.clone()) };
+        let tls = trust::config(file).map_err(|error| format!("ca_file: {}: {error}", file.display()))?;
+        Ok(Http::with(self.connector.clone(), tls))
+    }
+
+    fn with(connector: Connector, tls: ClientConfig) -> Self {
+        let tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
         let mut client = Client::builder(TokioExecutor::new());
         client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(64);
-        Ok(Http { client: client.build(tls.https_or_http().enable_http1().wrap_connector(tcp)), resolver })
+        Http { client: client.build(tls.wrap_connector(connector.clone())), connector }
     }
 
     /// `StorageRefused`: nothing was sent.
@@ -91,10 +68,6 @@ impl Http {
     /// The caller bounds the wait.
     pub(crate) async fn begin(&self, request: Request<Body>) -> VfsResult<Response<Incoming>> {
         let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
-        // The connector resolves only names.
-        if let Ok(address) = request.uri().host().unwrap_or_default().trim_matches(['[', ']']).parse() {
-            self.resolver.judge(address).map_err(|error| unreached(cause(&error)))?;
-        }
         let answer = self.client.request(request).await;
         answer.map_err(|error| if error.is_connect() { unreached(cause(&error)) } else { broken(error) })
     }
@@ -136,5 +109,21 @@ pub fn broken(error: impl std::error::Error) -> VfsError {
 }
 
 fn cause(error: &dyn std::error::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), cause)
+    error.source().map_or_else(|| with_advice(error.to_string()), cause)
+}
+
+/// Adds the remedy to the errors that a wrong endpoint gives.
+fn with_advice(error: String) -> String {
+    let remedies = [
+        ("Connection refused", "check the endpoint's host and port"),
+        ("lookup address", "check the endpoint's host; S3 may need force_path_style"),
+        ("corrupt message", "this port speaks no TLS, so try http:// or another port"),
+        ("invalid HTTP", "this port speaks no plain HTTP, so try https:// or another port"),
+        ("invalid peer certificate", "name the store's certificate or its CA in ca_file"),
+    ];
+    remedies
+        .iter()
+        .find(|(sign, _)| error.contains(sign))
+        .map(|(_, remedy)| format!("{error}: {remedy}"))
+        .unwrap_or(error)
 }

@@ -110,10 +110,14 @@ impl Storage for ObjectStorage {
     }
 
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
-        self.home(path, account)?.count(guard).await
+        let home = self.home(path, account)?;
+        if let Err(error) = home.remove_leftovers(self.late(), guard).await {
+            tracing::debug!(account, %error, "leftovers in a store stay");
+        }
+        home.count(guard).await
     }
 
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
-        Ok(UsageInUse { all: self.scan(path, account, guard).await?, staged: Usage::default() })
+        Ok(UsageInUse { all: self.home(path, account)?.count(guard).await?, staged: Usage::default() })
     }
 }

@@ -7,7 +7,7 @@ use flotilla_vfs::{Buffer, VfsError, VfsResult};
 
 use crate::memory::Held;
 
-pub const GAP: VfsError = VfsError::Unsupported("gaps in a file, and writes far out of order");
+pub const GAP: VfsError = VfsError::Unsupported("so many writes out of order");
 /// An upload of up to this size never waits for memory, and may be stored by one request.
 pub const SMALL: u64 = 1 << 20;
 const MOST_GAPS: usize = 1024;
@@ -52,6 +52,15 @@ impl Part {
         self.close_gaps(length..usize::MAX);
     }
 
+    /// Ends the part at this length. Bytes that were not written are zeros, as in a sparse file.
+    pub fn fill(&mut self, length: usize) {
+        if self.data.len() < length {
+            self.data.resize(length, 0);
+            self.held.raise_to(length);
+        }
+        self.gaps.clear();
+    }
+
     fn close_gaps(&mut self, by: Range<usize>) {
         let rests = self.gaps.iter().flat_map(|gap| [gap.start..gap.end.min(by.start), gap.start.max(by.end)..gap.end]);
         self.gaps = rests.filter(|rest| !rest.is_empty()).collect();
@@ -59,10 +68,6 @@ impl Part {
 
     pub fn is_whole(&self, length: u64) -> bool {
         self.gaps.is_empty() && self.data.len() as u64 == length
-    }
-
-    pub fn has(&self, range: Range<usize>) -> bool {
-        range.end <= self.data.len() && self.gaps.iter().all(|gap| gap.end <= range.start || gap.start >= range.end)
     }
 
     /// Copies what was written, and leaves the rest of `under` as it is.

@@ -4,9 +4,11 @@ mod client;
 mod credentials;
 mod probe;
 mod settings;
+mod sweep;
 mod xml;
 
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use http::Method;
 
 use crate::call::{Call, escaped};
-use crate::store::{CHANGED, Conditions, Draft, Listing, Nature, Object, Page, Store};
+use crate::store::{CHANGED, Conditions, Created, Draft, Listing, Nature, Object, Page, Store};
 pub use client::S3;
 pub use settings::{Credentials, S3Secrets, S3Settings};
 
@@ -30,7 +32,7 @@ impl Store for S3 {
             equal_parts: self.settings.equal_parts,
             commits_once: true,
             // SeaweedFS copies parts under a customer's key without an error, and garbles them.
-            copies: self.customer_key.is_none(),
+            copies: self.customer_key.is_none() && self.copies_parts.load(Ordering::Relaxed),
             keeps_times: self.settings.keep_times,
             keeps_no_write: false,
         }
@@ -86,11 +88,27 @@ impl Store for S3 {
     }
 
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
-        Ok(self.keyed(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+        match self.keyed(Method::GET, key).send(self, guard).await? {
+            answer if answer.status == 403 && self.head(key, guard).await?.is_none() => Ok(None),
+            answer => Ok(answer.unless(&[404])?.map(|answer| answer.body)),
+        }
+    }
+
+    async fn with_tags(&self, mut object: Object, guard: &GuardRef) -> VfsResult<Object> {
+        if object.has_tags {
+            let answer = Call::new(Method::GET, &object.key).query("tagging", "").send(self, guard).await?;
+            object.attributes.foreign.push(("x-amz-tagging".into(), xml::tags(&answer.ok()?)?));
+        }
+        Ok(object)
+    }
+
+    async fn sweep(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.sweep_probes(prefix, guard).await?;
+        self.sweep_uploads(prefix, guard).await
     }
 
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        self.storing(Method::PUT, key).body(data).send(self, guard).await?.ok().map(drop)
+        self.storing(Method::PUT, key).body(data).send(self, guard).await?.stored().map(drop)
     }
 
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
@@ -106,9 +124,14 @@ impl Store for S3 {
         self.erase_markers(key, guard).await
     }
 
-    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<bool> {
+    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<Created> {
         let call = self.describing(Method::PUT, draft).header("if-none-match", "*").body(data).once();
-        Ok(call.send(self, guard).await?.unless(&[409, 412])?.is_some())
+        let answer = call.send(self, guard).await?;
+        match (answer.status, answer.stored()) {
+            (409 | 412, _) => Ok(Created::No),
+            (200 | 500 | 503, Err(error)) => Ok(Created::Perhaps(error)),
+            (_, stored) => stored.map(|_| Created::Yes),
+        }
     }
 
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
@@ -117,7 +140,7 @@ impl Store for S3 {
     }
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
-        Ok(self.part(draft, number).body(data).send(self, guard).await?.ok()?.header("etag").to_owned())
+        self.part(draft, number).body(data).send(self, guard).await?.stored()
     }
 
     async fn copy_part(
@@ -133,7 +156,11 @@ impl Store for S3 {
         let call = if range == (0..source.size) { call } else { call.range("x-amz-copy-source-range", &range) };
         // Without a condition: SeaweedFS fails it for every source that was uploaded in parts.
         let answer = call.send(self, guard).await?;
-        xml::said(&answer.unless(&[404, 416])?.ok_or(CHANGED)?).e_tag.ok_or_else(xml::unexpected)
+        if matches!(answer.status, 405 | 501) || answer.code == "NotImplemented" {
+            self.copies_parts.store(false, Ordering::Relaxed);
+            return Err(VfsError::Unsupported("copying within the store"));
+        }
+        xml::e_tag(answer.unless(&[404, 416])?.ok_or(CHANGED)?)
     }
 
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
@@ -144,7 +171,7 @@ impl Store for S3 {
         };
         match call.send(self, guard).await? {
             answer if answer.code == "NoSuchUpload" => Err(VfsError::Fenced),
-            answer => Ok(answer.unless(&[404, 409, 412])?.is_some()),
+            answer => Ok(answer.unless(&[404, 409, 412])?.map(xml::e_tag).transpose()?.is_some()),
         }
     }
 

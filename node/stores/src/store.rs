@@ -29,6 +29,9 @@ pub struct Object {
     pub stamp: String,
     /// Removing it may not free its size, so it earns no credit and lends no room.
     pub is_shared: bool,
+    /// Another program has stored it.
+    pub is_foreign: bool,
+    pub has_tags: bool,
     pub attributes: Attributes,
     pub layout: Layout,
 }
@@ -72,6 +75,11 @@ pub fn name_of(text: &str) -> InodeName {
     InodeName { inode: u64::from_be_bytes(*Sha256::digest(text).first_chunk().expect("32 bytes")), birth_ns: 0 }
 }
 
+/// Returns whether a store's time, in seconds since 1970, is known and longer ago than `age`.
+pub fn is_older(time: i64, age: Duration) -> bool {
+    time > 0 && std::time::UNIX_EPOCH.elapsed().is_ok_and(|now| now.saturating_sub(age).as_secs() > time.unsigned_abs())
+}
+
 /// The folder and the last name.
 pub fn split(key: &str) -> (&str, &str) {
     key.rsplit_once('/').unwrap_or(("", key))
@@ -110,6 +118,8 @@ pub struct Draft {
     /// It has one part.
     #[serde(skip)]
     pub is_single: bool,
+    #[serde(skip)]
+    pub is_encrypted: bool,
 }
 
 impl Draft {
@@ -119,6 +129,15 @@ impl Draft {
     pub fn staged(&self) -> String {
         [&self.record, Draft::STAGED].concat()
     }
+}
+
+/// The answer to `Store::create`.
+pub enum Created {
+    Yes,
+    /// Nothing was stored.
+    No,
+    /// The store has failed, and asks for a repeat. It may have stored the file all the same.
+    Perhaps(VfsError),
 }
 
 /// What a kind of store is like.
@@ -162,8 +181,8 @@ pub trait Store: Send + Sync + 'static {
     fn check_spelling(&self, _path: &str) -> VfsResult<()> {
         Ok(())
     }
-    /// Refuses a key that can hold no file.
-    fn check_key(&self, _key: &str) -> VfsResult<()> {
+    /// Refuses a key at which no file may be stored.
+    async fn check_key(&self, _key: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
 
@@ -173,6 +192,16 @@ pub trait Store: Send + Sync + 'static {
     async fn head_with(&self, _key: &str, _most: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
         Ok(None)
     }
+    /// Adds the attributes that a copy keeps and a HEAD does not give.
+    async fn with_tags(&self, object: Object, _guard: &GuardRef) -> VfsResult<Object> {
+        Ok(object)
+    }
+
+    /// Removes old leftovers below the prefix that no draft's record names.
+    async fn sweep(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
+
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page>;
     /// Completes a page that a client will see.
     async fn show(&self, objects: Vec<Object>, _guard: &GuardRef) -> VfsResult<Vec<Object>> {
@@ -200,9 +229,9 @@ pub trait Store: Send + Sync + 'static {
         Ok(false)
     }
 
-    /// Stores a file at a free name, in one request. `false`: nothing was stored.
-    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<bool> {
-        Ok(false)
+    /// Stores a file at a free name, in one request.
+    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<Created> {
+        Ok(Created::No)
     }
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String>;
     /// Parts are numbered from 0. Each gives a tag.

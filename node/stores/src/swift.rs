@@ -15,7 +15,7 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::Method;
 use serde_json::json;
 
-use crate::call::{Call, escaped};
+use crate::call::{Answer, Call, escaped};
 use crate::store::{CHANGED, Conditions, Draft, Layout, Listing, Nature, Object, Page, Store};
 pub use client::Swift;
 use segments::{part_key, segments_of};
@@ -56,8 +56,21 @@ impl Store for Swift {
         }
     }
 
-    fn check_key(&self, key: &str) -> VfsResult<()> {
-        key.contains('/').then_some(()).ok_or(VfsError::Unsupported("a file outside a container"))
+    /// Old versions of a large file need its segments, and a DELETE may bring an old version back. So a versioned
+    /// container is only read.
+    async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let (container, _) = key.split_once('/').ok_or(VfsError::Unsupported("a file outside a container"))?;
+        let Some(head) = Call::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])? else {
+            return Ok(());
+        };
+        let has_archive =
+            ["x-versions-location", "x-history-location"].iter().any(|name| !head.header(name).is_empty());
+        if has_archive || head.header("x-versions-enabled").eq_ignore_ascii_case("true") {
+            return Err(VfsError::StorageRefused(format!(
+                "the container {container} has versioning, so it can only be read"
+            )));
+        }
+        Ok(())
     }
 
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
@@ -121,7 +134,7 @@ impl Store for Swift {
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
         let answer = Call::new(Method::PUT, &part_key(draft, number)).body(data).send(self, guard).await?;
-        Ok(answer.ok()?.header("etag").to_owned())
+        answer.stored()
     }
 
     async fn copy_part(
@@ -134,7 +147,7 @@ impl Store for Swift {
     ) -> VfsResult<String> {
         let call = newest(Method::PUT, &part_key(draft, number)).header("x-copy-from", &escaped(&source.key));
         let call = call.header("x-fresh-metadata", "true").range("range", &range);
-        Ok(call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.header("etag").to_owned())
+        call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.stored()
     }
 
     async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
@@ -145,7 +158,7 @@ impl Store for Swift {
             |(number, tag): (usize, &String)| json!({"path": part_key(draft, number), "etag": tag.trim_matches('"')});
         let manifest = json!(tags.iter().enumerate().map(segment).collect::<Vec<_>>()).to_string();
         let call = Call::new(Method::PUT, &draft.staged()).query("multipart-manifest", "put").body(manifest);
-        call.send(self, guard).await?.ok().map(drop)
+        call.send(self, guard).await?.stored().map(drop)
     }
 
     async fn commit(&self, draft: &Draft, _tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
@@ -156,7 +169,7 @@ impl Store for Swift {
         let call = call.header("x-detect-content-type", if detects { "true" } else { "" });
         let answer = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
         // Nothing was stored, because what is there has a later time.
-        if answer.unless(&[202])?.is_none() {
+        if answer.unless(&[202])?.map(Answer::stored).transpose()?.is_none() {
             return Ok(false);
         }
         spent.push(draft.staged());
@@ -176,6 +189,7 @@ impl Store for Swift {
 
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
         self.check_policy(&object.key, guard).await?;
+        self.check_key(&object.key, guard).await?;
         let spent = self.segments(Some(object), guard).await?;
         let is_gone =
             Call::new(Method::DELETE, &object.key).once().send(self, guard).await?.unless(&[404, 409])?.is_some();

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::Method;
 
-use crate::call::Call;
+use crate::call::{Call, unconfirmed};
 use crate::store::{Conditions, Draft, Layout, Listing, Nature, Object, Page, Store, split};
 pub use gateway::{Tahoe, TahoeSettings};
 use stream::Stream;
@@ -167,7 +167,10 @@ impl Tahoe {
             Some(old) => call.query("to_dir", folder_of(old)?).query("replace", "only-files"),
             None => call.query("to_dir", self.path(to_folder)).query("replace", "false"),
         };
-        Ok(call.query("to_name", to_name).once().send(self, guard).await?.unless(&[409])?.is_some())
+        match call.query("to_name", to_name).once().send(self, guard).await?.unless(&[409])? {
+            Some(answer) if answer.body != "thing moved" => Err(unconfirmed()),
+            answer => Ok(answer.is_some()),
+        }
     }
 
     async fn try_make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
@@ -184,6 +187,6 @@ impl Tahoe {
             stream.send(self.read(&staged, start..staged.size.min(start + STEP), guard).await?, guard).await?;
         }
         self.erase(&staged.key, guard).await?;
-        stream.finish(guard).await?.ok().map(drop)
+        node::capability(stream.finish(guard).await?).map(drop)
     }
 }

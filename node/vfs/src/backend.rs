@@ -18,6 +18,10 @@ pub trait Guard: Send + Sync + 'static {
         self.check()
     }
 
+    /// Charges an upload a second time, before a request is repeated that may have stored it (13.4). `false`: no room.
+    fn charge_again(&self) -> bool {
+        false
+    }
     /// Asked before this file gets another name, or a further one.
     fn may_move(&self, _file: InodeName) -> VfsResult<()> {
         Ok(())

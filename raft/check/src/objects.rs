@@ -13,6 +13,7 @@ pub enum Variant {
     MeasuredAtAnswer,
     CreditsWithoutNames,
     CreditsWithoutAnswer,
+    /// A PUT is repeated without a second charge.
     RepeatsPut,
     ScansAtOnce,
 }
@@ -118,6 +119,12 @@ impl Objects {
             Request::OnItsWay if is_heard => return None,
             Request::Answered(false) if is_heard => return Some(()),
             _ if !is_heard && self.variant == Variant::RepeatsPut && node.job == Job::Put && !node.has_repeated => {
+                s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
+                return Some(());
+            }
+            // The store has answered with an error of its own, whatever it did.
+            Request::Answered(_) if !is_heard && node.job == Job::Put && !node.has_repeated => {
+                (s.used, s.found) = (s.used + node.holds, s.found + node.holds);
                 s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
                 return Some(());
             }

@@ -2,6 +2,7 @@
 
 mod end;
 mod note;
+mod publish_guard;
 mod replacement;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -43,6 +44,9 @@ pub(crate) struct Upload {
     pub replaces: AtomicBool,
     /// A replacement without TRUNC must reach this size without a gap. 0: it need not.
     least_size: AtomicU64,
+    /// It began at a free name without TRUNC, and its client has not seen or set its size. A hole at its start then
+    /// means that the client resumes an upload which was not kept.
+    pub may_resume_blindly: AtomicBool,
     /// It is published, discarded or kept.
     unstaged: CancellationToken,
     /// Writes share it; what changes the whole file, publishes or discards it has it alone.
@@ -77,6 +81,7 @@ impl Upload {
             note: AsyncMutex::new(note),
             replaces: AtomicBool::new(false),
             least_size: AtomicU64::new(0),
+            may_resume_blindly: AtomicBool::new(false),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(size),
@@ -248,6 +253,9 @@ impl Upload {
             self.give_up_part(session).await?;
         }
         self.least_size.fetch_min(size, Ordering::AcqRel);
+        if size > self.size.load(Ordering::Acquire) {
+            self.may_resume_blindly.store(false, Ordering::Release);
+        }
         let _shrinks = self.room.resumed().filter(|stored| size < *stored).map(|_| change.account.shrinking());
         self.room.shrink_resumed(size);
         let wanted = SetStat { size: Some(size), ..SetStat::default() };
@@ -262,6 +270,9 @@ impl Upload {
     }
 
     pub async fn stat(&self, session: &Session, work: &Work) -> Result<FileStat, Failure> {
+        if self.size.load(Ordering::Acquire) == 0 {
+            self.may_resume_blindly.store(false, Ordering::Release);
+        }
         self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))
     }
 

@@ -1,6 +1,7 @@
 //! OPEN that begins an upload, or joins one that this session has begun (`docs/protocol.md` 8.2).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
@@ -49,6 +50,7 @@ pub(super) async fn begin(
             (stage(session, change, rights, &path, attributes, None).await?, least_size)
         }
     };
+    upload.may_resume_blindly.store(!flags.truncate && session.root.has_versions(), Ordering::Release);
     let begun = match (is_staged, replaces) {
         (false, _) => upload.close(session, change).await,
         (true, true) => upload.note_replacement(session, least_size).await,

@@ -58,12 +58,10 @@ pub(super) async fn set_stat(
     let keeps_any = session.root.writable(change).objects().is_some_and(|objects| objects.keeps(&wanted));
     if wanted.size.is_some() {
         session.authorize(work, &path.parent(), &[Permission::Overwrite])?;
-    } else if !keeps_any {
-        // Clients take an error here for a failed upload.
-        return Ok(());
     }
     let target = Target { session, change, rights, path };
     let base = target.stored().await?;
+    // Clients take an error here for a failed upload, so attributes that a store does not keep are ignored.
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
         return Ok(());
     }

@@ -25,7 +25,9 @@ impl EncryptedRoot {
     /// A `base` gives the content that it begins with.
     fn upload(&self, inner: Arc<dyn Staged>, base: Option<Reader>) -> Arc<dyn Staged> {
         let is_version_in_folder = base.is_some() && self.inner.objects().is_none();
-        let writer = Writer::new(Arc::clone(&inner), self.passphrase.clone(), Arc::clone(&self.memory), base);
+        let is_in_store = self.inner.objects().is_some();
+        let writer =
+            Writer::new(Arc::clone(&inner), self.passphrase.clone(), Arc::clone(&self.memory), base, is_in_store);
         Upload::new(inner, writer, is_version_in_folder)
     }
 

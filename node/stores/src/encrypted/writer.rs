@@ -19,6 +19,8 @@ const FEW_OPEN: usize = 16;
 const MOST_RUNS: usize = 1024;
 /// A block of the base is sealed once the WRITEs are this far ahead: 8 MiB, which is within a store's window.
 const BEHIND: u64 = 128;
+/// A hole is sealed once the WRITEs are this far ahead, just before a store would fill it with plain zeros.
+const STORE_WINDOW: u64 = 255;
 /// Sealed bytes that go to the storage in one write.
 const BATCH: usize = 1 << 20;
 
@@ -33,6 +35,7 @@ pub struct Writer {
     inherited: u64,
     /// It has no base, or no longer that content.
     pub is_changed: bool,
+    is_in_store: bool,
     /// The last block is never among them before the end, since only then is it known to be the last.
     sealed: Runs,
     open: BTreeMap<u64, Part>,
@@ -41,11 +44,30 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn new(inner: Arc<dyn Staged>, passphrase: Passphrase, memory: Arc<Memory>, base: Option<Reader>) -> Self {
+    pub fn new(
+        inner: Arc<dyn Staged>,
+        passphrase: Passphrase,
+        memory: Arc<Memory>,
+        base: Option<Reader>,
+        is_in_store: bool,
+    ) -> Self {
         let (key, size, is_changed) =
             (FileKey::new(&passphrase), base.as_ref().map_or(0, |base| base.size), base.is_none());
         let (sealed, open, batch) = Default::default();
-        Writer { inner, passphrase, memory, key, size, base, inherited: size, is_changed, sealed, open, batch }
+        Writer {
+            inner,
+            passphrase,
+            memory,
+            key,
+            size,
+            base,
+            inherited: size,
+            is_changed,
+            is_in_store,
+            sealed,
+            open,
+            batch,
+        }
     }
 
     pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
@@ -70,7 +92,7 @@ impl Writer {
         if self.open.len() > most_open || self.sealed.count() > MOST_RUNS { Err(GAP) } else { Ok(()) }
     }
 
-    /// Growth must still be written.
+    /// Growth that is not written reads as zeros.
     pub async fn resize(&mut self, size: u64, guard: &GuardRef) -> VfsResult<()> {
         if size == 0 || !self.is_changed {
             self.begin_anew(guard).await?;
@@ -108,6 +130,9 @@ impl Writer {
         let ready: Vec<u64> = self.open.iter().filter(is_ready).map(|(number, _)| *number).collect();
         for number in ready {
             self.seal_below(number.saturating_sub(BEHIND).min(self.inherited.div_ceil(BLOCK)), guard).await?;
+            if self.is_in_store {
+                self.seal_below(number.saturating_sub(STORE_WINDOW), guard).await?;
+            }
             self.seal(number, guard).await?;
         }
         self.write_batch(guard).await
@@ -121,13 +146,9 @@ impl Writer {
     }
 
     async fn seal(&mut self, number: u64, guard: &GuardRef) -> VfsResult<()> {
-        let (length, inherited) = (share(self.size, number), share(self.inherited, number));
         let block = match self.open.get(&number) {
-            Some(part) if part.is_whole(length as u64) => None,
-            part if inherited == length || part.is_some_and(|part| part.has(inherited..length)) => {
-                Some(self.unsealed(number, guard).await?)
-            }
-            _ => return Err(GAP),
+            Some(part) if part.is_whole(share(self.size, number) as u64) => None,
+            _ => Some(self.unsealed(number, guard).await?),
         };
         let at = if number == 0 { 0 } else { start_of(number) };
         if self.batch.0 + self.batch.1.len() as u64 != at || self.batch.1.len() >= BATCH {

@@ -1,12 +1,16 @@
 //! Destroys the drafts of a dead epoch, and ends its renames (`docs/protocol.md` 13.1, 13.5).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use flotilla_vfs::{GuardRef, VfsResult};
 
 use super::home::Home;
 use super::listing::Pages;
-use crate::store::{Draft, split};
+use crate::store::{Draft, is_older, split};
+
+/// Covers the difference between this node's clock and the store's.
+const STALE_AFTER: Duration = Duration::from_secs(3_600);
 
 impl Home {
     /// By epoch.
@@ -24,15 +28,31 @@ impl Home {
 
     pub async fn fence(&self, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
         for key in self.staged_keys(guard).await?.remove(&epoch).unwrap_or_default() {
-            if let Some(draft) = self.load_draft(&key, guard).await? {
-                self.store.abort(&draft, guard).await?;
-                if draft.source.is_some() && self.stands(&draft, guard).await? {
-                    self.remove_source(&draft, guard).await?;
-                }
-            }
-            self.store.erase(&key, guard).await?;
+            self.destroy(&key, guard).await?;
         }
         Ok(())
+    }
+
+    async fn destroy(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        if let Some(draft) = self.load_draft(key, guard).await? {
+            self.store.abort(&draft, guard).await?;
+            if draft.source.is_some() && self.stands(&draft, guard).await? {
+                self.remove_source(&draft, guard).await?;
+            }
+        }
+        self.store.erase(key, guard).await
+    }
+
+    /// Removes the drafts that a living node could not abort during an outage, and the store's other leftovers.
+    /// The account had no session `idle_ago`, so no older draft is in use.
+    pub async fn remove_leftovers(&self, idle_ago: Duration, guard: &GuardRef) -> VfsResult<()> {
+        let mut pages = Pages::new(self, self.staging(), true);
+        while let Some(objects) = pages.next(guard).await? {
+            for stale in objects.iter().filter(|object| is_older(object.modified, idle_ago + STALE_AFTER)) {
+                self.destroy(&stale.key, guard).await?;
+            }
+        }
+        self.store.sweep(&self.prefix, guard).await
     }
 
     /// Others may write to the root, so a record counts only for keys within it.

@@ -23,6 +23,10 @@ pub struct Options {
     pub late: Option<Duration>,
     pub rename_folders: bool,
     pub counted: Counted,
+    /// The layer that encrypts lies above this storage.
+    pub is_encrypted: bool,
+    /// Without that layer, an encrypted file is served as it is stored. Otherwise it is refused.
+    pub serves_ciphertext: bool,
 }
 
 pub struct Shared {
@@ -121,6 +125,23 @@ impl Home {
         // An answer to HEAD has no text, so the listing's error goes first.
         let (inside, found) = tokio::join!(self.peek(&prefix, guard), self.store.head(key, guard));
         if inside?.is_empty() { found } else { Ok(Some(Object::folder(key))) }
+    }
+
+    /// Refuses a key below a file. The store would take it, and show the file as a folder from then on.
+    pub async fn check_parents(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        for (end, _) in key.rmatch_indices('/').take_while(|(end, _)| *end >= self.prefix.len()) {
+            if self.store.head(&key[..end], guard).await?.is_some_and(|found| !found.is_folder) {
+                self.folder(&key[..end], guard).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the key of a path at which a file may be stored.
+    pub async fn reach_file(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
+        let key = self.reach(path, guard)?;
+        self.store.check_key(&key, guard).await?;
+        self.check_parents(&key, guard).await.map(|()| key)
     }
 
     pub async fn file(&self, key: &str, guard: &GuardRef) -> VfsResult<Object> {

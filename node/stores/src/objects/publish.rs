@@ -12,7 +12,7 @@ use super::remove::Gone;
 use super::writer::Writer;
 use crate::call::pause;
 use crate::part::SMALL;
-use crate::store::{CHANGED, Object};
+use crate::store::{CHANGED, Created, Object};
 
 /// Each lost race has a winner, so this many uploads to one name all succeed.
 pub const ATTEMPTS: u32 = 16;
@@ -55,18 +55,26 @@ impl Publishing<'_> {
             .or_else(|| (!(conditions.free && conditions.same) && self.writer.home.is_scan_due()).then(Gone::unknown)))
     }
 
-    /// Never repeated: the first file may have been removed and credited, and a second one would not be charged.
+    /// A repeat is charged anew, because the first file may have been removed and credited.
     async fn create(&mut self) -> VfsResult<bool> {
         let Writer { home, draft, size, .. } = &*self.writer;
         let Some(data) = self.writer.content().filter(|_| *size <= SMALL && draft.source.is_none()) else {
             return Ok(false);
         };
-        match home.store.create(draft, Bytes::copy_from_slice(data), self.guard).await {
-            Err(lost @ VfsError::Io(_)) => {
-                self.unanswered += 1;
-                home.stands(draft, self.guard).await?.then_some(true).ok_or(lost)
+        loop {
+            let (error, may_repeat) = match home.store.create(draft, Bytes::copy_from_slice(data), self.guard).await {
+                Ok(Created::Perhaps(error)) => (error, true),
+                Err(lost @ VfsError::Io(_)) => (lost, false),
+                created => return Ok(matches!(created?, Created::Yes)),
+            };
+            self.unanswered += 1;
+            if home.stands(draft, self.guard).await? {
+                return Ok(true);
             }
-            created => created,
+            if !may_repeat || self.unanswered == UNANSWERED || !self.guard.charge_again() {
+                return Err(error);
+            }
+            pause(self.unanswered).await;
         }
     }
 
@@ -91,7 +99,7 @@ impl Publishing<'_> {
                 Ok(false) => {}
                 Err(lost @ VfsError::Io(_)) => {
                     self.unanswered += 1;
-                    if !home.store.nature().commits_once || self.unanswered == UNANSWERED {
+                    if !home.store.nature().commits_once || self.unanswered >= UNANSWERED {
                         return home.stands(draft, self.guard).await?.then(|| Some(Gone::unknown())).ok_or(lost);
                     }
                 }

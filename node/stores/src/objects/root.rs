@@ -39,6 +39,7 @@ impl Root for Home {
 
     async fn make_dir(&self, path: &[u8], _mode: u32, _durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let key = self.reach(path, guard)?;
+        self.check_parents(&key, guard).await?;
         match self.find(&key, guard).await? {
             Some(_) => Err(VfsError::Exists),
             None => self.store.make_folder(&key, guard).await,
@@ -67,8 +68,7 @@ impl Root for Home {
     }
 
     async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
-        let key = self.reach(path, guard)?;
-        self.store.check_key(&key)?;
+        let key = self.reach_file(path, guard).await?;
         let is_protected = |found: Object| found.attributes.no_write;
         if self.store.nature().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
             return Err(VfsError::Denied);
@@ -83,8 +83,7 @@ impl Root for Home {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<dyn Staged>> {
-        let key = self.reach(path, guard)?;
-        self.store.check_key(&key)?;
+        let key = self.reach_file(path, guard).await?;
         let (over, base) = match begin {
             Begin::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
             Begin::Exclusive => (Over::Nothing, None),
@@ -150,6 +149,7 @@ impl Objects for Home {
 
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {
         let (from, to) = (self.key(from)?, self.key(to)?);
+        self.check_parents(&to, guard).await?;
         if self.store.move_folder(&from, &to, guard).await? {
             return Ok(true);
         }
@@ -163,8 +163,9 @@ impl Objects for Home {
 impl Home {
     /// The file that was seen and charged for.
     async fn still(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
-        Some(self.file(key, guard).await?)
+        let found = Some(self.file(key, guard).await?)
             .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))
-            .ok_or(CHANGED)
+            .ok_or(CHANGED)?;
+        self.store.with_tags(found, guard).await
     }
 }

@@ -37,6 +37,7 @@ impl Upload {
             stamp: stamp.clone(),
             source: base.as_ref().filter(|base| base.key != key).map(|base| (base.key.clone(), base.name().inode)),
             record: home.staging() + &stamp,
+            is_encrypted: home.options.is_encrypted,
             attributes: attributes.clone(),
             ..Draft::default()
         };
@@ -159,8 +160,7 @@ impl Staged for Upload {
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let (mut writer, key) = (self.writer().await?, self.home.reach(path, guard)?);
-        self.home.store.check_key(&key)?;
+        let (mut writer, key) = (self.writer().await?, self.home.reach_file(path, guard).await?);
         if writer.is_begun || writer.base.is_some() {
             return Err(VfsError::Unsupported("renaming this file before its CLOSE"));
         }

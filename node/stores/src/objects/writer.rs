@@ -12,7 +12,7 @@ use super::home::Home;
 use crate::call::unless_stopped;
 use crate::http::unsure;
 use crate::memory::Turn;
-use crate::part::{GAP, Part, SMALL};
+use crate::part::{Part, SMALL};
 use crate::store::{Draft, Object};
 
 /// A WRITE may begin this far behind the first unsent part. OpenSSH has 16 MiB under way.
@@ -126,7 +126,7 @@ impl Writer {
         Ok(part)
     }
 
-    /// Growth must still be written.
+    /// Growth that is not written reads as zeros.
     pub fn resize(&mut self, size: u64) -> VfsResult<()> {
         self.check(size..size)?;
         for (number, mut part) in std::mem::take(&mut self.open) {
@@ -165,13 +165,16 @@ impl Writer {
     async fn send(&mut self, range: Range<u64>, guard: &GuardRef) -> VfsResult<()> {
         let (number, length) = (self.tags.len(), range.end - range.start);
         let is_inherited = length > 0 && range.end <= self.inherited && !self.open.contains_key(&number);
-        let is_copied = is_inherited && self.home.store.nature().copies;
+        let is_copied =
+            is_inherited && (self.home.store.nature().copies || self.part_size != self.home.options.part_size);
         let source =
             self.base.clone().filter(|base| is_copied && (base.size == length || base.size > LEAST_FOR_RANGES));
         let data = match source {
             Some(_) => Bytes::new(),
             None => {
-                Some(self.take_part(number, guard).await?).filter(|part| part.is_whole(length)).ok_or(GAP)?.into_bytes()
+                let mut part = self.take_part(number, guard).await?;
+                part.fill(length as usize);
+                part.into_bytes()
             }
         };
         self.begin(guard).await?;
@@ -179,9 +182,17 @@ impl Writer {
         self.await_parts(lanes - 1).await?;
         let (home, draft, guard) = (self.home.clone(), self.draft.clone(), Arc::clone(guard));
         self.tags.push(String::new());
+        let fits_in_memory = self.part_size == home.options.part_size;
         self.sending.spawn(async move {
             let tag = match source {
-                Some(source) => home.store.copy_part(&draft, number, &source, range, &guard).await,
+                Some(source) => match home.store.copy_part(&draft, number, &source, range.clone(), &guard).await {
+                    Err(VfsError::Unsupported(_)) if fits_in_memory => {
+                        home.store
+                            .send_part(&draft, number, home.store.read(&source, range, &guard).await?, &guard)
+                            .await
+                    }
+                    copied => copied,
+                },
                 None => home.store.send_part(&draft, number, data, &guard).await,
             };
             Ok((number, tag?))
@@ -207,7 +218,17 @@ impl Writer {
         }
         if self.unchanged().is_some() && self.home.store.nature().copies {
             self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.nature().most_parts as u64));
+            match self.send_rest(guard).await {
+                // The store turns out to copy no parts, so the file passes through this node.
+                Err(VfsError::Unsupported(_)) => self.stop().await,
+                sent => return sent,
+            }
+            (self.tags, self.part_size) = (Vec::new(), self.home.options.part_size);
         }
+        self.send_rest(guard).await
+    }
+
+    async fn send_rest(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.draft.is_single = self.tags.is_empty() && self.size <= self.part_size;
         while self.tags.is_empty() || self.front().start < self.size {
             self.send(self.front().start..self.front().end.min(self.size), guard).await?;

@@ -1,5 +1,6 @@
 //! Builds and signs a bucket's requests, and reads its errors.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -14,8 +15,9 @@ use tokio::sync::OnceCell;
 
 use super::settings::{S3Secrets, S3Settings};
 use super::{credentials, xml};
-use crate::call::{Answer, Call, Server};
-use crate::http::Http;
+use crate::call::{Answer, Call, STORAGE_CLASS, Server};
+use crate::http::{Http, unsure};
+use crate::part::SMALL;
 use crate::store::{Conditions, Draft};
 
 pub struct S3 {
@@ -26,6 +28,8 @@ pub struct S3 {
     context: Context,
     signer: Mutex<Option<Signer<Credential>>>,
     pub(super) customer_key: Option<[u8; 32]>,
+    /// It becomes false when the store refuses UploadPartCopy.
+    pub(super) copies_parts: AtomicBool,
 }
 
 impl S3 {
@@ -37,7 +41,7 @@ impl S3 {
         let derive = |key: &[u8]| key.try_into().unwrap_or_else(|_| Sha256::digest(key).into());
         let customer_key = Some(secrets.sse_customer_key.as_bytes()).filter(|key| !key.is_empty()).map(derive);
         let probed = OnceCell::new_with(settings.no_conditions.then(Conditions::default));
-        Ok(S3 { settings, probed, url, http, context, signer, customer_key })
+        Ok(S3 { settings, probed, url, http, context, signer, customer_key, copies_parts: true.into() })
     }
 
     fn signer(&self) -> MutexGuard<'_, Option<Signer<Credential>>> {
@@ -66,8 +70,9 @@ impl S3 {
 
     pub(super) fn describing(&self, method: Method, draft: &Draft) -> Call {
         self.storing(method, &draft.key)
-            .header("x-amz-storage-class", &self.settings.storage_class)
+            .header(STORAGE_CLASS, &self.settings.storage_class)
             .describe(draft, "x-amz-meta-")
+            .header("content-type", content_type(draft).unwrap_or_default())
     }
 
     pub(super) fn part(&self, draft: &Draft, number: usize) -> Call {
@@ -79,6 +84,37 @@ impl S3 {
     }
 }
 
+/// Returns the type that the name's ending tells, unless another program has chosen one.
+fn content_type(draft: &Draft) -> Option<&'static str> {
+    let guess = |key: &str| mime_guess::from_path(key).first_raw();
+    let of_source = draft.source.as_ref().and_then(|(key, _)| guess(key));
+    let is_chosen = |(name, value): &(String, String)| {
+        name == "content-type" && !value.ends_with("/octet-stream") && Some(&**value) != of_source
+    };
+    guess(&draft.key).filter(|_| !draft.is_encrypted && !draft.attributes.foreign.iter().any(is_chosen))
+}
+
+/// With `Content-MD5` the store detects a damaged body. Object Lock demands it.
+async fn content_md5(body: Bytes) -> VfsResult<http::HeaderValue> {
+    let is_small = body.len() as u64 <= SMALL;
+    let digest = move || BASE64_STANDARD.encode(md5::Md5::digest(body));
+    let text = if is_small { digest() } else { tokio::task::spawn_blocking(digest).await.map_err(unsure)? };
+    text.parse().map_err(unsure)
+}
+
+impl S3 {
+    /// Logs the store's own reason, which clients are not told. Missing keys and failed conditions are routine.
+    fn log_refusal(&self, method: &Method, answer: &Answer, said: &xml::Said) {
+        let (bucket, status, code) = (&self.settings.bucket, answer.status, &answer.code);
+        if !matches!(code.as_str(), "" | "NoSuchKey" | "NoSuchUpload" | "PreconditionFailed" | "InvalidRange") {
+            let short = |text: &str| text.chars().take(1_000).collect::<String>();
+            let request_id = short(said.request_id.as_deref().unwrap_or(answer.header("x-amz-request-id")));
+            let error = short(said.message.as_deref().unwrap_or_default());
+            tracing::warn!(sender = "storage", bucket, %method, status, code, error, request_id, "the store refused a request");
+        }
+    }
+}
+
 #[async_trait]
 impl Server for S3 {
     fn http(&self) -> &Http {
@@ -87,6 +123,9 @@ impl Server for S3 {
 
     async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
         let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer().clone());
+        if !body.is_empty() || (head.method == Method::PUT && !head.headers.contains_key("x-amz-copy-source")) {
+            head.headers.insert("content-md5", content_md5(body.clone()).await?);
+        }
         if let Some(signer) = signer {
             let signed = signer.sign(&mut head, None).await;
             signed.map_err(|error| VfsError::StorageRefused(format!("no credentials for the store: {error}")))?;
@@ -97,13 +136,10 @@ impl Server for S3 {
     async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool> {
         // A copy or a complete may fail behind its status of 200. The body of a good GET is a user's file.
         if answer.status >= 300 || method != Method::GET {
-            answer.code = xml::said(answer)
-                .code
-                .unwrap_or_default()
-                .chars()
-                .filter(char::is_ascii_alphanumeric)
-                .take(64)
-                .collect();
+            let said = xml::said(answer);
+            answer.code =
+                said.code.as_deref().unwrap_or_default().chars().filter(char::is_ascii_alphanumeric).take(64).collect();
+            self.log_refusal(method, answer, &said);
         }
         let refused = |why: &str| Err(VfsError::StorageRefused(format!("{why} ({})", answer.code)));
         match answer.code.as_str() {

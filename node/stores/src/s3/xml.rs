@@ -3,8 +3,9 @@
 use flotilla_vfs::{VfsError, VfsResult};
 use quick_xml::escape::partial_escape;
 use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::call::{Answer, listed_time};
+use crate::call::{Answer, escaped, listed_time, unconfirmed};
 use crate::http::unsure;
 use crate::store::{Object, Page};
 
@@ -13,6 +14,8 @@ use crate::store::{Object, Page};
 #[serde(rename_all = "PascalCase")]
 pub struct Said {
     pub code: Option<String>,
+    pub message: Option<String>,
+    pub request_id: Option<String>,
     pub upload_id: Option<String>,
     pub e_tag: Option<String>,
 }
@@ -38,16 +41,77 @@ struct Entry {
     last_modified: String,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Tagging {
+    tag_set: TagSet,
+}
+
+#[derive(Deserialize)]
+struct TagSet {
+    #[serde(default, rename = "Tag")]
+    tag: Vec<Tag>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Tag {
+    key: String,
+    value: String,
+}
+
+/// The answer to ListMultipartUploads or to ListParts.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Multipart {
+    is_truncated: bool,
+    #[serde(default)]
+    upload: Vec<Upload>,
+    #[serde(default)]
+    part: Vec<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Upload {
+    pub key: String,
+    pub upload_id: String,
+    pub initiated: String,
+}
+
 pub fn unexpected() -> VfsError {
-    unsure("the store's answer is not the expected XML")
+    unsure("the store's answer is not the expected XML: is the endpoint that of the S3 API?")
 }
 
 pub fn said(answer: &Answer) -> Said {
     quick_xml::de::from_reader(answer.body.trim_ascii()).unwrap_or_default()
 }
 
+fn parsed<T: DeserializeOwned>(answer: &Answer) -> VfsResult<T> {
+    quick_xml::de::from_reader(&answer.body[..]).map_err(|_| unexpected())
+}
+
+/// Returns the ETag of a copy or a completed upload. S3 sends their status 200 first, and may fail after it.
+pub fn e_tag(answer: Answer) -> VfsResult<String> {
+    said(&answer).e_tag.ok_or_else(unconfirmed)
+}
+
+/// Returns the answer to GetObjectTagging in the form of the header `x-amz-tagging`.
+pub fn tags(answer: &Answer) -> VfsResult<String> {
+    let tags = parsed::<Tagging>(answer)?.tag_set.tag;
+    Ok(Vec::from_iter(tags.iter().map(|tag| format!("{}={}", escaped(&tag.key), escaped(&tag.value)))).join("&"))
+}
+
+pub fn uploads(answer: &Answer) -> VfsResult<Vec<Upload>> {
+    Ok(parsed::<Multipart>(answer)?.upload)
+}
+
+pub fn has_parts(answer: &Answer) -> VfsResult<bool> {
+    parsed(answer).map(|listed: Multipart| listed.is_truncated || !listed.part.is_empty())
+}
+
 pub fn page(answer: &Answer) -> VfsResult<Page> {
-    let listed: Listed = quick_xml::de::from_reader(&answer.body[..]).map_err(|_| unexpected())?;
+    let listed: Listed = parsed(answer)?;
     let object = |Entry { mut key, size, last_modified }| {
         if listed.encoding_type.as_deref() == Some("url") {
             key = percent_encoding::percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned();

@@ -6,7 +6,7 @@ use flotilla_vfs::VfsResult;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::call::Answer;
+use crate::call::{Answer, unconfirmed};
 use crate::store::{Attributes, Draft, Layout, Object, split};
 
 #[derive(Default, Deserialize)]
@@ -40,6 +40,8 @@ pub fn children(key: &str, answer: &Answer) -> VfsResult<Vec<Object>> {
             is_shared: node.mutable && !is_folder,
             attributes: Attributes { time: None, no_write, foreign },
             layout: layout.clone(),
+            is_foreign: stamp.is_null(),
+            has_tags: false,
         })
     };
     Ok(folder.children.into_iter().filter_map(child).collect())
@@ -55,5 +57,7 @@ pub fn link(draft: &Draft, capability: &str) -> String {
 }
 
 pub fn capability(uploaded: Answer) -> VfsResult<String> {
-    Ok(String::from_utf8_lossy(&uploaded.ok()?.body).trim().to_owned())
+    Some(String::from_utf8_lossy(&uploaded.ok()?.body).trim().to_owned())
+        .filter(|text| text.starts_with("URI:"))
+        .ok_or_else(unconfirmed)
 }

@@ -146,17 +146,16 @@ async fn a_version_replaces_only_its_base_and_an_unchanged_one_nothing() {
 }
 
 #[tokio::test]
-async fn no_block_is_sealed_twice_and_no_gap_is_stored() {
+async fn no_block_is_sealed_twice_and_open_blocks_are_bounded() {
     let home = Home::new().await;
-    let (back, gap, scattered) = (home.upload().await, home.upload().await, home.upload().await);
+    let (back, scattered) = (home.upload().await, home.upload().await);
     home.write(&back, 0, &[1; BLOCK + 1]).await.unwrap();
     assert!(home.write(&back, 0, &[2]).await.unwrap_err().to_string().contains("going back"));
-    home.write(&gap, 10, &[1]).await.unwrap();
     for number in 0..256 {
         home.write(&scattered, number * BLOCK, &[1]).await.unwrap();
     }
     home.write(&scattered, 256 * BLOCK, &[1]).await.unwrap_err();
-    for upload in [back, gap, scattered] {
+    for upload in [back, scattered] {
         home.publish(&upload).await.unwrap_err();
     }
     assert!(!home.stored().exists());

@@ -4,9 +4,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use flotilla_model::command::NoteStep;
-use flotilla_vfs::VfsError;
+use flotilla_vfs::{GuardRef, VfsError};
 
 use super::note::Note;
+use super::publish_guard::PublishGuard;
 use super::{Phase, Upload};
 use crate::files::Failure;
 use crate::open_inodes::OpenHere;
@@ -110,7 +111,9 @@ impl Upload {
         // Before anybody can find and remove it.
         let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         // A file that came to the name since OPEN is replaced only by who may overwrite.
-        let guard = Rights::new(&work.guard, session.user()?, &[]).guard();
+        let rights = Rights::new(&work.guard, session.user()?, &[]).guard();
+        let (account, size) = (Arc::downgrade(&change.account), self.size.load(Ordering::Acquire));
+        let guard: GuardRef = Arc::new(PublishGuard { rights, account, size });
         let measuring = change.account.measuring();
         let published = self.staged.writable(&change).publish(durability, &guard).await;
         session.note_taken(&VPath::from_storage(self.target().1));

@@ -19,10 +19,12 @@ impl Upload {
         session.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
     }
 
-    /// Refuses a replacement whose client took the old file for its beginning (11.9).
+    /// Refuses an upload whose client has left out a beginning that is not there (11.9).
     pub(super) fn check_whole(&self) -> Result<(), Failure> {
         let (least, size) = (self.least_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
-        if least > 0 && self.written().whole < least.max(size) { Err(Failure::CannotResume) } else { Ok(()) }
+        let whole = self.written().whole;
+        let lacks_start = self.may_resume_blindly.load(Ordering::Acquire) && whole == 0 && size > 0;
+        if lacks_start || (least > 0 && whole < least.max(size)) { Err(Failure::CannotResume) } else { Ok(()) }
     }
 
     /// Logs the end of a replacement. Other uploads have no note by now.

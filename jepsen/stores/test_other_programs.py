@@ -1,0 +1,65 @@
+"""Stores that answer oddly, and jobs that work in the same storage."""
+import os
+import shutil
+import subprocess
+
+import paramiko
+import pytest
+
+from cluster import MIB
+from processes import run, soon
+
+
+@pytest.mark.parametrize("name, commit", [("swift", r"PUT \S*/{}\?multipart"), ("tahoe", r"POST .*to_name={}$")])
+def test_an_empty_200_is_no_proof_and_a_source_stays(name, commit, request, user_on):
+    user = user_on(request.getfixturevalue(name))
+    sftp = user.client()
+    sftp.write("f", b"x")
+    for target, act in [("new", lambda: sftp.write("new", b"y")), ("renamed", lambda: sftp.rename("f", "renamed"))]:
+        user.proxy.once(commit.format(target), lambda request: (200, {}, b""))
+        pytest.raises(OSError, act)
+    assert user.files() == {"f": 1}
+
+
+@pytest.mark.parametrize("header", ["x_versions_location", "x_history_location"])
+def test_a_versioned_container_is_only_read(swift, user_on, header):
+    user = user_on(swift)
+    sftp = user.client()
+    sftp.write("f", b"x")
+    swift.ask("POST", user.place, **{header: swift.place()})
+    for act in [lambda: sftp.open("f", "w"), lambda: sftp.remove("f"), lambda: sftp.rename("f", "g")]:
+        pytest.raises(OSError, act).match("versioning")
+    assert sftp.read("f") == b"x"
+
+
+def test_a_client_that_resumes_at_its_own_offset_gets_no_zeros(s3, user_on):
+    user = user_on(s3)
+    sftp = user.client()
+    handle = sftp._request(paramiko.sftp.CMD_OPEN, "f", paramiko.sftp.SFTP_FLAG_WRITE | paramiko.sftp.SFTP_FLAG_CREATE, paramiko.SFTPAttributes())[1].get_binary()
+    sftp._request(paramiko.sftp.CMD_WRITE, handle, paramiko.sftp.int64(5), b"tail")
+    pytest.raises(OSError, sftp._request, paramiko.sftp.CMD_CLOSE, handle).match("cannot be resumed")
+    assert user.files() == {}
+
+
+COMMANDS = """echo a >f; echo b >>f; echo c >f/x; mkdir f/d; cp f g; mv g f/g; mv g theirs/h; truncate -s 100000 grown; truncate -s 1 f
+    dd if=../data of=sparse bs=1M seek=26; dd if=../data of=hole bs=1k seek=9 conv=notrunc; dd if=../data of=grown bs=9 count=1 seek=3 conv=notrunc
+    cp --sparse=always ../holes holes; touch empty f; rmdir theirs; echo d >theirs; mv f theirs; rm theirs/sub; cat theirs/sub/x >copy; sed -i s/x/y/ copy"""
+
+
+@pytest.mark.skipif(not (shutil.which("sshfs") and os.access("/dev/fuse", os.W_OK)), reason="needs sshfs and /dev/fuse")
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_sshfs_gets_the_same_results_from_a_bucket_as_from_openssh(s3, user_on, tmp_path, request, encrypted):
+    user = user_on(s3, direct=True, encrypted=encrypted)
+    user.client().write("theirs/sub/x", b"x")  # its folders have no markers
+    run("sh", "-c", "mkdir -p ours peer real/theirs/sub; printf x >real/theirs/sub/x; seq 30000 >data; cp data holes; truncate -s 1M holes;"
+        "printf '#!/bin/sh\nexec /usr/lib/openssh/sftp-server' >server; chmod +x server", cwd=tmp_path)
+    ssh = " ".join(["ssh", *user.cluster.ssh_options()])
+    for mount, command, remote in [("ours", ssh, f"{user.name}@127.0.0.1:/"), ("peer", tmp_path / "server", f"localhost:{tmp_path}/real")]:
+        run("sshfs", "-o", f"ssh_command={command},dir_cache=no", remote, tmp_path / mount)
+        request.addfinalizer(lambda mount=mount: run("fusermount3", "-uz", tmp_path / mount))
+    for command in COMMANDS.replace("\n", ";").split(";"):
+        ours, peer = (subprocess.run(command, shell=True, cwd=tmp_path / mount).returncode for mount in ["ours", "peer"])
+        assert ours == peer, command
+    real = {str(file.relative_to(tmp_path / "real")): file.read_bytes() for file in (tmp_path / "real").rglob("*") if file.is_file()}
+    soon(lambda: user.files() == {name: len(data) for name, data in real.items()}, 30)
+    assert [name for name, data in real.items() if user.clients[0].read(name) != data] == []
