@@ -1,6 +1,7 @@
 //! Calls the operator's hook, a program or a URL, with what SFTPGo would tell it.
 
 mod facts;
+mod places;
 mod program;
 mod url;
 
@@ -8,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use flotilla_session::StoragePaths;
 use flotilla_session::actions::{Actions, Call, Hook};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;
 use facts::Facts;
+
+pub use self::places::Places;
 
 /// Calls that clients wait for, at one time. The wait for a place counts towards the timeout.
 const AT_ONCE: usize = 128;
@@ -24,7 +26,7 @@ const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), D
 struct Caller {
     program: String,
     url: Option<url::Endpoint>,
-    paths: StoragePaths,
+    files: Places,
     timeout: Duration,
     places: Semaphore,
 }
@@ -39,14 +41,14 @@ impl std::fmt::Display for Unreached {
     }
 }
 
-pub fn actions(section: &ActionsSection, paths: &StoragePaths) -> Result<Option<Arc<Actions>>> {
+pub fn actions(section: &ActionsSection, files: Places) -> Result<Option<Arc<Actions>>> {
     if section.execute_on.is_empty() {
         return Ok(None);
     }
     let caller = Caller {
         program: section.hook.clone(),
-        url: section.url().map(|url| url::Endpoint::new(url, section.secret_file.as_deref())).transpose()?,
-        paths: paths.clone(),
+        url: section.url().map(|url| url::Endpoint::new(url, section)).transpose()?,
+        files,
         timeout: Duration::from_secs(section.timeout_seconds),
         places: Semaphore::new(AT_ONCE),
     };
@@ -56,7 +58,7 @@ pub fn actions(section: &ActionsSection, paths: &StoragePaths) -> Result<Option<
 impl Caller {
     async fn attempt(&self, call: &Call<'_>) -> Result<()> {
         let _place = self.places.acquire_many(call.id.is_none().into()).await?;
-        let facts = Facts::of(call, &self.paths);
+        let facts = Facts::of(call, &self.files);
         match &self.url {
             Some(url) => url.post(&facts).await,
             None => program::run(&self.program, &facts).await,

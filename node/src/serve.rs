@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::bootstrap::{Bootstrap, HOST_KEYS, parse_host_keys};
 use crate::config::{Config, ConfigArgs, ProxyProtocol};
 use crate::desk::NodeDesk;
+use crate::hook::Places;
 use crate::identity::{Identity, Member};
 use crate::readiness::NodeReadiness;
 use crate::reload::{Reloader, Running};
@@ -107,7 +108,11 @@ async fn serve(
     let paths =
         StoragePaths(config.storage.iter().map(|storage| (storage.name.clone(), storage.path.clone())).collect());
     let core_config = CoreConfig {
-        actions: crate::hook::actions(&config.actions, &paths)?,
+        actions: crate::hook::actions(
+            &config.actions,
+            Places::new(&config.storage, Arc::clone(&own), Arc::clone(&cluster)),
+        )?,
+        reviews_uploads: config.actions.execute_sync.contains("upload") && !config.actions.publish_first,
         sender_prefix: if config.log.compat.is_some() { "SFTP" } else { "" },
         storage_paths: paths.clone(),
         opener: Some(Arc::clone(&own) as _),

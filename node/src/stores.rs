@@ -1,6 +1,7 @@
 //! Opens storages on S3, Swift and Tahoe-LAFS, and encrypts any. Each error begins with the key that is wrong, and a colon.
 
 mod filesystem;
+mod location;
 mod of_users;
 mod reach;
 mod sftpgo_secret;
@@ -13,6 +14,7 @@ use flotilla_stores::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 
 use crate::config::{StorageSection, StoresSection, secret_file};
+pub use location::Location;
 pub use of_users::UsersStores;
 
 pub struct Stores {

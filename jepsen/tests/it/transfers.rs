@@ -84,8 +84,11 @@ async fn a_program_hears_of_each_action_once_also_when_its_node_dies() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_gets_signed_actions_and_may_hang_fail_or_answer_at_length() {
     let mut lab = Lab::start(1).await.unwrap();
-    lab.shell("umask 077; echo sesame >secret").await.unwrap();
-    let hook = format!("hook = 'http://127.0.0.1:{}/'\nsecret_file = 'LAB/secret'", lab.sftp_port(9));
+    lab.shell("umask 077; echo sesame >secret; printf 'X-Team: files\\r\\n' >headers").await.unwrap();
+    let hook = format!(
+        "hook = 'http://a:b%40@127.0.0.1:{}/'\nheaders_file = 'LAB/headers'\nsecret_file = 'LAB/secret'",
+        lab.sftp_port(9)
+    );
     configure(&mut lab, 1, &format!("[actions]\n{hook}\nexecute_on = ['pre-upload', 'mkdir']\ntimeout_seconds = 3"))
         .await;
     play(&lab, "url", "").await;

@@ -25,6 +25,8 @@ pub struct Call<'a> {
     /// Of an owed action: it stays the same if the action runs again. `None`: a client waits for this call.
     pub id: Option<u64>,
     pub flags: OpenFlags,
+    /// The path below the storage at which the hook finds an upload that is not published yet.
+    pub staged: Option<&'a [u8]>,
 }
 
 #[async_trait]
@@ -90,7 +92,14 @@ impl Actions {
     async fn attend(self: Arc<Self>, cluster: Arc<dyn Cluster>, owed: Arc<OwedAction>, adopt: Option<FilesCommand>) {
         let OwedAction { number, event, .. } = &*owed;
         if adopt.is_none() {
-            self.call(Call { action: event.verb.name(), event, id: Some(*number), flags: OpenFlags::default() }).await;
+            self.call(Call {
+                action: event.verb.name(),
+                event,
+                id: Some(*number),
+                flags: OpenFlags::default(),
+                staged: None,
+            })
+            .await;
         }
         let command = Command::Files(adopt.unwrap_or(FilesCommand::Done { action: *number }));
         let actor = format!("node {}", cluster.node());

@@ -37,6 +37,8 @@ pub struct CoreConfig {
     /// OPENs on a store that are no further apart form a series. Zero: none do.
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
+    /// The hook judges an upload before it is published.
+    pub reviews_uploads: bool,
     /// Whether what users do with files enters the history.
     pub file_events: bool,
     /// Begins the `sender` of log lines about files.
@@ -65,6 +67,7 @@ impl Default for CoreConfig {
             ignore_attributes: false,
             series_gap: Duration::ZERO,
             actions: None,
+            reviews_uploads: false,
             file_events: true,
             sender_prefix: "",
             storage_paths: StoragePaths::default(),

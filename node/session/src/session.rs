@@ -80,6 +80,8 @@ pub struct Session {
     uploads: Mutex<Vec<Arc<Upload>>>,
     series: Mutex<series::Series>,
     shown: kept::Shown,
+    /// Each CLOSE of an upload shares it, so that the session's end can wait for them.
+    pub(crate) publishing: tokio::sync::RwLock<()>,
     next_handle: AtomicU64,
     bytes_uploaded: AtomicU64,
     bytes_downloaded: AtomicU64,
@@ -140,6 +142,7 @@ impl Session {
             uploads: Mutex::default(),
             series: Mutex::default(),
             shown: kept::Shown::default(),
+            publishing: Default::default(),
             next_handle: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),
             bytes_downloaded: AtomicU64::new(0),

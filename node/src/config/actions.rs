@@ -19,7 +19,12 @@ pub struct ActionsSection {
     /// Those of them that the client waits for. It always waits for `pre-` actions.
     pub execute_sync: BTreeSet<String>,
     /// The absolute path of a program, or an HTTP or HTTPS URL.
+    #[serde(serialize_with = "without_login")]
     pub hook: String,
+    /// Further headers for a URL, one `Name: value` a line.
+    pub headers_file: Option<PathBuf>,
+    /// A synchronous `upload` hook runs after the file has its name. A refusal then also loses the file that it replaced.
+    pub publish_first: bool,
     /// Requests to a URL are signed with the secret in this file.
     pub secret_file: Option<PathBuf>,
     /// A hook that takes longer has failed. From 1 to 300.
@@ -29,8 +34,22 @@ pub struct ActionsSection {
 impl Default for ActionsSection {
     fn default() -> Self {
         let (execute_on, execute_sync, hook, secret_file) = Default::default();
-        ActionsSection { execute_on, execute_sync, hook, secret_file, timeout_seconds: 30 }
+        ActionsSection {
+            execute_on,
+            execute_sync,
+            hook,
+            headers_file: None,
+            publish_first: false,
+            secret_file,
+            timeout_seconds: 30,
+        }
     }
+}
+
+/// Keeps a URL's password out of `config show`.
+fn without_login<S: serde::Serializer>(hook: &str, to: S) -> Result<S::Ok, S::Error> {
+    let login = hook.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
+    to.serialize_str(&login.map_or(hook.to_owned(), |(login, _)| hook.replacen(&format!("{login}@"), "redacted@", 1)))
 }
 
 impl ActionsSection {

@@ -2,30 +2,45 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
 
+use flotilla_session::OpenFlags;
 use flotilla_session::actions::Call;
-use flotilla_session::{OpenFlags, StoragePaths};
 use rustix::fs::OFlags;
 use serde_json::Value;
 
+use super::Places;
+
 /// By their names in JSON.
 pub(super) struct Facts {
-    texts: [(&'static str, OsString); 13],
+    texts: [(&'static str, OsString); 16],
     numbers: [(&'static str, u64); 7],
 }
 
 impl Facts {
-    pub fn of(&Call { action, event, id, flags }: &Call<'_>, paths: &StoragePaths) -> Self {
+    pub fn of(&Call { action, event, id, flags, staged }: &Call<'_>, places: &Places) -> Self {
+        let (base, store) = places.of(event).map(|(base, store)| (Some(base), store)).unwrap_or_default();
+        let prefix = (store.provider != 0).then(|| PathBuf::from(&store.key_prefix));
+        let bytes = |path: &[u8]| PathBuf::from(OsString::from_vec(path.to_vec()));
+        let in_home = |path: &[u8]| Some(Path::new(event.home.path()).join(bytes(path.strip_prefix(b"/")?)));
+        let (own, target) = (in_home(&event.path), in_home(&event.target));
+        let file = staged.map(bytes).or(own.clone());
+        let join = |top: &Option<PathBuf>, path: &Option<PathBuf>| {
+            top.as_ref().zip(path.as_ref()).map(|(top, path)| top.join(path).into()).unwrap_or_default()
+        };
         let texts = [
             ("action", action.into()),
             ("username", event.username.as_str().into()),
-            ("path", paths.of(&event.home, &event.path).into()),
-            ("target_path", paths.of(&event.home, &event.target).into()),
+            ("path", join(&base, &file)),
+            ("final_path", join(&base, &own.filter(|_| staged.is_some()))),
+            ("target_path", join(&base, &target)),
+            ("key", join(&prefix, &file)),
+            ("target_key", join(&prefix, &target)),
             ("virtual_path", OsString::from_vec(event.path.clone())),
             ("virtual_target_path", OsString::from_vec(event.target.clone())),
             ("ssh_cmd", event.command.as_str().into()),
-            ("bucket", OsString::new()),
-            ("endpoint", OsString::new()),
+            ("bucket", store.bucket.into()),
+            ("endpoint", store.endpoint.into()),
             ("protocol", event.protocol.as_str().into()),
             ("ip", event.address.as_str().into()),
             ("session_id", event.session.to_string().into()),
@@ -34,7 +49,7 @@ impl Facts {
         let numbers = [
             ("file_size", event.size),
             ("elapsed", event.elapsed_ms),
-            ("fs_provider", 0),
+            ("fs_provider", store.provider.into()),
             ("status", event.status as u64),
             ("open_flags", bits(flags)),
             ("timestamp", event.at_ms.saturating_mul(1_000_000)),

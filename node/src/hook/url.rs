@@ -4,43 +4,48 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail};
 use aws_lc_rs::hmac;
-use http::{Request, StatusCode, Uri, header};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri, header};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
+use percent_encoding::percent_decode_str;
 
 use super::{Facts, Unreached};
-use crate::config::secret_file;
+use crate::config::{ActionsSection, secret_file};
 
 #[derive(Debug)]
 pub(super) struct Endpoint {
     url: Uri,
     client: Client<HttpsConnector<HttpConnector>, String>,
     key: Option<hmac::Key>,
+    headers: HeaderMap,
 }
 
 impl Endpoint {
-    pub fn new(url: Uri, secret: Option<&Path>) -> Result<Self> {
+    pub fn new(url: Uri, section: &ActionsSection) -> Result<Self> {
         let tls =
             HttpsConnectorBuilder::new().with_provider_and_native_roots(rustls::crypto::aws_lc_rs::default_provider());
         let connector = tls.context("actions.hook needs the system's CA certificates")?.https_or_http().enable_http1();
         // On a connection that was at rest, a failure would not tell whether the hook has acted.
         let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.build());
-        let secret = secret.map(|file| secret_file::read("actions.secret_file", file)).transpose()?;
+        let secret =
+            section.secret_file.as_deref().map(|file| secret_file::read("actions.secret_file", file)).transpose()?;
         let key = secret.map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret.trim().as_bytes()));
-        Ok(Endpoint { url, client, key })
+        Ok(Endpoint { headers: headers(&url, section.headers_file.as_deref())?, url, client, key })
     }
 
     /// The answer's body is not read, and a redirection is not followed.
     pub async fn post(&self, facts: &Facts) -> Result<()> {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));
+        request.headers_mut().into_iter().for_each(|all| all.extend(self.headers.clone()));
         if let Some(key) = &self.key {
             request = request
                 .header("flotilla-signature", format!("sha256={}", hex::encode(hmac::sign(key, body.as_bytes()))));
         }
         match self.client.request(request.body(body)?).await.map(|answer| answer.status()) {
-            Ok(StatusCode::OK) => Ok(()),
+            Ok(status) if status.is_success() => Ok(()),
             Ok(busy @ (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)) => {
                 Err(anyhow!(busy).context(Unreached))
             }
@@ -49,4 +54,26 @@ impl Endpoint {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Returns the login in the URL as a header, and the headers in the file. No error quotes a value.
+fn headers(url: &Uri, file: Option<&Path>) -> Result<HeaderMap> {
+    let mut all = HeaderMap::new();
+    if let Some((login, _)) = url.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
+        let login = Vec::from_iter(percent_decode_str(login).chain((!login.contains(':')).then_some(b':')));
+        all.insert(header::AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(login)).parse()?);
+    }
+    let Some(text) = file.map(|file| secret_file::read("actions.headers_file", file)).transpose()? else {
+        return Ok(all);
+    };
+    for (number, line) in
+        (1..).zip(text.trim_start_matches('\u{feff}').lines()).filter(|(_, line)| !line.trim().is_empty())
+    {
+        let pair =
+            line.split_once(':').and_then(|(name, value)| name.trim().parse().ok().zip(value.trim().parse().ok()));
+        let (name, value): (HeaderName, HeaderValue) =
+            pair.with_context(|| format!("actions.headers_file: line {number} is not `Name: value`"))?;
+        all.insert(name, value);
+    }
+    Ok(all)
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Stores, key_prefix, sftpgo_secret, within};
+use super::{Location, Stores, key_prefix, sftpgo_secret, within};
 
 /// SFTPGo's tuning. The node's memory budget and deadlines decide these.
 const IGNORED: [&str; 5] = [
@@ -24,7 +24,7 @@ const IGNORED: [&str; 5] = [
 const CRYPT: &str = "cryptconfig";
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-enum Provider {
+pub(super) enum Provider {
     S3 = 1,
     Swift = 100,
     Tahoe = 101,
@@ -126,6 +126,14 @@ impl Filesystem {
         Err(format!(
             "{CRYPT}.passphrase: it cannot be set, changed or left out in place: move the user to another key_prefix"
         ))
+    }
+
+    /// The `key_prefix` is left out, because it is the path of the user's home.
+    pub fn location(&self) -> Location {
+        let text = |key: &str| self.settings.get(key).and_then(Value::as_str).map(str::to_owned);
+        let (endpoint, bucket) =
+            (text("endpoint").or(text("auth_url")).unwrap_or_default(), text("bucket").unwrap_or_default());
+        Location { provider: self.provider as u8, endpoint, bucket, key_prefix: String::new() }
     }
 
     pub fn shown(&self) -> Value {

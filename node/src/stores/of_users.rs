@@ -10,8 +10,8 @@ use flotilla_stores::{Swift, SwiftSettings};
 use flotilla_vfs::Storage;
 use serde_json::{Value, json};
 
-use super::Stores;
-use super::filesystem::{Filesystem, root_at};
+use super::filesystem::{Filesystem, Provider, root_at};
+use super::{Location, Stores};
 use crate::secrets::Keyring;
 
 const LONGEST: usize = 16 << 10;
@@ -37,6 +37,19 @@ impl UsersStores {
             .open(&self.cluster_id, secret.sealed_as(), &secret.sealed)
             .map_err(|error| error.to_string())?;
         serde_json::from_slice(&plain).map_err(|_| format!("secret {} is of a newer version", secret.name))
+    }
+
+    /// Returns the store of a user with this secret, or of one whom Swift has let in.
+    pub fn location(&self, home: &Root, secret: Option<&SealedSecret>) -> Option<Location> {
+        if let Some(secret) = secret {
+            return Some(self.unsealed(secret).ok()?.location());
+        }
+        let through = self.stores.section.pass_through.as_ref().filter(|_| self.checks_password(Some(home)))?;
+        Some(Location {
+            provider: Provider::Swift as u8,
+            endpoint: through.swift.auth_url.clone(),
+            ..Location::default()
+        })
     }
 
     fn sealed(&self, name: &str, filesystem: &Filesystem) -> Result<Vec<u8>, String> {

@@ -474,6 +474,16 @@ pub trait Staged: File {
     async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
     /// Changes the target of an unpublished upload (rename of it by its own session).
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
+    /// Announces a review before the first write. A store must know the key of an upload from its first part on.
+    async fn plan_review(&self) {}
+    /// Makes the finished file readable for a hook, and for no client (12.4). Returns its path below the storage.
+    async fn begin_review(&self, _guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        Err(VfsError::Unsupported("judging an upload before it is published"))
+    }
+    /// Finds out what the hook did to the file. `publish` or `discard` follows.
+    async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<Reviewed> {
+        Ok(Reviewed::default())
+    }
     /// Publishes (8.3, 8.6). Returns what it replaced, caught in staging. Afterwards the same handle goes on in place.
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>>;
     /// Whether the file stands (or stood) at its name. After a failed `publish` this tells whether its charge stays: it does when
@@ -489,6 +499,15 @@ pub trait Staged: File {
     }
     /// Unlinks the staged file. Idempotent, no guard: cleaning up is always right. `NotFound` is success.
     async fn discard(&self) -> VfsResult<()>;
+}
+
+/// A hook's effect on the upload that it has reviewed.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reviewed {
+    /// The hook has moved, removed or replaced the file, so nothing is left to publish.
+    pub is_taken: bool,
+    /// The hook has made files, which now lie beside the target.
+    pub has_added: bool,
 }
 
 /// A file that a remove or replace took from its name, lying in staging.

@@ -48,6 +48,7 @@ mod remove_dir;
 mod rename;
 mod rename_over;
 mod resolve;
+mod review;
 mod root;
 mod scan;
 mod set_stat;

@@ -39,12 +39,13 @@ verdicts() {
   refused denied sftp n3 'put f hangs'
   soon fails grep -q sleep "/proc/$(cat hanging)/cmdline"
   sftp n3 'put f loud'
-  grep -F "$D/loud" heard
+  grep "/.flotilla/review/.*/loud " heard
   says '^3$' eval 'ls $D | wc -l'
   soon counts 3000 3
   cat f f >longer
   refused denied sftp n3 'reput longer old'
-  cmp longer "$D/old"
+  refused denied scp longer n3:old
+  cmp f "$D/old"
 }
 
 # death PID: node 2 dies while its hook runs.

@@ -209,7 +209,7 @@ impl OpenFile for InPlace {
             return Some(Err(over));
         }
         let read = self.file.read_now(offset, len, out)?;
-        Some(read.map_err(|error| self.session.failure(error)))
+        Some(read.map_err(|error| self.transfer.read_failed(self.session.failure(error))))
     }
 
     fn note_read(&self, bytes: usize) {
@@ -221,7 +221,11 @@ impl OpenFile for InPlace {
             return Err(Failure::Invalid("file is not open for reading".into()));
         }
         let work = self.session.begin().await?;
-        let data = self.file.read(offset, len, &work.guard).await.map_err(|error| self.session.failure(error))?;
+        let data = self
+            .file
+            .read(offset, len, &work.guard)
+            .await
+            .map_err(|error| self.transfer.read_failed(self.session.failure(error)))?;
         self.transfer.note_read(&self.session, data.len());
         Ok(data)
     }

@@ -1,6 +1,7 @@
 //! What is counted and logged of one handle: bytes, time, outcome.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
@@ -23,6 +24,9 @@ pub(crate) struct Transfer {
     started: Instant,
     read: AtomicU64,
     written: AtomicU64,
+    /// The first failed READ. Its client still closes the file as usual.
+    read_error: OnceLock<String>,
+    skips_hook: AtomicBool,
 }
 
 impl Transfer {
@@ -35,6 +39,8 @@ impl Transfer {
             started: Instant::now(),
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
+            read_error: OnceLock::new(),
+            skips_hook: AtomicBool::new(false),
         }
     }
 
@@ -47,6 +53,16 @@ impl Transfer {
         if self.via != Via::Command {
             session.note_downloaded(bytes as u64);
         }
+    }
+
+    pub fn read_failed(&self, failure: Failure) -> Failure {
+        self.read_error.get_or_init(|| failure.to_string());
+        failure
+    }
+
+    /// The hook has reviewed this upload already.
+    pub fn skip_hook(&self) {
+        self.skips_hook.store(true, Ordering::Relaxed);
     }
 
     pub fn note_written(&self, session: &Session, bytes: usize) {
@@ -92,11 +108,21 @@ impl Transfer {
         };
         event.size = if written.is_some() { &self.written } else { &self.read }.load(Ordering::Relaxed);
         (event.status, event.elapsed_ms) = (status, self.started.elapsed().as_millis() as u64);
-        self.log(session, &event, &outcome);
+        let (logged, read_error) = (event.clone(), self.read_error.get().filter(|_| written.is_none()));
+        if read_error.is_some() {
+            event.status = FileStatus::Failed;
+        }
         if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
-        let told = session.tell(event).await;
+        let told = if self.skips_hook.load(Ordering::Relaxed) {
+            session.record(event);
+            Ok(())
+        } else {
+            session.tell(event).await
+        };
+        let error = outcome.as_ref().and(told.as_ref()).err().map(ToString::to_string);
+        self.log(session, &logged, read_error.cloned().or(error));
         if let (Err(Failure::RefusedByHook), Some((file, path))) = (&told, written.filter(|_| !self.is_edit)) {
             // The hook may have moved it away itself.
             let _ = session.take_back(path, file.inode()).await;
@@ -105,9 +131,8 @@ impl Transfer {
     }
 
     /// One line per transfer, in the sender that its direction has.
-    fn log(&self, session: &Session, event: &FileEvent, outcome: &Result<(), Failure>) {
+    fn log(&self, session: &Session, event: &FileEvent, error: Option<String>) {
         let connection = session.connection();
-        let error = outcome.as_ref().err().map(ToString::to_string);
         tracing::info!(
             sender = session.sender(event.verb),
             local_addr = %connection.local(),

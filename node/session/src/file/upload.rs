@@ -4,14 +4,15 @@ mod end;
 mod note;
 mod publish_guard;
 mod replacement;
+mod review;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use flotilla_model::UploadTarget;
 use flotilla_model::command::NoteStep;
-use flotilla_vfs::{FileStat, InodeName, SetStat, Staged, VfsResult};
+use flotilla_vfs::{File, FileStat, InodeName, SetStat, Staged, VfsResult};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +26,9 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Change, ReadOnly, Session, Work, target_of};
 use note::Note;
+
+const AFTER_REVIEW: Failure = Failure::Unsupported("changing an upload that another handle has closed");
+const COPIED_AT_ONCE: u64 = 1 << 20;
 
 enum Phase {
     Staged,
@@ -60,6 +64,9 @@ pub(crate) struct Upload {
     /// Appends come one after another, so that each finds the end that the last one made.
     appending: AsyncMutex<()>,
     pub(super) state: UploadState,
+    review: OnceLock<review::Review>,
+    /// Its content or size was changed while it was staged.
+    is_written: AtomicBool,
     /// Open handles; it begins with one.
     handles: AtomicUsize,
     /// Whether it was written to after it was published.
@@ -89,6 +96,8 @@ impl Upload {
             is_ahead: AtomicBool::new(announced > 0),
             appending: AsyncMutex::new(()),
             state: UploadState::default(),
+            review: OnceLock::new(),
+            is_written: AtomicBool::new(false),
             handles: AtomicUsize::new(1),
             changed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
@@ -170,6 +179,7 @@ impl Upload {
                 self.written().add(offset, end);
                 Ok(())
             }
+            Phase::Published(_) if self.review.get().is_some() => Err(AFTER_REVIEW),
             Phase::Published(inode) => {
                 let _writing = change.account.writing_in_place();
                 self.changed.store(true, Ordering::Release);
@@ -184,6 +194,22 @@ impl Upload {
                 written.map_err(|error| session.failure(error))
             }
         }
+    }
+
+    /// Writes the first `length` bytes of another file. `NotFound`: that file is shorter.
+    pub async fn copy_from(&self, session: &Session, work: &Work, file: &dyn File, length: u64) -> Result<(), Failure> {
+        for offset in (0..length).step_by(COPIED_AT_ONCE as usize) {
+            let wanted = (length - offset).min(COPIED_AT_ONCE) as usize;
+            let data = file.read(offset, wanted, &work.guard).await.map_err(|error| session.failure(error))?;
+            self.write_at(
+                session,
+                work,
+                offset,
+                Some(data).filter(|data| data.len() == wanted).ok_or(Failure::NotFound)?,
+            )
+            .await?;
+        }
+        Ok(())
     }
 
     async fn append(&self, session: &Session, work: &Work, data: Bytes) -> Result<(), Failure> {
@@ -206,6 +232,7 @@ impl Upload {
     }
 
     async fn charge_to(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
+        self.is_written.store(true, Ordering::Release);
         self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await?;
         // The quota has no room for a part beside the old file.
         if self.room.has_borrowed() { self.give_up_part(session).await } else { Ok(()) }
@@ -230,6 +257,7 @@ impl Upload {
             match &*phase {
                 Phase::Discarded => return self.state.check(),
                 Phase::Staged => self.resize_staged(session, &change, size).await?,
+                Phase::Published(_) if self.review.get().is_some() => return Err(AFTER_REVIEW),
                 Phase::Published(inode) => {
                     self.changed.store(true, Ordering::Release);
                     resize(session, &change, self.staged.writable(&change), inode, size).await?;
@@ -323,6 +351,9 @@ impl Upload {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
+        }
+        if self.has_base() {
+            return Err(Failure::Unsupported("renaming this file before its CLOSE"));
         }
         if self.room.borrows().await {
             return Err(Failure::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));

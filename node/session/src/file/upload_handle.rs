@@ -55,8 +55,11 @@ impl UploadHandle {
             return self.session.check();
         }
         let work = self.session.begin().await?;
+        let _publishing = self.session.publishing.read().await;
         self.upload.close(&self.session, &work).await?;
-        self.session.store_late_attributes(&work, &self.upload).await;
+        if self.upload.staged().is_published() {
+            self.session.store_late_attributes(&work, &self.upload).await;
+        }
         Ok(())
     }
 
@@ -65,6 +68,10 @@ impl UploadHandle {
         self.upload.remove_handle(&self.session).await;
         let path = crate::VPath::from_storage(self.upload.target().1);
         let written = self.flags.write.then(|| (self.upload.staged(), &path));
+        // A hook that has accepted the file is called again if publishing fails.
+        if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(Failure::RefusedByHook)) {
+            self.transfer.skip_hook();
+        }
         self.transfer.end(&self.session, written, self.upload.state.status(&outcome), outcome).await
     }
 }
@@ -80,7 +87,7 @@ impl OpenFile for UploadHandle {
             return Some(Err(failure));
         }
         let read = self.upload.staged().read_now(offset, len, out)?;
-        Some(read.map_err(|error| self.session.failure(error)))
+        Some(read.map_err(|error| self.transfer.read_failed(self.session.failure(error))))
     }
 
     fn note_read(&self, bytes: usize) {
@@ -91,7 +98,7 @@ impl OpenFile for UploadHandle {
         self.demand(self.flags.read, "reading")?;
         let work = self.session.begin().await?;
         let read = self.upload.staged().read(offset, len, &work.guard).await;
-        let data = read.map_err(|error| self.session.failure(error))?;
+        let data = read.map_err(|error| self.transfer.read_failed(self.session.failure(error)))?;
         self.transfer.note_read(&self.session, data.len());
         Ok(data)
     }

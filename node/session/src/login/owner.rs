@@ -18,6 +18,9 @@ use crate::session::Lifecycle;
 
 /// How long the last requests of a client that has gone may take: less than a login waits for the slot.
 const LAST_REQUESTS: Duration = Duration::from_secs(5);
+/// The further wait for a CLOSE that has begun. It covers a hook's longest timeout. libssh2 reports an SCP upload as
+/// done without waiting for that.
+const LAST_CLOSE: Duration = Duration::from_secs(330);
 
 pub(super) enum OpenReport {
     Opened(SessionId),
@@ -96,8 +99,12 @@ impl Owner {
         // Without one nothing was served, and the client may still have to read why.
         if let Some(session) = &session {
             // Who left by itself may not have waited for the answers to its last requests.
+            let finished = async {
+                let _ = tokio::time::timeout(LAST_REQUESTS, session.channels_closed()).await;
+                let _ = tokio::time::timeout(LAST_CLOSE, session.publishing.write()).await;
+            };
             tokio::select! {
-                _ = tokio::time::timeout(LAST_REQUESTS, session.channels_closed()) => {}
+                () = finished => {}
                 _ = gate.closed() => {}
             }
             gate.cut(EndReason::Other(reason.to_owned()));

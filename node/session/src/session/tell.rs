@@ -64,23 +64,25 @@ impl Session {
     }
 
     /// The pre-action, for a user who has one of these rights. Without them the verb is refused anyway.
+    /// Returns the size of the file that the hook was asked about, if there was one.
     pub(crate) async fn ask_hook(
         &self,
         verb: FileVerb,
         path: &VPath,
         any: &[Permission],
         flags: OpenFlags,
-    ) -> Result<(), Failure> {
-        let Some(actions) = &self.services.config.actions else { return Ok(()) };
-        let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(()) };
+    ) -> Result<Option<u64>, Failure> {
+        let Some(actions) = &self.services.config.actions else { return Ok(None) };
+        let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(None) };
         let (work, user) = (self.begin().await?, self.user()?);
         if !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
-            return Ok(());
+            return Ok(None);
         }
-        let size = self.root.stat(path.as_bytes(), true, &work.guard).await.map_or(0, |found| found.size);
-        let event = &FileEvent { size, ..self.event(verb, Via::current(), Some(path)) };
+        let size = self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size);
+        let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, Via::current(), Some(path)) };
+        let call = Call { action, event, id: None, flags, staged: None };
         tokio::select! {
-            agrees = actions.call(Call { action, event, id: None, flags }) => agrees.then_some(()).ok_or(Failure::RefusedByHook),
+            agrees = actions.call(call) => agrees.then_some(size).ok_or(Failure::RefusedByHook),
             reason = self.connection.gate().closed() => Err(Failure::SessionOver(reason.to_string())),
         }
     }
@@ -92,7 +94,9 @@ impl Session {
         match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
             None => {}
             Some(actions) if actions.sync.contains(action) || !self.log_knows_uploads() => {
-                let agrees = actions.call(Call { action, event: &event, id: None, flags: OpenFlags::default() }).await;
+                let agrees = actions
+                    .call(Call { action, event: &event, id: None, flags: OpenFlags::default(), staged: None })
+                    .await;
                 let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
                 if !agrees && can_refuse && actions.sync.contains(action) {
                     (event.status, outcome) = (FileStatus::Failed, Err(Failure::RefusedByHook));
@@ -103,10 +107,27 @@ impl Session {
                 Err(refusal) => _ = actions::record(action, &event, Err(refusal.to_string())),
             },
         }
-        if config.file_events && self.log_knows_uploads() {
+        self.record(event);
+        outcome
+    }
+
+    /// Adds an event to the history.
+    pub(crate) fn record(&self, event: FileEvent) {
+        if self.services.config.file_events && self.log_knows_uploads() {
             self.services.journal.add(event);
         }
-        outcome
+    }
+
+    /// Returns whether the hook judges uploads before they are published. Otherwise it judges them afterwards.
+    pub(crate) fn reviews_uploads(&self) -> bool {
+        let config = &self.services.config;
+        let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
+        config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
+    }
+
+    pub(crate) async fn tell_removal(&self, path: &VPath, size: u64) -> Result<(), Failure> {
+        self.log_command(&self.sender(FileVerb::Delete), Via::current(), Line { path: Some(path), ..Line::default() });
+        self.tell(FileEvent { size, ..self.event(FileVerb::Delete, Via::current(), Some(path)) }).await
     }
 
     /// Removes an upload that the hook has refused, whatever the user may do, unless another file has its name by now.

@@ -50,6 +50,7 @@ pub(super) async fn begin(
             (stage(session, change, rights, &path, attributes, None).await?, least_size)
         }
     };
+    upload.plan_review(session, change, None, false).await;
     upload.may_resume_blindly.store(!flags.truncate && session.root.has_versions(), Ordering::Release);
     let begun = match (is_staged, replaces) {
         (false, _) => upload.close(session, change).await,

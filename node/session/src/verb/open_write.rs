@@ -54,7 +54,7 @@ pub(super) async fn run(
             let rights = authorize_existing(session, work, &path, flags, kind)?;
             if flags.truncate || is_resumed || kind == Existing::DanglingLink {
                 open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
-            } else if session.root.has_versions() {
+            } else if session.root.has_versions() || session.reviews_uploads() {
                 version::open(session, &change, &rights, path, flags, None).await
             } else {
                 in_place(session, &change, &rights, path, flags).await
@@ -156,7 +156,7 @@ async fn exclusive(
         }
     };
     settle(Some(charge));
-    let is_written_in_place = flags.write && !session.root.has_versions();
+    let is_written_in_place = flags.write && !session.root.has_versions() && !session.reviews_uploads();
     if !is_written_in_place && session.services.config.durability == Durability::Close {
         // Nothing is written to it, so its CLOSE syncs nothing.
         file.sync(&change.guard).await.map_err(|error| session.failure(error))?;

@@ -9,7 +9,7 @@ use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let path = VPath::parse(path)?;
-    session.ask_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
+    let hook_saw = session.ask_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
     let work = session.begin().await?;
     let rights = session.authorize(&work, &path.parent(), &[Permission::DeleteFiles])?;
     if path.is_root() {
@@ -23,6 +23,8 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     }
     let change = session.begin_change(&work).await?;
     let durability = session.services.config.durability;
+    let is_hooked = session.services.config.actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
+    let found = if is_hooked { session.root.stat(path.as_bytes(), false, &rights.guard()).await.ok() } else { None };
     let measuring = change.account.measuring();
     let removed =
         session.root.writable(&change).remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
@@ -32,9 +34,14 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     }
     match session.credit_taken(change.account, measuring, removed.map(Some)).await {
         Ok(()) => _ = session.end_notes_at(&work, &path).await?,
+        // The hook has moved the file, perhaps within the home. Only a scan can tell whether room is free.
+        Err(Failure::NotFound) if hook_saw.is_some() => {
+            session.end_notes_at(&work, &path).await?;
+            session.account()?.mark();
+        }
         Err(Failure::NotFound) if session.end_notes_at(&work, &path).await? => {}
         Err(failure) => return Err(failure),
     }
     session.before_answer(&work).await?;
-    session.tell_command(FileVerb::Delete, &path, None).await
+    session.tell_removal(&path, found.map(|found| found.size).or(hook_saw).unwrap_or(0)).await
 }

@@ -14,8 +14,6 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Change, ReadOnly, Session, Work};
 
-const COPIED_AT_ONCE: u64 = 1 << 20;
-
 pub(super) async fn run(
     session: &Session,
     work: &Work,
@@ -90,12 +88,7 @@ async fn copy(
     let attributes = SetStat { size: Some(kept.length), mode, ..SetStat::default() };
     let upload = stage(session, change, rights, path, attributes, None).await?;
     let copied = async {
-        for offset in (0..kept.length).step_by(COPIED_AT_ONCE as usize) {
-            let wanted = (kept.length - offset).min(COPIED_AT_ONCE) as usize;
-            let data = part.read(offset, wanted, &change.guard).await.map_err(failure)?;
-            let data = Some(data).filter(|data| data.len() == wanted).ok_or(Failure::NotFound)?;
-            upload.write_at(session, change, offset, data).await?;
-        }
+        upload.copy_from(session, change, &*part, kept.length).await?;
         drop(part);
         // A replacement ends the earlier note once it has its own.
         if replaces { Ok(()) } else { session.end_notes(|at| *at == kept.target, None).await.map(drop) }

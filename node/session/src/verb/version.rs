@@ -1,4 +1,5 @@
 //! A change of an object or of an encrypted file is an upload that begins with its content (`docs/protocol.md` 13.6).
+//! So is any change that a hook must review first (12.4).
 
 use std::sync::Arc;
 
@@ -41,7 +42,9 @@ pub(super) async fn open(
     };
     let transfer = Transfer::new(path.clone(), rights.reached());
     if flags.write {
-        return Ok(UploadHandle::open(session.arc(), target.version(&base).await?, transfer, flags, handle));
+        let upload = target.version(&base).await?;
+        upload.plan_review(session, change, Some(base), flags.create && flags.exclusive).await;
+        return Ok(UploadHandle::open(session.arc(), upload, transfer, flags, handle));
     }
     let file = session.root.open(path.as_bytes(), &change.guard).await.map_err(|error| session.failure(error))?;
     Ok(InPlace::open(session.arc(), session.note_inode(change, file).await?, transfer, true, None, handle))
@@ -91,10 +94,20 @@ impl Target<'_> {
 
     async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, Failure> {
         let sized = SetStat { size: Some(base.size), ..SetStat::default() };
-        let upload =
-            stage(self.session, self.change, self.rights, self.path, sized, Some(Begin::Version(base))).await?;
+        let (session, begin) = (self.session, self.session.root.has_versions().then_some(Begin::Version(base)));
+        let upload = stage(session, self.change, self.rights, self.path, sized, begin).await?;
+        if begin.is_none() && base.size > 0 {
+            upload.unless_failed(session, self.copy_base(&upload, base).await).await?;
+        }
         upload.inherit(base.size);
         Ok(upload)
+    }
+
+    /// A plain folder has no versions of its own.
+    async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), Failure> {
+        let opened = self.session.root.open(self.path.as_bytes(), &self.rights.guard()).await;
+        let file = Some(opened.map_err(|error| self.session.failure(error))?).filter(|file| file.inode() == base.inode);
+        upload.copy_from(self.session, self.change, &*file.ok_or(Failure::NotFound)?, base.size).await
     }
 
     /// Ends an upload that no client has a handle on.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flotilla_vfs::Reviewed;
 use flotilla_vfs::*;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -54,6 +55,17 @@ impl Upload {
 
     async fn state(&self) -> VfsResult<MutexGuard<'_, State>> {
         Some(self.state.lock().await).filter(|state| !state.is_over).ok_or(OVER)
+    }
+
+    /// Seals the last blocks. A second call writes nothing.
+    async fn finish(&self, state: &mut State, guard: &GuardRef) -> VfsResult<()> {
+        if state.writer.is_changed {
+            state.writer.finish(guard).await?;
+            if let times @ Some(_) = state.wanted.times.take() {
+                self.inner.set_stat(SetStat { times, ..SetStat::default() }, guard).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> Replaced {
@@ -148,16 +160,24 @@ impl Staged for Upload {
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> Replaced {
         let mut state = self.state().await?;
         state.is_over = true;
-        if state.writer.is_changed {
-            state.writer.finish(guard).await?;
-            if let times @ Some(_) = state.wanted.times {
-                self.inner.set_stat(SetStat { times, ..SetStat::default() }, guard).await?;
-            }
-        }
+        self.finish(&mut state, guard).await?;
         if self.is_version_in_folder {
             return self.publish_in_folder(&state, durability, guard).await;
         }
         sizes::replaced(self.inner.publish(durability, guard).await)
+    }
+
+    async fn plan_review(&self) {
+        self.inner.plan_review().await
+    }
+
+    async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.finish(&mut *self.state().await?, guard).await?;
+        self.inner.begin_review(guard).await
+    }
+
+    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+        self.inner.end_review(is_accepted, guard).await
     }
 
     fn is_published(&self) -> bool {

@@ -40,6 +40,7 @@ impl Home {
                 self.remove_source(&draft, guard).await?;
             }
         }
+        self.remove_if_review(key, guard).await?;
         self.store.erase(key, guard).await
     }
 

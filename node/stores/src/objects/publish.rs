@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{Caught, FileKind, GuardRef, Use, VfsError, VfsResult};
+use flotilla_vfs::{Caught, FileKind, GuardRef, InodeName, Use, VfsError, VfsResult};
 use tokio::time::Instant;
 
 use super::home::Home;
@@ -25,6 +25,8 @@ pub enum Over {
     Nothing,
     AnyFile,
     ItsBase,
+    /// The base of a version that is copied from its review.
+    File(InodeName),
 }
 
 pub struct Publishing<'a> {
@@ -45,7 +47,7 @@ impl Publishing<'_> {
             return Ok(Some(Gone::unstored(self.writer.size)));
         }
         let conditions = self.writer.home.conditions(self.guard).await?;
-        if conditions.create && self.over != Over::ItsBase && self.create().await? {
+        if conditions.create && matches!(self.over, Over::Nothing | Over::AnyFile) && self.create().await? {
             return Ok(None);
         }
         self.writer.finish(self.guard).await?;
@@ -113,7 +115,8 @@ impl Publishing<'_> {
     fn may_replace(&self, old: Option<&Object>) -> VfsResult<()> {
         match (self.over, old) {
             (Over::ItsBase, Some(old)) if self.writer.base.as_ref().is_some_and(|base| base.is(old)) => Ok(()),
-            (Over::ItsBase, _) => Err(CHANGED),
+            (Over::File(name), Some(old)) if old.name() == name => Ok(()),
+            (Over::ItsBase | Over::File(_), _) => Err(CHANGED),
             (_, None) => Ok(()),
             (Over::Nothing, Some(_)) => Err(VfsError::Exists),
             (Over::AnyFile, Some(old)) if old.is_folder => Err(VfsError::IsDirectory),

@@ -1,11 +1,14 @@
 //! An upload to a store, from OPEN to its end.
 
+mod review;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flotilla_vfs::Reviewed;
 use flotilla_vfs::*;
 
 use super::home::Home;
@@ -25,6 +28,8 @@ pub struct Upload {
     /// It has failed, or was published or discarded.
     is_over: AtomicBool,
     is_published: AtomicBool,
+    /// A hidden object for a hook may exist.
+    is_reviewed: AtomicBool,
 }
 
 impl Upload {
@@ -51,6 +56,7 @@ impl Upload {
             base: base.map(|base| Reader::new(home, base)),
             is_over: AtomicBool::new(false),
             is_published: AtomicBool::new(false),
+            is_reviewed: AtomicBool::new(false),
         }
     }
 
@@ -167,14 +173,23 @@ impl Staged for Upload {
         if self.home.find(&key, guard).await?.is_some_and(|found| found.is_folder) {
             return Err(VfsError::IsDirectory);
         }
-        (self.shown().key, writer.draft.key) = (key.clone(), key);
+        if writer.draft.stamp == self.stamp {
+            writer.draft.key.clone_from(&key);
+        }
+        self.shown().key = key;
         Ok(())
     }
 
     async fn publish(&self, _durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
         let mut writer = self.writer().await?;
         self.is_over.store(true, Ordering::Release);
-        let mut publishing = Publishing { writer: &mut writer, over: self.over, guard, unanswered: 0 };
+        if writer.draft.stamp != self.stamp {
+            // No review was needed, because nothing was written.
+            writer.draft = self.final_draft();
+        }
+        let reviewed_base = self.base.as_ref().filter(|_| self.is_reviewed.load(Ordering::Acquire));
+        let over = reviewed_base.map_or(self.over, |base| Over::File(base.inode()));
+        let mut publishing = Publishing { writer: &mut writer, over, guard, unanswered: 0 };
         let replaced = publishing.run().await;
         let is_sure = publishing.unanswered == 0;
         self.is_published.store(replaced.is_ok() || !is_sure, Ordering::Release);
@@ -185,7 +200,21 @@ impl Staged for Upload {
         if self.is_published() && is_spent && writer.draft.source.is_none() {
             let _ = self.erase_record(&mut writer, free).await;
         }
+        self.remove_review().await;
         replaced
+    }
+
+    async fn plan_review(&self) {
+        self.divert(&mut self.writer.lock().await.draft);
+    }
+
+    async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        self.is_reviewed.store(true, Ordering::Release);
+        self.store_for_review(&mut *self.writer().await?, guard).await
+    }
+
+    async fn end_review(&self, _is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+        Ok(Reviewed { is_taken: self.home.store.head(&self.review_key(), guard).await?.is_none(), has_added: false })
     }
 
     fn is_published(&self) -> bool {
@@ -209,6 +238,7 @@ impl Staged for Upload {
         let (mut writer, guard) = (self.writer.lock().await, &NoGuard::shared());
         self.is_over.store(true, Ordering::Release);
         writer.stop().await;
+        self.remove_review().await;
         if writer.is_begun && !self.is_published() {
             self.home.store.abort(&writer.draft, guard).await?;
             self.erase_record(&mut writer, guard).await?;

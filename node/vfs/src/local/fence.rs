@@ -21,6 +21,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Idempotent; may run on several nodes at once.
 pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
     shared.staging.end(account, epoch);
+    super::review::clear(shared, account, epoch);
     let ours = shared.ours(guard)?;
     let Some(of_account) = enter(shared.keeper, guard, &ours, &account.to_string())? else { return Ok(()) };
     let name = epoch.to_string();
@@ -55,6 +56,7 @@ pub(super) fn sweep(shared: &Shared, account: u64, is_over: &IsOver, guard: &Gua
     })?;
     for epoch in over {
         shared.staging.end(account, epoch);
+        super::review::clear(shared, account, epoch);
         if !remove_empty(&of_account, &epoch.to_string(), guard)? {
             left.push(epoch);
         }

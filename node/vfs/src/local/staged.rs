@@ -8,7 +8,9 @@ use bytes::Bytes;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::backend::{Caught, Durability, File, FileStat, GuardRef, InodeName, SetStat, Staged, VfsError, VfsResult};
+use crate::backend::{
+    Caught, Durability, File, FileStat, GuardRef, InodeName, Reviewed, SetStat, Staged, VfsError, VfsResult,
+};
 
 use super::attributes::Chosen;
 use super::descriptor::Descriptor;
@@ -257,6 +259,16 @@ impl Staged for Upload {
         let (staged, guard) = self.0.myself(guard);
         let caught = self.0.root.shared.prompt.wait_for(move || staged.publish_now(durability, &guard)).await?;
         Ok(caught.map(|caught| Box::new(caught) as Box<dyn Caught>))
+    }
+
+    async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        let (staged, guard) = self.0.myself(guard);
+        self.0.root.shared.prompt.wait_for(move || staged.begin_review(&guard)).await
+    }
+
+    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+        let (staged, guard) = self.0.myself(guard);
+        self.0.root.shared.prompt.wait_for(move || staged.end_review(is_accepted, &guard)).await
     }
 
     fn is_published(&self) -> bool {

@@ -24,12 +24,18 @@ const FIRST_PRUNE: usize = 64;
 /// One epoch's staging folder of one account.
 pub(super) struct StagingFolder {
     pub folder: OwnedFd,
+    pub epoch: u64,
     pub keeper: Keeper,
     pub prompt: Arc<Prompt>,
     token: u64,
     next: AtomicU64,
     /// Unpublished uploads of this process in it: a fence closes them first.
     uploads: Mutex<HashMap<String, Weak<StagedFile>>>,
+}
+
+/// Returns whether `fresh_name` may have made this name for an upload.
+pub(super) fn is_upload_name(name: &[u8]) -> bool {
+    matches!(name, [b'u', rest @ ..] if rest.len() > 16 && rest.iter().all(|byte| byte.is_ascii_hexdigit() || *byte == b'-'))
 }
 
 impl StagingFolder {
@@ -150,6 +156,7 @@ impl Shared {
         let (folder, _) = enter_or_make(self.keeper, guard, &of_account, &epoch.to_string())?;
         let folder = StagingFolder {
             folder,
+            epoch,
             keeper: self.keeper,
             prompt: self.prompt.clone(),
             token: rand::random(),

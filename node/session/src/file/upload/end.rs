@@ -84,7 +84,7 @@ impl Upload {
         self.give_up_part(session).await?;
         let Some(stored) = self.room.resumed() else { return Ok(self.staged.discard().await?) };
         // What counts as stored is credited as any removed file is.
-        self.make_part(session, stored).await?;
+        self.make_part(session, if self.is_reviewed() { self.size.load(Ordering::Acquire) } else { stored }).await?;
         session.delete_part(self.staged.name()).await
     }
 
@@ -108,12 +108,21 @@ impl Upload {
         session.end_notes(|at| at.covers(&target), Some(self.staged.name())).await?;
         // What was announced at OPEN and not written is not stored.
         self.room.lower_to(self.size.load(Ordering::Acquire)).await;
-        // Before anybody can find and remove it.
-        let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         // A file that came to the name since OPEN is replaced only by who may overwrite.
-        let rights = Rights::new(&work.guard, session.user()?, &[]).guard();
+        let rights = if self.has_base() {
+            Arc::clone(&work.guard)
+        } else {
+            Rights::new(&work.guard, session.user()?, &[]).guard()
+        };
         let (account, size) = (Arc::downgrade(&change.account), self.size.load(Ordering::Acquire));
         let guard: GuardRef = Arc::new(PublishGuard { rights, account, size });
+        if !self.pass_review(session, &change, &guard).await? {
+            self.end_replacement(session, NoteStep::Forget).await?;
+            *phase = self.unstage(session, "the hook has taken the file", End::Failed).await;
+            return session.before_answer(work).await;
+        }
+        // Before anybody can find and remove it.
+        let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         let measuring = change.account.measuring();
         let published = self.staged.writable(&change).publish(durability, &guard).await;
         session.note_taken(&VPath::from_storage(self.target().1));

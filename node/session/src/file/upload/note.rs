@@ -143,7 +143,10 @@ impl Upload {
     /// The first `length` bytes become a stored file without a name.
     pub(super) async fn make_part(&self, session: &Session, length: u64) -> Result<(), Failure> {
         let guard = session.lease_guard();
-        self.staged.cut(length, &guard).await?;
+        // A hook may have moved another link of the file away.
+        if !self.is_reviewed() {
+            self.staged.cut(length, &guard).await?;
+        }
         session.parts()?.set_aside(self.staged.name(), session.epoch(), &guard).await?;
         self.room.store(session, length).await;
         // Only its descriptor is left to discard.

@@ -1,0 +1,106 @@
+"""Hooks that judge, fetch and move files, on each kind of storage."""
+import json
+import os
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from cluster import MIB, PROGRAM, Cluster
+from processes import run, soon
+from proxy import Proxy, answer
+
+HOOK = Proxy(None)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    actions = "['upload', 'download', 'delete', 'pre-delete']"
+    yield from Cluster(tmp_path_factory.mktemp("hooks")).serve(f"[actions]\nexecute_on = {actions}\nexecute_sync = {actions}\nhook = '{HOOK.url}'", 1)
+
+
+def on(action, act=lambda facts: True):
+    """Returns the calls for this action. The hook refuses where `act` returns False."""
+    heard = []
+
+    def hook(request):
+        facts = json.loads(request.body)
+        if facts["action"] == action:
+            heard.append(facts)
+        return 403 if facts["action"] == action and act(facts) is False else 200, {}, b""
+    HOOK.usual = hook
+    return heard
+
+
+@pytest.mark.parametrize("name", ["files", "vault", "s3", "swift", "tahoe"])
+def test_a_refused_upload_is_never_seen_and_leaves_the_old_file(name, request, cluster, user_on):
+    user = user_on(getattr(cluster, name, None) or request.getfixturevalue(name), quota_size=99 * MIB)
+    sftp, other, seen = user.client(), user.client(), []
+    fetch = {
+        "files": lambda facts: Path(facts["path"]).read_bytes(),
+        "vault": lambda facts: subprocess.check_output([PROGRAM, "decrypt", "--passphrase-file", cluster.vault.passphrase_file, facts["path"]]),
+        "s3": lambda facts: user.store.s3.get_object(Bucket=facts["bucket"], Key=facts["key"])["Body"].read(),
+        "swift": lambda facts: user.store.ask("GET", facts["key"]).content,
+        "tahoe": lambda facts: user.store.ask("GET", f"/{user.place}/{facts['key']}").content,
+    }[name]
+    heard = on("upload", lambda facts: fetch(facts).endswith(b"good"))
+    for data in [bytes(9 * MIB) + b"good", b"good"]:
+        sftp.write("f", data)
+        assert other.read("f") == data
+    if name != "swift":
+        sftp.write("f", b" good", "a")
+        data += b" good"
+        pytest.raises(PermissionError, sftp.write, "f", b"bad", "a")
+    pytest.raises(PermissionError, sftp.write, "new", b"bad", "wx")
+    assert len(heard) == (3 if name == "swift" else 5)
+    on("upload", lambda facts: seen.append(other.read("f")) or False)
+    pytest.raises(PermissionError, sftp.write, "f", b"bad")
+    assert seen == [other.read("f")] == [data]
+    user.assert_holds({"f": len(data)})
+
+
+def test_a_hook_moves_renames_and_rewrites_its_file(cluster, user_on, tmp_path):
+    user = user_on(cluster.files, quota_size=MIB)
+    sftp = user.client()
+    for name, script in {"away": f"mv $0 {tmp_path}", "renamed": "mv $0 $0.done", "rewritten": "sed -i s/x/yy/ $0", "summed": "echo >$0.sum"}.items():
+        on("upload", lambda facts: run("sh", "-c", script, facts["path"]))
+        sftp.write(name, b"x")
+    assert (tmp_path / "away").read_bytes() == b"x"
+    user.assert_holds({"renamed.done": 1, "rewritten": 2, "summed": 1, "summed.sum": 1})
+
+
+def test_an_scp_upload_outlasts_a_client_that_does_not_wait_for_a_slow_hook(cluster, user_on):
+    user = user_on(cluster.files)
+    on("upload", lambda facts: time.sleep(6))  # longer than other last requests may take
+    channel = user.client().sock.transport.open_session()
+    channel.exec_command("scp -t .")
+    for sent in [b"C0644 1 f\n", b"x"]:
+        assert channel.recv(1) == b"\0"
+        channel.sendall(sent)
+    user.leave()
+    soon(lambda: user.files() == {"f": 1}, 30)
+
+
+def test_a_recycle_bin_frees_the_quota(cluster, user_on, tmp_path):
+    sftp = user_on(cluster.files, quota_size=1500).client()
+    on("pre-delete", lambda facts: run("mv", facts["path"], tmp_path))
+    for name in "abc":
+        sftp.write(name, bytes(1000))
+        sftp.remove(name)
+    assert sorted(os.listdir(tmp_path)) == list("abc")
+    pytest.raises(OSError, sftp.remove, "a")
+
+
+def test_a_hook_learns_of_the_object_and_of_a_failed_download(s3, user_on):
+    user = user_on(s3)
+    sftp, heard = user.client(), on("download")
+    sftp.write("f", bytes(MIB))
+    with sftp.open("f") as file:
+        user.proxy.once(r"GET \S*/f$", answer(403, "AccessDenied"))
+        pytest.raises(OSError, file.read)
+    assert [facts["status"] for facts in heard] == [2]
+    heard = on("delete")
+    sftp.remove("f")
+    wanted = {"fs_provider": 1, "bucket": "bucket", "endpoint": user.proxy.url, "key": user.place + "/f", "path": user.place + "/f", "file_size": MIB}
+    assert wanted.items() <= heard[0].items()

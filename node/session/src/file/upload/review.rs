@@ -1,0 +1,101 @@
+//! A synchronous `upload` hook judges the staged file before it is published (`docs/protocol.md` 12.4).
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use flotilla_model::FileVerb;
+use flotilla_vfs::{FileStat, GuardRef};
+
+use super::Upload;
+use crate::actions::Call;
+use crate::session::{Change, Via};
+use crate::{Failure, OpenFlags, Session, VPath};
+
+pub(super) struct Review {
+    via: Via,
+    started: Instant,
+    /// The stored file that the upload changes.
+    pub base: Option<FileStat>,
+    /// The base is the empty file that an OPEN with EXCL made.
+    has_made_base: bool,
+    is_called: AtomicBool,
+}
+
+impl Upload {
+    /// Has the hook review this upload at its CLOSE, if the hook wants that. It comes before the first write.
+    pub async fn plan_review(
+        &self,
+        session: &Session,
+        change: &Change<'_>,
+        base: Option<FileStat>,
+        has_made_base: bool,
+    ) {
+        if session.reviews_uploads() {
+            self.staged.writable(change).plan_review().await;
+            self.review.get_or_init(|| Review {
+                via: Via::current(),
+                started: Instant::now(),
+                base,
+                has_made_base,
+                is_called: false.into(),
+            });
+        }
+    }
+
+    pub fn is_reviewed(&self) -> bool {
+        self.review.get().is_some_and(|review| review.is_called.load(Ordering::Acquire))
+    }
+
+    /// Returns whether the upload replaces only one file, for which its OPEN was authorized.
+    pub(super) fn has_base(&self) -> bool {
+        self.review.get().is_some_and(|review| review.base.is_some())
+    }
+
+    /// Calls the hook. `false`: it has accepted the file and taken it away, so nothing is left to publish.
+    pub(super) async fn pass_review(
+        &self,
+        session: &Session,
+        change: &Change<'_>,
+        guard: &GuardRef,
+    ) -> Result<bool, Failure> {
+        let Some((review, actions)) = self.review.get().zip(session.services.config.actions.as_ref()) else {
+            return Ok(true);
+        };
+        if self.is_version.load(Ordering::Acquire) && !self.is_written.load(Ordering::Acquire) {
+            return Ok(true);
+        }
+        let (staged, path, failure) =
+            (self.staged.writable(change), VPath::from_storage(self.target().1), |error| session.failure(error));
+        let place = staged.begin_review(guard).await.map_err(failure)?;
+        let mut event = session.event(FileVerb::Upload, review.via, Some(&path));
+        (event.size, event.elapsed_ms) =
+            (self.size.load(Ordering::Acquire), review.started.elapsed().as_millis() as u64);
+        review.is_called.store(true, Ordering::Release);
+        let call = Call {
+            action: event.verb.name(),
+            event: &event,
+            id: None,
+            flags: OpenFlags::default(),
+            staged: Some(&place),
+        };
+        let is_accepted = actions.call(call).await;
+        let (is_cut, lease) = (guard.check().is_err(), session.lease_guard());
+        let reviewed =
+            staged.end_review(is_accepted && !is_cut, if is_cut { &lease } else { guard }).await.map_err(failure)?;
+        if reviewed.is_taken || reviewed.has_added || staged.stat(&lease).await.map_err(failure)?.size != event.size {
+            change.account.mark();
+        }
+        match &review.base {
+            Some(base) if is_accepted && !reviewed.is_taken => self.check_base(session, base, guard).await?,
+            Some(empty) if review.has_made_base => _ = session.take_back(&path, empty.inode).await,
+            _ => {}
+        }
+        if is_accepted { Ok(!reviewed.is_taken) } else { Err(Failure::RefusedByHook) }
+    }
+
+    async fn check_base(&self, session: &Session, base: &FileStat, guard: &GuardRef) -> Result<(), Failure> {
+        let now = self.staged.in_the_way(guard).await.map_err(|error| session.failure(error))?;
+        let is_same = now.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
+        if is_same { Ok(()) } else { Err(Failure::Invalid("the file was changed by another meanwhile".into())) }
+    }
+}

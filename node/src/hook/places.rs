@@ -1,0 +1,40 @@
+//! Where a hook finds a user's file: at a path on this node, or at a key in a store.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use flotilla_cluster::Cluster;
+use flotilla_model::FileEvent;
+
+use crate::config::StorageSection;
+use crate::stores::{Location, UsersStores};
+
+pub struct Places {
+    configured: BTreeMap<String, (PathBuf, Location)>,
+    own: Arc<UsersStores>,
+    cluster: Arc<dyn Cluster>,
+}
+
+impl std::fmt::Debug for Places {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Places")
+    }
+}
+
+impl Places {
+    pub fn new(sections: &[StorageSection], own: Arc<UsersStores>, cluster: Arc<dyn Cluster>) -> Self {
+        let entry = |section: &StorageSection| (section.name.clone(), (section.path.clone(), Location::of(section)));
+        Places { configured: sections.iter().map(entry).collect(), own, cluster }
+    }
+
+    /// Returns the storage's path, which is empty for a user's own store, and its location. `None`: this node does
+    /// not know the storage, or the user has left it since the event.
+    pub(super) fn of(&self, event: &FileEvent) -> Option<(PathBuf, Location)> {
+        self.configured.get(event.home.storage.as_str()).cloned().or_else(|| {
+            let state = self.cluster.state();
+            state.user(&event.username).filter(|user| user.home.storage == event.home.storage)?;
+            Some((PathBuf::new(), self.own.location(&event.home, state.filesystem(&event.username).map(Arc::as_ref))?))
+        })
+    }
+}

@@ -1,0 +1,28 @@
+//! The address of a store, without its secrets.
+
+use super::filesystem::Provider;
+use crate::config::StorageSection;
+
+/// The default is that of a folder.
+#[derive(Clone, Debug, Default)]
+pub struct Location {
+    /// As `filesystem.provider` numbers it.
+    pub provider: u8,
+    pub endpoint: String,
+    pub bucket: String,
+    /// All homes lie below it.
+    pub key_prefix: String,
+}
+
+impl Location {
+    pub fn of(section: &StorageSection) -> Location {
+        let (provider, endpoint, bucket) = match (&section.s3, &section.swift, &section.tahoe) {
+            (Some(s3), ..) => (Provider::S3, &s3.endpoint, s3.bucket.clone()),
+            (_, Some(swift), _) => (Provider::Swift, &swift.auth_url, String::new()),
+            (.., Some(tahoe)) => (Provider::Tahoe, &tahoe.endpoint, String::new()),
+            _ => return Location::default(),
+        };
+        let key_prefix = section.key_prefix.as_deref().unwrap_or_default().trim_matches('/').to_owned();
+        Location { provider: provider as u8, endpoint: endpoint.clone(), bucket, key_prefix }
+    }
+}

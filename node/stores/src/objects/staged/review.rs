@@ -1,0 +1,65 @@
+//! An upload that a hook reviews is first stored under a hidden key, and copied from there (`docs/protocol.md` 12.4).
+
+use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
+
+use super::Upload;
+use crate::objects::home::{Home, below};
+use crate::objects::publish::{Over, Publishing};
+use crate::objects::writer::Writer;
+use crate::store::Draft;
+
+/// Ends a hidden key. It ends like `Draft::STAGED`, so a fence does not read the object as a record.
+const REVIEWED: &str = ".review.data";
+
+impl Upload {
+    pub(super) fn review_key(&self) -> String {
+        [&self.home.staging(), &self.stamp, REVIEWED].concat()
+    }
+
+    /// Points the draft at the hidden key. It gets a stamp of its own, because Swift names segments by it.
+    pub(super) fn divert(&self, draft: &mut Draft) {
+        draft.stamp.push('r');
+        (draft.key, draft.record) = (self.review_key(), self.home.staging() + &draft.stamp);
+    }
+
+    /// Returns a new draft for the upload's own name.
+    pub(super) fn final_draft(&self) -> Draft {
+        let (shown, stamp, is_encrypted) = (self.shown().clone(), self.stamp.clone(), self.home.options.is_encrypted);
+        Draft {
+            key: shown.key,
+            record: self.home.staging() + &stamp,
+            stamp,
+            attributes: shown.attributes,
+            is_encrypted,
+            ..Draft::default()
+        }
+    }
+
+    /// Stores the hidden object, and turns the writer into a copy of it. Returns its path below the storage.
+    pub(super) async fn store_for_review(&self, writer: &mut Writer, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        Publishing { writer, over: Over::Nothing, guard, unanswered: 0 }.run().await?;
+        self.erase_record(writer, guard).await?;
+        let key = self.review_key();
+        *writer = Writer::new(self.home.clone(), self.final_draft(), Some(self.home.file(&key, guard).await?));
+        Ok(key[below(&self.home.options.prefix).len()..].into())
+    }
+
+    /// After a failure the fence or a scan removes it.
+    pub(super) async fn remove_review(&self) {
+        if self.is_reviewed.load(std::sync::atomic::Ordering::Acquire) {
+            let _ = self.home.remove_if_review(&self.review_key(), &NoGuard::shared()).await;
+        }
+    }
+}
+
+impl Home {
+    /// Removes a hidden object with its segments.
+    pub async fn remove_if_review(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        if key.ends_with(REVIEWED)
+            && let Some(object) = self.store.head(key, guard).await?
+        {
+            self.remove_file(&object, guard).await?;
+        }
+        Ok(())
+    }
+}

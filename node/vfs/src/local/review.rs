@@ -1,0 +1,70 @@
+//! Shows a staged upload to a hook, under its own name in `.flotilla/review/ACCOUNT.EPOCH/FILE/` (`docs/protocol.md` 12.4).
+
+use std::os::fd::OwnedFd;
+
+use rustix::fs::AtFlags;
+
+use super::Shared;
+use super::fence::each_name;
+use super::ours::{OURS, enter_or_make};
+use super::staged::StagedFile;
+use super::system::{guarded, identity};
+use crate::backend::{FileKind, GuardRef, Reviewed, Use, VfsResult};
+
+const REVIEW: &str = "review";
+
+impl StagedFile {
+    fn review_names(&self) -> [String; 3] {
+        [REVIEW.to_owned(), format!("{}.{}", self.root.account, self.staging.epoch), self.name.clone()]
+    }
+
+    /// Returns the review's folder and its parent.
+    fn review_folder(&self, guard: &GuardRef) -> VfsResult<(OwnedFd, OwnedFd)> {
+        let ([all, of_epoch, own], keeper) = (self.review_names(), self.staging.keeper);
+        let (all, _) = enter_or_make(keeper, guard, self.root.shared.ours(guard)?, &all)?;
+        let (parent, _) = enter_or_make(keeper, guard, all, &of_epoch)?;
+        Ok((enter_or_make(keeper, guard, &parent, &own)?.0, parent))
+    }
+
+    /// Needs hard links, since the hook may move the file away while its session holds it.
+    pub(super) fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        let (file, name, (folder, _)) = (self.descriptor()?, self.target().name, self.review_folder(guard)?);
+        guarded(guard, || rustix::fs::fsync(&**file))?;
+        guarded(guard, || rustix::fs::linkat(&self.staging.folder, &self.name, &folder, &name, AtFlags::empty()))?;
+        Ok([format!("{OURS}/{}/", self.review_names().join("/")).into_bytes(), name].concat())
+    }
+
+    /// Moves the hook's own files into the target's folder, where the hook meant them to be.
+    pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+        let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
+        let found = self.staging.keeper.look(guard, &folder, &target.name)?;
+        let is_own = found.is_some_and(|found| identity(&found) == self.own);
+        if is_own || (found.is_some() && !is_accepted) {
+            guarded(guard, || rustix::fs::unlinkat(&folder, &target.name, AtFlags::empty()))?;
+        }
+        let mut has_added = false;
+        each_name(&self.root.shared, &folder, guard, |name| {
+            if name == target.name && self.staging.keeper.look(guard, &target.folder, name)?.is_some() {
+                self.root.judge(&target.folder, name, Use::Replace(FileKind::File), guard)?;
+            }
+            has_added = true;
+            guarded(guard, || rustix::fs::renameat(&folder, name, &target.folder, name))
+        })?;
+        if has_added {
+            guarded(guard, || rustix::fs::fsync(&target.folder))?;
+        }
+        let _ = rustix::fs::unlinkat(parent, &self.name, AtFlags::REMOVEDIR);
+        Ok(Reviewed { is_taken: !is_own, has_added })
+    }
+}
+
+/// Removes the unfinished reviews of an epoch that is over. No client was answered for them.
+pub(super) fn clear(shared: &Shared, account: u64, epoch: u64) {
+    let folder = shared.path.join(format!("{OURS}/{REVIEW}/{account}.{epoch}"));
+    let Ok(reviews) = folder.read_dir() else { return };
+    for review in reviews.flatten().filter(|entry| super::staging::is_upload_name(entry.file_name().as_encoded_bytes()))
+    {
+        let _ = std::fs::remove_dir_all(review.path());
+    }
+    let _ = std::fs::remove_dir(folder);
+}
