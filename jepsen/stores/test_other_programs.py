@@ -6,7 +6,7 @@ import subprocess
 import paramiko
 import pytest
 
-from cluster import MIB
+from cluster import User
 from processes import run, soon
 
 
@@ -63,3 +63,43 @@ def test_sshfs_gets_the_same_results_from_a_bucket_as_from_openssh(s3, user_on, 
     real = {str(file.relative_to(tmp_path / "real")): file.read_bytes() for file in (tmp_path / "real").rglob("*") if file.is_file()}
     soon(lambda: user.files() == {name: len(data) for name, data in real.items()}, 30)
     assert [name for name, data in real.items() if user.clients[0].read(name) != data] == []
+
+
+def test_removing_a_jobs_objects_gives_no_room(s3, user_on):
+    user = user_on(s3, quota_size=1000)
+    sftp = user.client()
+    sftp.write("own", bytes(900))
+    s3.put(user.place, "report", bytes(900))
+    sftp.remove("report")
+    pytest.raises(OSError, sftp.write, "more", bytes(900)).match("quota")
+    user.assert_holds({"own": 900})
+
+
+def test_a_refusal_a_count_below_zero_and_the_command_start_scans(cluster_with):
+    cluster = cluster_with("", 1)
+    emptied, fed = users = [User(cluster, cluster.files, quota_size=1000) for _ in range(2)]
+    for user in users:
+        user.client().write("own", bytes(900))
+    (cluster.files.folder / emptied.place / "own").unlink()
+    pytest.raises(OSError, emptied.clients[0].write, "more", bytes(900))
+    emptied.assert_holds({})
+    (cluster.files.folder / fed.place / "report").write_bytes(bytes(5000))
+    fed.clients[0].remove("report")
+    fed.leave()
+    soon(lambda: fed.quota()["last_scan_index"] > 0)
+    fed.assert_holds({"own": 900})
+    for user in users:
+        (cluster.files.folder / user.place / "dropped").write_bytes(b"x")
+    cluster.cli("quota", "scan", "--all")
+    soon(lambda: [user.quota()["used_size"] for user in users] == [1, 901])
+
+
+def test_scans_run_on_a_schedule(cluster_with):
+    cluster = cluster_with("[quota]\nscan_interval_seconds = 1", 1)
+    limited, free = User(cluster, cluster.files, quota_size=1000), User(cluster, cluster.files)
+    for user in [free, limited]:
+        user.client()
+        (cluster.files.folder / user.place / "dropped").write_bytes(b"x")
+        user.leave()
+    soon(lambda: limited.quota()["used_size"] == 1)
+    assert free.quota()["last_scan_index"] == 0

@@ -9,6 +9,7 @@ mod layers;
 mod look;
 mod parse;
 mod problem;
+mod quota;
 pub mod secret_file;
 pub mod service_user;
 mod sftp;
@@ -62,6 +63,8 @@ pub struct Config {
     pub log: LogSection,
     #[serde(default)]
     pub stores: StoresSection,
+    #[serde(default)]
+    pub quota: quota::QuotaSection,
     /// At least one; a user without `home_dir` lives under the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,

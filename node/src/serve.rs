@@ -117,6 +117,7 @@ async fn serve(
         storage_paths: paths.clone(),
         opener: Some(Arc::clone(&own) as _),
         series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
+        ledger: config.quota.ledger(),
         ..config.sftp.core()
     };
     let core = Core::new(core_config, Arc::clone(&cluster), storages);

@@ -29,6 +29,7 @@ mod first;
 mod inspect;
 mod parts;
 mod progress;
+mod recount;
 mod scan;
 mod scan_live;
 mod seat;
@@ -74,6 +75,10 @@ pub struct LedgerConfig {
     pub scan_every: Duration,
     /// Whether this node scans by itself.
     pub scans: bool,
+    /// The time between the regular scans of an account. Zero: there are none.
+    pub scan_interval: Duration,
+    /// Regular scans cover all accounts, not only the limited ones that were used since their last scan.
+    pub scans_all: bool,
     /// How long the scan of an account in use waits for the nodes that use it; a node out of reach has lost its lease by then.
     pub scan_answers: Duration,
 }
@@ -87,6 +92,8 @@ impl Default for LedgerConfig {
             submit_deadline: Duration::from_secs(5),
             scan_every: Duration::from_secs(1),
             scans: true,
+            scan_interval: Duration::ZERO,
+            scans_all: false,
             scan_answers: Duration::from_secs(15),
         }
     }
@@ -142,6 +149,7 @@ pub(crate) struct Inner {
     /// Counts the ends of epochs applied here: a book fenced at an older count must look again (8.5).
     ends: AtomicU64,
     scans: scan::Candidates,
+    recounts: recount::Recounts,
     stop: CancellationToken,
 }
 
@@ -162,12 +170,15 @@ impl Ledger {
             reserved: Mutex::default(),
             ends: AtomicU64::new(1),
             scans: scan::Candidates::default(),
+            recounts: recount::Recounts::default(),
             stop: CancellationToken::new(),
         });
         inner.runtime.spawn(watch::run(Arc::clone(&inner)));
         inner.runtime.spawn(parts::expire(Arc::clone(&inner)));
         inner.runtime.spawn(settle::run(Arc::clone(&inner)));
         inner.runtime.spawn(scan::run(Arc::clone(&inner)));
+        inner.runtime.spawn(recount::run(Arc::clone(&inner)));
+        inner.runtime.spawn(recount::run_schedule(Arc::clone(&inner)));
         Ledger { inner }
     }
 

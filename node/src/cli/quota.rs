@@ -29,7 +29,11 @@ pub enum QuotaCommand {
     },
     /// Asks for a scan; it runs while the folder is in use, too.
     Scan {
-        username: String,
+        #[arg(required_unless_present = "all")]
+        username: Option<String>,
+        /// Scan the homes of all users. `quota scans` shows how far they are.
+        #[arg(long, conflicts_with_all = ["username", "wait"])]
+        all: bool,
         /// Do not wait until the processes of stopped nodes are known to be gone. What such a process still writes in place is not counted.
         #[arg(long)]
         force: bool,
@@ -50,7 +54,8 @@ pub(super) async fn run(client: &Client, command: QuotaCommand) -> Result<Output
     match command {
         QuotaCommand::Show { username } => Ok(Output::one(shown(&get(client, &username).await?))),
         QuotaCommand::Set { username, size, files } => set(client, username, size, files).await,
-        QuotaCommand::Scan { username, force, wait, timeout } => {
+        QuotaCommand::Scan { username: None, force, .. } => scan_all(client, force).await,
+        QuotaCommand::Scan { username: Some(username), force, wait, timeout, .. } => {
             let wait = wait.then(|| Duration::from_secs(timeout));
             scan(client, username, force, wait).await
         }
@@ -91,6 +96,21 @@ async fn scan(client: &Client, username: String, force: bool, wait: Option<Durat
     }
     output.notes.push(format!("scanned: {} bytes in {} files", quota.used_size, quota.used_files));
     Ok(output.with(Data::One(shown(&quota))))
+}
+
+async fn scan_all(client: &Client, force: bool) -> Result<Output, Failure> {
+    let names = user::all(client, false, |user| user.username.clone()).await?;
+    let ask = async |username: &String| {
+        let request = v1::ScanQuotaRequest { username: username.clone(), request_id: String::new(), force };
+        match client.quotas().scan_quota(request).await {
+            Err(status) if status.code() != tonic::Code::NotFound => Err(status),
+            _ => Ok(()),
+        }
+    };
+    for batch in names.chunks(16) {
+        futures::future::try_join_all(batch.iter().map(ask)).await?;
+    }
+    Ok(Output::done(format!("scans of {} users are wanted", names.len())))
 }
 
 async fn set(client: &Client, username: String, size: Option<u64>, files: Option<u64>) -> Result<Output, Failure> {

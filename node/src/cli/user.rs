@@ -139,7 +139,7 @@ pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output,
         UserCommand::Add { username, fields, password, password_kind, disabled } => {
             add(client, username, *fields, (password, password_kind), disabled).await
         }
-        UserCommand::List { stale } => list(client, stale).await,
+        UserCommand::List { stale } => Ok(Output::many(COLUMNS, all(client, stale, shown).await?)),
         UserCommand::Show { username } => Ok(Output::one(shown(&get(client, username).await?))),
         UserCommand::Update { username, fields, enable, disable, expected_revision } => {
             let mut change = Change { expected_revision, ..Change::of(&username) };
@@ -236,15 +236,16 @@ pub(super) async fn get(client: &Client, username: String) -> Result<v1::User, F
     Ok(client.users().get_user(request).await?.into_inner().user.unwrap_or_default())
 }
 
-async fn list(client: &Client, stale: bool) -> Result<Output, Failure> {
+/// Returns a row for each user, in the order of their names.
+pub(super) async fn all<T>(client: &Client, stale: bool, row: fn(&v1::User) -> T) -> Result<Vec<T>, Failure> {
     let mut rows = Vec::new();
     let mut page_token = String::new();
     loop {
         let request = v1::ListUsersRequest { page_size: 1000, page_token, consistency: consistency(stale) };
         let page = client.users().list_users(request).await?.into_inner();
-        rows.extend(page.users.iter().map(shown));
+        rows.extend(page.users.iter().map(row));
         if page.next_page_token.is_empty() {
-            return Ok(Output::many(COLUMNS, rows));
+            return Ok(rows);
         }
         page_token = page.next_page_token;
     }

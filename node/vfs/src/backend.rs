@@ -517,6 +517,10 @@ pub trait Caught: Send + Sync {
     fn is_stored(&self) -> bool {
         true
     }
+    /// Whether another program is known to have stored it. Then it may never have been counted.
+    fn is_foreign(&self) -> bool {
+        false
+    }
     /// Measures after the folder is synced, then unlinks (6.1, 6.2). `None`: no credit, because another link of it is left or it could not
     /// be captured on this storage (the account is then over-counted).
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>>;

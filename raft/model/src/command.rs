@@ -117,6 +117,8 @@ pub enum Command {
 pub const FEATURE_LEVEL: u32 = 8;
 /// From this level on the log has a note of each upload that replaces a file.
 pub const REPLACEMENTS: u32 = 8;
+/// From this level on nodes ask for scans that find the changes of other programs.
+pub const RECOUNTS: u32 = 8;
 /// From this level on a user's files may be moved.
 pub const MOVES: u32 = 7;
 /// From this level on a user that an import took over can be put back after any number of runs.

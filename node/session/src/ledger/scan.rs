@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flotilla_cluster::Lease;
-use flotilla_model::command::{AccountCommand, ScanBegin, ScanCommit};
+use flotilla_model::command::{AccountCommand, RecountCause, ScanBegin, ScanCommit};
 use flotilla_model::reply::{AccountDone, AccountRefusal};
 use flotilla_model::{Account, AccountId, Amount, Done, State};
 use flotilla_vfs::{Guard, GuardRef, NoGuard, Stopped, VfsError, VfsResult};
@@ -121,6 +121,9 @@ impl Inner {
         // Behind the lock: an older state may not know yet why an account was noted.
         let state = &*self.cluster.state();
         noted.retain(|account, ready| {
+            if let Some(row) = state.account(*account).filter(|row| row.used.is_negative()) {
+                self.recounts.request(row, RecountCause::BelowZero);
+            }
             let Some(row) = state.account(*account).filter(|row| state.wants_scan(row)) else { return false };
             let unfenced = state.dead_holders(row).any(|(_, _, holder)| !holder.fenced);
             if (!unfenced && has_to_wait(state, row)) || is_scanned_by_another(state, row, &lease) {
@@ -231,8 +234,10 @@ impl Inner {
             self.count(row, &guard).await
         };
         let counted = counted.await;
-        if let Err(refused @ VfsError::StorageRefused(_)) = &counted {
-            // Other nodes leave the account to this one until it says so.
+        if let Err(refused) = &counted
+            && (row.asked || matches!(refused, VfsError::StorageRefused(_)))
+        {
+            // Other nodes leave the account to this one until it says so. A scan that is asked for is repeated without a pause.
             self.give_up_scan(row.id, begun, refused.to_string()).await;
         }
         let found = counted?;

@@ -74,6 +74,7 @@ fn verb(command: &AccountCommand) -> &'static str {
         AccountCommand::ScanWalked(_) => "scan_walked",
         AccountCommand::ScanReport(_) => "scan_report",
         AccountCommand::ScanGiveUp(_) => "scan_give_up",
+        AccountCommand::Recount { .. } => "recount",
         AccountCommand::WantScan { .. } => "want_scan",
         AccountCommand::Upload { .. } => "upload",
         AccountCommand::ExpireUploads(_) => "expire_uploads",

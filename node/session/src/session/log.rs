@@ -62,7 +62,7 @@ impl Session {
     }
 
     /// Waits as long as the lease of a dead node may last.
-    async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
+    pub(super) async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
         let mut applied = self.services.cluster.applied();
         let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
         tokio::select! {

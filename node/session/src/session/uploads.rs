@@ -120,6 +120,9 @@ impl Session {
 
     /// Measures and credits a caught file (6.1), at once if nobody here has it open. The client's answer need not wait for it, unless many are on the way already.
     pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
+        if caught.is_foreign() && self.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
+            return self.note_uncredited();
+        }
         if !caught.is_stored() {
             // It counts as measured before it went: a scan since then may have left it out already (13.3).
             return measure(account, caught).await.map_or((), |claim| measuring.credit(claim));

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError};
 
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::Permission;
+use flotilla_model::command::RecountCause;
 use flotilla_vfs::{File, GuardRef, VfsError};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -95,7 +96,10 @@ impl Session {
 
     pub(crate) fn quota_failure(&self, refused: QuotaRefused) -> Failure {
         match refused {
-            QuotaRefused::Exceeded(text) => Failure::QuotaExceeded(self.with_held(text)),
+            QuotaRefused::Exceeded(text) => {
+                self.services.ledger.request_recount(self.account_id, RecountCause::Refusal);
+                Failure::QuotaExceeded(self.with_held(text))
+            }
             QuotaRefused::Unavailable(text) => Failure::Unavailable(text),
             QuotaRefused::Stopped => self.over(),
         }

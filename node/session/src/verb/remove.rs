@@ -37,7 +37,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
         // The hook has moved the file, perhaps within the home. Only a scan can tell whether room is free.
         Err(Failure::NotFound) if hook_saw.is_some() => {
             session.end_notes_at(&work, &path).await?;
-            session.account()?.mark();
+            session.note_uncredited();
         }
         Err(Failure::NotFound) if session.end_notes_at(&work, &path).await? => {}
         Err(failure) => return Err(failure),

@@ -29,6 +29,10 @@ pub struct Stored<T>(pub T);
 
 #[async_trait]
 impl Caught for Stored<Box<dyn Caught>> {
+    fn is_foreign(&self) -> bool {
+        self.0.is_foreign()
+    }
+
     fn is_stored(&self) -> bool {
         self.0.is_stored()
     }

@@ -10,12 +10,15 @@ use crate::store::{Draft, Object};
 const ATTEMPTS: u32 = 5;
 
 /// A file that is gone.
-pub struct Gone(Option<CreditClaim>);
+pub struct Gone {
+    claim: Option<CreditClaim>,
+    is_foreign: bool,
+}
 
 impl Gone {
     pub fn of(object: &Object) -> Box<dyn Caught> {
         let claim = CreditClaim { bytes: object.size, files: 1, inode: object.name(), handle: None };
-        Box::new(Gone((!object.is_shared).then_some(claim)))
+        Box::new(Gone { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
     }
 
     /// A version that changes nothing leaves its base in place. It is charged like any upload, so it is credited at once.
@@ -25,18 +28,22 @@ impl Gone {
 
     /// It earns no credit, and marks the account.
     pub fn unknown() -> Box<dyn Caught> {
-        Box::new(Gone(None))
+        Box::new(Gone { claim: None, is_foreign: false })
     }
 }
 
 #[async_trait]
 impl Caught for Gone {
+    fn is_foreign(&self) -> bool {
+        self.is_foreign
+    }
+
     fn is_stored(&self) -> bool {
         false
     }
 
     async fn measure_and_unlink(self: Box<Self>, _guard: &GuardRef) -> VfsResult<Option<CreditClaim>> {
-        Ok(self.0)
+        Ok(self.claim)
     }
 }
 

@@ -50,6 +50,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountComma
         AccountCommand::ScanGiveUp(command) => scan_live::give_up(scope, command),
         AccountCommand::WantScan { account, force } => scan::want(scope, *account, *force),
         AccountCommand::Upload { session, command } => upload(scope, Sender::of(id)?, *session, command),
+        AccountCommand::Recount { account, cause } => scan::recount(scope, *account, *cause),
         AccountCommand::ExpireUploads(account) => edit(scope, *account, noted::expire),
     }
 }

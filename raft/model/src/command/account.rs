@@ -37,6 +37,20 @@ pub enum AccountCommand {
     },
     /// Forgets the account's kept uploads whose time is over. The scan that follows removes their files.
     ExpireUploads(AccountId),
+    /// A node's request for a scan that does not wait until the account is idle (7.4).
+    Recount {
+        account: AccountId,
+        cause: RecountCause,
+    },
+}
+
+/// The sign that another program may have changed a home.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RecountCause {
+    Refusal,
+    BelowZero,
+    UncreditedRemoval,
+    Schedule,
 }
 
 /// Asks for room (4.2). With a `need` it becomes a waiter if that does not fit; without, what can be had ahead is given.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::sheet::Sheet;
 use super::{Scope, edit};
-use crate::command::{ScanBegin, ScanCommit};
+use crate::command::{RecountCause, ScanBegin, ScanCommit};
 use crate::event::Fact;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{AccountId, Done, Epoch, LiveScan, NodeId, Refusal, Reply, Scan};
@@ -86,4 +86,17 @@ pub(super) fn want(scope: &mut Scope<'_>, account: AccountId, force: bool) -> Re
         Ok(AccountDone::Nothing)
     })?;
     Ok(Done::Revision(scope.index))
+}
+
+pub(super) fn recount(scope: &mut Scope<'_>, account: AccountId, cause: RecountCause) -> Reply {
+    edit(scope, account, |sheet| {
+        sheet.row.asked = true;
+        sheet.mark(match cause {
+            RecountCause::Refusal => "an upload did not fit its quota",
+            RecountCause::BelowZero => "its count fell below zero",
+            RecountCause::UncreditedRemoval => "a removed file earned no credit",
+            RecountCause::Schedule => "its regular scan is due",
+        });
+        Ok(AccountDone::Nothing)
+    })
 }

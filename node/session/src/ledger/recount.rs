@@ -1,0 +1,162 @@
+//! Asks for the scans that find other programs' changes, at a bounded rate and on a schedule (`docs/protocol.md` 7.4).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use flotilla_model::command::{AccountCommand, RECOUNTS, RecountCause};
+use flotilla_model::{Account, AccountId, LogIndex, State};
+use tokio::time::{Instant, sleep};
+
+use super::{Inner, Ledger};
+
+/// A request waits this long for the account to become idle, because only an idle scan is exact.
+const IDLE_WAIT: Duration = Duration::from_secs(15);
+/// After a scan, this node asks for no other for this long, or for `REST_FACTOR` times the scan's duration.
+const MIN_REST: Duration = Duration::from_secs(60);
+const MAX_REST: Duration = Duration::from_secs(6 * 3_600);
+const REST_FACTOR: u32 = 10;
+/// The schedule is read this often in an interval.
+const SCHEDULE_STEPS: u32 = 100;
+
+/// This node's requests, by account. An entry ends with its rest.
+#[derive(Default)]
+pub(super) struct Recounts(Mutex<BTreeMap<AccountId, Recount>>);
+
+#[derive(Default)]
+struct Recount {
+    wanted: Option<Request>,
+    asked_at: Option<Instant>,
+    rests_until: Option<Instant>,
+}
+
+struct Request {
+    cause: RecountCause,
+    since: Instant,
+    /// The account's last scan at the latest request. A later scan serves the request.
+    last_scan: LogIndex,
+}
+
+impl Recount {
+    fn rests(&self) -> bool {
+        self.asked_at.is_some() || self.rests_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Returns the cause if the log is to be asked now.
+    fn poll(&mut self, row: &Account) -> Option<RecountCause> {
+        if let Some(asked_at) = self.asked_at.take_if(|_| !row.asked) {
+            self.rests_until = Some(Instant::now() + (asked_at.elapsed() * REST_FACTOR).clamp(MIN_REST, MAX_REST));
+        }
+        // A count is also negative for a moment when a credit overtakes the settlement of its upload.
+        self.wanted.take_if(|wanted| {
+            (row.scan_committed > wanted.last_scan && !row.marked)
+                || (wanted.cause == RecountCause::BelowZero && !row.used.is_negative())
+        });
+        let may_ask = !self.rests() && !row.asked;
+        let due =
+            self.wanted.take_if(|wanted| may_ask && (row.holders.is_empty() || wanted.since.elapsed() >= IDLE_WAIT))?;
+        self.asked_at = Some(Instant::now());
+        Some(due.cause)
+    }
+}
+
+impl Recounts {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<AccountId, Recount>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn request(&self, row: &Account, cause: RecountCause) {
+        let mut all = self.all();
+        let wanted = &mut all.entry(row.id).or_default().wanted;
+        let since = wanted.as_ref().map_or_else(Instant::now, |earlier| earlier.since);
+        *wanted = Some(Request { cause, since, last_scan: row.scan_committed });
+    }
+
+    fn due(&self, state: &State) -> Vec<(AccountId, RecountCause)> {
+        let mut due = Vec::new();
+        self.all().retain(|account, recount| {
+            let Some(row) = state.account(*account) else { return false };
+            due.extend(recount.poll(row).map(|cause| (*account, cause)));
+            recount.wanted.is_some() || recount.rests()
+        });
+        due
+    }
+}
+
+impl Ledger {
+    pub(crate) fn request_recount(&self, account: AccountId, cause: RecountCause) {
+        self.inner.cluster.state().account(account).inspect(|row| self.inner.recounts.request(row, cause));
+    }
+
+    /// Asks for a scan at once where a removal has probably freed room without a credit. Returns whether it has asked.
+    /// Each removal through this node allows one such scan, and a mark by another node allows one in each rest.
+    pub(crate) async fn recount_now(&self, account: AccountId) -> bool {
+        let is_marked = self.inner.cluster.state().account(account).is_some_and(|row| row.marked);
+        let is_due = {
+            let mut all = self.inner.recounts.all();
+            let recount = all.entry(account).or_default();
+            let removal = recount.wanted.take_if(|wanted| wanted.cause == RecountCause::UncreditedRemoval);
+            (removal.is_some() || (is_marked && !recount.rests()))
+                .then(|| recount.asked_at = Some(Instant::now()))
+                .is_some()
+        };
+        is_due && self.inner.ask_for_recount(account, RecountCause::UncreditedRemoval).await
+    }
+}
+
+impl Inner {
+    async fn ask_for_recount(&self, account: AccountId, cause: RecountCause) -> bool {
+        let may_ask = self.config.scans && self.cluster.state().feature_level() >= RECOUNTS;
+        may_ask && self.submit_plain(AccountCommand::Recount { account, cause }).await.is_some()
+    }
+}
+
+/// Runs until the ledger stops.
+pub(super) async fn run(inner: Arc<Inner>) {
+    while inner.stop.run_until_cancelled(sleep(inner.config.scan_every)).await.is_some() {
+        for (account, cause) in inner.recounts.due(&inner.cluster.state()) {
+            inner.ask_for_recount(account, cause).await;
+        }
+    }
+}
+
+/// Runs until the ledger stops. Each account has a fixed moment in the interval, by the wall clock, so the scans are
+/// spread out and a restart does not put them off. The living node with the lowest id asks for them.
+pub(super) async fn run_schedule(inner: Arc<Inner>) {
+    let (interval, now) = (inner.config.scan_interval, || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis());
+    let mut checked = now();
+    while !interval.is_zero() && inner.stop.run_until_cancelled(sleep(interval / SCHEDULE_STEPS)).await.is_some() {
+        let (state, from) = (inner.cluster.state(), std::mem::replace(&mut checked, now()));
+        if state.nodes().find(|node| node.alive).is_none_or(|first| first.id != inner.cluster.node()) {
+            continue;
+        }
+        for row in state.accounts() {
+            let round =
+                |time: u128| (time + u128::from(row.id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15))) / interval.as_millis();
+            let is_meant = inner.config.scans_all || (row.is_limited() && row.activity > row.scan_committed);
+            if is_meant && !row.asked && round(checked) > round(from) && inner.storage_of(row).await.is_ok() {
+                inner.ask_for_recount(row.id, RecountCause::Schedule).await;
+            }
+            tokio::task::consume_budget().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_model::{Root, StorageName};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_each_second_starts_one_scan_a_minute() {
+        let row = Account::new(AccountId(1), Root::new(StorageName::parse("files").unwrap(), "a").unwrap(), 1);
+        let (recounts, mut asked) = (Recounts::default(), Vec::new());
+        for second in 0..150 {
+            recounts.request(&row, RecountCause::Refusal);
+            asked.extend(recounts.all().get_mut(&row.id).unwrap().poll(&row).map(|_| second));
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(asked, [0, 61, 122]);
+    }
+}
