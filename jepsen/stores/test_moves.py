@@ -264,3 +264,56 @@ def test_a_deleted_users_copies_go_and_its_files_stay(cluster, s3, user_on):
     ok(cluster.rest("DELETE", "users/" + user.name))
     move.assert_cancelled()
     assert len(move.left_behind()) == len(FLAT)
+
+
+def test_files_of_jobs_and_other_homes_stay_and_are_counted(s3, user_on):
+    user = filled(user_on(s3), {"copied": b"1", "changed": b"2"})
+    old, inner = user.place, user_on(s3, place=user.place + "/inner")  # through a proxy of its own
+    inner.client().write("theirs", b"3")
+    before_switch = user.proxy.once(r"PUT \S*/\.flotilla-moved", Hold())
+    first_copy = Hold()
+    move = Move(user, s3, prepare=lambda proxy: proxy.once(r"PUT \S*/copied$", first_copy))
+    first_copy.wait()
+    s3.put(user.place, "d/early", b"5")
+    first_copy.release()
+    before_switch.wait()
+    s3.put(old, "changed", b"66")
+    s3.put(old, "late", b"7")
+    before_switch.release()
+    assert "3 files of 4 bytes stay" in move.until(lambda shown: shown["paused"])["error"]
+    assert move.left_behind() == {"changed": 2, "late": 1, "inner/theirs": 1}
+    move.cli("cancel", "--keep-files", "--wait")
+    user.assert_holds(dict.fromkeys(["copied", "changed", "d/early", "inner/theirs"], 1))
+
+
+def test_a_key_that_no_client_can_name_is_reported(cluster, swift, user_on):
+    user = filled(user_on(swift), {"f": b"x"})
+    swift.put(user.place, "a//b", b"odd")
+    move = Move(user, cluster.files)
+    assert "1 files of 3 bytes stay" in move.until(lambda shown: shown["paused"])["error"]
+    swift.ask("DELETE", move.before["place"] + "/a//b")
+    move.cli("resume")
+    assert move.end() == "done"
+
+
+def test_a_jobs_file_at_the_name_of_a_copy_pauses_the_move_and_outlasts_a_cancel(cluster, s3, user_on):
+    user, copy = filled(user_on(cluster.files), {"f": b"own", "g": b"own"}), Hold()
+    move = Move(user, s3, prepare=lambda proxy: proxy.once(r"PUT \S*/f$", copy))
+    copy.wait()
+    s3.put(user.place, "f", b"theirs")
+    copy.release()
+    move.until(lambda shown: shown["paused"])
+    move.cli("cancel")
+    move.until(lambda shown: "1 files of 6 bytes stay" in shown["error"])
+    assert user.files() == {"f": 6}
+
+
+def test_a_folder_that_is_linked_elsewhere_keeps_its_files_and_a_cut_replacement_is_not_resumed(cluster, tahoe, user_on):
+    user, shared = user_on(tahoe), tahoe.place()
+    tahoe.put(shared, "f", b"old")
+    tahoe.ask("PUT", f"/{user.place}/linked?t=uri", shared)
+    cut = user.client().open("linked/f", "w")
+    move = Move(user, cluster.files)
+    assert (move.end(), move.left_behind(), tahoe.sizes(shared), user.files()) == ("done", {}, {"f": 3}, {"linked/f": 3})
+    pytest.raises(OSError, user.client().write, "linked/f", b"tail", "a").match("cannot be resumed")
+    cut._closed = True

@@ -1,10 +1,13 @@
 //! Takes up the moves that no node runs, and makes one attempt at each (`docs/protocol.md` 15).
 
 mod attempt;
+mod careful;
+mod clear;
 mod copy;
 mod home;
 mod journal;
 mod pass;
+mod removal;
 mod stages;
 
 use std::collections::HashMap;

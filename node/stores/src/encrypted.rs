@@ -8,6 +8,7 @@ mod sizes;
 mod staged;
 mod writer;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +54,10 @@ impl Storage for Encrypted {
 
     fn late(&self) -> Duration {
         self.inner.late()
+    }
+
+    async fn place_of(&self, path: &str) -> PathBuf {
+        self.inner.place_of(path).await
     }
 
     /// Nodes with different passphrases would store files that the others cannot read.

@@ -10,6 +10,7 @@ mod root;
 mod staged;
 mod writer;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -60,6 +61,10 @@ impl Storage for ObjectStorage {
 
     fn late(&self) -> Duration {
         self.shared.options.late.unwrap_or(self.shared.store.nature().late)
+    }
+
+    async fn place_of(&self, path: &str) -> PathBuf {
+        PathBuf::from_iter([&self.shared.store.place(), &self.shared.options.prefix, path])
     }
 
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {

@@ -35,7 +35,12 @@ impl Store for S3 {
             copies: self.customer_key.is_none() && self.copies_parts.load(Ordering::Relaxed),
             keeps_times: self.settings.keep_times,
             keeps_no_write: false,
+            links_folders: false,
         }
+    }
+
+    fn place(&self) -> String {
+        format!("objects/{}", self.settings.bucket)
     }
 
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions> {

@@ -154,6 +154,7 @@ pub struct Nature {
     pub copies: bool,
     pub keeps_times: bool,
     pub keeps_no_write: bool,
+    pub links_folders: bool,
 }
 
 /// The conditions that a server checks.
@@ -171,6 +172,8 @@ pub struct Conditions {
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     fn nature(&self) -> Nature;
+    /// Names the top of its keys, without the server's address.
+    fn place(&self) -> String;
     /// Comes before any change. It may try things out below `scratch`.
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions>;
     /// Makes what must exist before files are stored below the prefix.

@@ -40,7 +40,13 @@ impl Store for Swift {
             copies: true,
             keeps_times: false,
             keeps_no_write: false,
+            links_folders: false,
         }
+    }
+
+    /// Swift also serves a container as an S3 bucket.
+    fn place(&self) -> String {
+        "objects".into()
     }
 
     async fn conditions(&self, _scratch: &str, _guard: &GuardRef) -> VfsResult<Conditions> {

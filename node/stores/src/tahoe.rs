@@ -31,7 +31,13 @@ impl Store for Tahoe {
             copies: false,
             keeps_times: false,
             keeps_no_write: true,
+            links_folders: true,
         }
+    }
+
+    /// A folder's capabilities for writing and for reading end with the same fingerprint.
+    fn place(&self) -> String {
+        format!("tahoe/{}", self.path("").rsplit(':').next().unwrap_or_default())
     }
 
     /// No relink compares contents. Versions are served all the same, as Tahoe's own frontend serves them.

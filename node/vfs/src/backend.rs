@@ -18,6 +18,10 @@ pub trait Guard: Send + Sync + 'static {
         self.check()
     }
 
+    /// Asked by a store of the very object that it is about to remove.
+    fn may_remove(&self, _found: &FileStat) -> VfsResult<()> {
+        Ok(())
+    }
     /// Charges an upload a second time, before a request is repeated that may have stored it (13.4). `false`: no room.
     fn charge_again(&self) -> bool {
         false
@@ -307,6 +311,11 @@ pub trait Storage: Send + Sync + 'static {
     /// How long a request that got no answer may still arrive, or a listing lag. A scan waits so long before its walk.
     fn late(&self) -> std::time::Duration {
         std::time::Duration::ZERO
+    }
+    /// Names a root's place without the server's address, which has many spellings. Roots that may be one place get
+    /// the same name. It may hold a secret.
+    async fn place_of(&self, path: &str) -> std::path::PathBuf {
+        std::path::Path::new(self.name()).join(path)
     }
     /// An account's interrupted uploads. `None`: this storage keeps none.
     fn parts(&self, _account: u64) -> Option<Box<dyn Parts>> {

@@ -261,6 +261,11 @@ impl Storage for LocalStorage {
         is_over.then(|| LocalStorage::begin(&self.name, &self.path, self.options) as Arc<dyn Storage>)
     }
 
+    async fn place_of(&self, path: &str) -> PathBuf {
+        let place = self.path.join(path);
+        tokio::fs::canonicalize(&place).await.unwrap_or(place)
+    }
+
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
         let shared = self.opening.wait().await?;
         let place = shared.looks.clone().acquire_owned().await;

@@ -14,6 +14,10 @@ pub trait Objects: Send + Sync {
     fn keeps(&self, wanted: &SetStat) -> bool;
     /// Asks the guard as a rename would, and returns what would be moved.
     async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
+    /// Whether a folder may have links elsewhere, which would lose the files that are removed from it.
+    fn links_folders(&self) -> bool;
+    /// Removes a folder's link, and leaves its contents. Needs `links_folders`.
+    async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
     /// `false`: the new folder is only made. The caller moves the contents and removes the old one.
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool>;
 }

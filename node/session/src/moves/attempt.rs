@@ -13,6 +13,7 @@ use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::ledger::LeaseGuard;
 use crate::services::Services;
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -94,6 +95,11 @@ async fn submit(services: &Services, lease: &Lease, username: &Username, step: R
 impl Attempt {
     pub async fn step(&self, step: RunnerStep) -> Result<(), Trouble> {
         submit(&self.services, &self.lease, &self.row.username, step).await
+    }
+
+    /// The guard of work that a pause or a cancel does not stop.
+    pub fn lease_guard(&self) -> GuardRef {
+        Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
 
     pub fn progress(&self) -> MutexGuard<'_, MoveProgress> {

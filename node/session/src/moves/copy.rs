@@ -3,12 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use flotilla_vfs::{Durability, File, FileKind, FileStat, OpenHow, SetStat, Staged, VfsError, VfsResult};
+use flotilla_vfs::{Durability, File, FileKind, FileStat, InodeName, OpenHow, SetStat, Staged, VfsError, VfsResult};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::attempt::Attempt;
+use super::careful::Careful;
 use super::home::Home;
+use super::journal::{Entry, Journal};
 use crate::path::VPath;
 
 pub(super) const CHUNK: usize = 256 << 10;
@@ -38,14 +40,21 @@ impl<'a> Copier<'a> {
         Copier { attempt, old, new, bandwidth, paid_at: Mutex::new(Instant::now()) }
     }
 
-    /// To a free name. `counted` hears of the bytes as they go.
-    pub async fn copy(&self, path: &VPath, original: &FileStat, counted: impl Fn(u64) + Sync) -> VfsResult<()> {
+    /// Copies to a free name, and returns the copy. `counted` hears of the bytes as they go.
+    pub async fn copy(
+        &self,
+        path: &VPath,
+        original: &FileStat,
+        journal: &Journal,
+        counted: impl Fn(u64) + Sync,
+    ) -> VfsResult<FileStat> {
         let Copier { old, new, .. } = self;
         match original.kind {
             FileKind::File => {}
             FileKind::Symlink => {
                 let target = old.root.read_link(path.as_bytes(), &old.guard).await?;
-                return new.root.symlink(path.as_bytes(), &target, Durability::Close, &new.guard).await;
+                new.root.symlink(path.as_bytes(), &target, Durability::Close, &new.guard).await?;
+                return self.record(path, None, journal).await;
             }
             FileKind::Directory | FileKind::Other => return Err(VfsError::SpecialFile),
         }
@@ -68,8 +77,16 @@ impl<'a> Copier<'a> {
             }
             staged.set_stat(attributes_of(original), &new.guard).await
         };
-        new.store(path, &new.guard, fill).await?;
-        self.read_back(path, original.size, sent).await
+        let made = new.store(path, &Careful::guard(&new.guard, None), fill).await?;
+        let copy = self.record(path, Some(made), journal).await?;
+        self.read_back(path, original.size, sent).await.map(|()| copy)
+    }
+
+    /// Lists a copy as the move's own, also if the move was paused a moment ago.
+    async fn record(&self, path: &VPath, made: Option<InodeName>, journal: &Journal) -> VfsResult<FileStat> {
+        let copy = Some(self.new.root.stat(path.as_bytes(), false, &self.attempt.lease_guard()).await?);
+        let copy = copy.filter(|copy| made.is_none_or(|made| made == copy.inode)).ok_or(VfsError::Exists)?;
+        journal.add(Entry::removable(path, &copy)).map(|()| copy)
     }
 
     /// The original is removed in the end, so no store is simply believed.
@@ -99,5 +116,26 @@ impl<'a> Copier<'a> {
             *paid_at
         };
         Ok(self.attempt.sleep_until(paid_at).await?)
+    }
+}
+
+/// Returns whether both homes have a file with the same bytes at this path, or the same symlink.
+pub(super) async fn have_same_content(one: &Home, other: &Home, path: &VPath) -> VfsResult<bool> {
+    let (name, guard) = (path.as_bytes(), &one.guard);
+    let Some((own, theirs)) = one.stat(path).await?.zip(other.stat(path).await?) else { return Ok(false) };
+    match (own.kind, theirs.kind) {
+        (FileKind::Symlink, FileKind::Symlink) => {
+            Ok(one.root.read_link(name, guard).await? == other.root.read_link(name, guard).await?)
+        }
+        (FileKind::File, FileKind::File) if own.size == theirs.size => {
+            let (first, second) = (one.root.open(name, READ, guard).await?, other.root.open(name, READ, guard).await?);
+            for offset in (0..own.size).step_by(CHUNK) {
+                if first.read(offset, CHUNK, guard).await? != second.read(offset, CHUNK, guard).await? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        _ => Ok(false),
     }
 }

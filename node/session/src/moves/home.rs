@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flotilla_model::Root;
+use flotilla_model::{Amount, MoveStage, Root};
 use flotilla_vfs::{
-    Durability, FileKind, FileStat, GuardRef, NoGuard, Owner, SetStat, Staged, Storage, VfsError, VfsResult,
+    Durability, FileKind, FileStat, GuardRef, InodeName, NoGuard, Owner, Staged, Storage, VfsError, VfsResult,
 };
 use futures::{StreamExt, TryStreamExt};
 
 use super::attempt::{Attempt, Trouble};
+use super::careful::Careful;
 use crate::path::VPath;
 use crate::storages::StorageState;
 
 /// Files that are looked at, copied or removed together.
 pub(super) const LANES: usize = 8;
-/// The journal has some 40 bytes in memory for each, and a listing holds all of one folder.
+/// The journal has some 120 bytes in memory for each, and a listing holds all of one folder.
 pub(super) const MOST_FILES: usize = 5_000_000;
 pub(super) const TOO_MANY: VfsError = VfsError::Unsupported("moving more than 5,000,000 files and folders");
 /// Folders of a grid may contain each other.
@@ -40,9 +41,12 @@ impl Home {
     async fn try_open(attempt: &Attempt, place: &Root) -> VfsResult<Home> {
         let (row, storages, state) = (&attempt.row, &attempt.services.storages, attempt.services.cluster.state());
         let user = state.user(&row.username);
-        let secret = match row.is_before_switch() && *place == row.from {
+        let secret = match user.is_some_and(|user| user.home == *place) {
             true => state.filesystem(&row.username),
-            false => state.other_filesystem(&row.username),
+            false if (row.stage == MoveStage::Removing) == (*place == row.from) => {
+                state.other_filesystem(&row.username)
+            }
+            false => None,
         };
         let state = storages.sealed_or_configured(secret.map(Arc::as_ref), &place.storage).await?;
         let (storage, guard) = (Arc::clone(&state.storage), Arc::clone(&attempt.guard));
@@ -89,63 +93,48 @@ impl Home {
         listed.map(Option::unwrap_or_default).map_err(|error| self.trouble(folder, &error))
     }
 
-    /// Stores what `fill` writes, whole or not at all.
+    /// Stores what `fill` writes, whole or not at all. Returns the new file's inode.
     pub async fn store<Filled: Future<Output = VfsResult<()>>>(
         &self,
         path: &VPath,
         guard: &GuardRef,
         fill: impl FnOnce(Arc<dyn Staged>) -> Filled,
-    ) -> VfsResult<()> {
+    ) -> VfsResult<InodeName> {
         let staged = self.root.stage(path.as_bytes(), 0o600, self.epoch, guard).await?;
         let published = match fill(Arc::clone(&staged)).await {
             Ok(()) => staged.publish(Durability::Close, guard).await,
             Err(error) => Err(error),
         };
         staged.discard().await?;
-        match published? {
-            Some(replaced) => replaced.measure_and_unlink(&NoGuard::shared()).await.map(drop),
-            None => Ok(()),
+        if let Some(replaced) = published? {
+            replaced.measure_and_unlink(&NoGuard::shared()).await?;
+        }
+        Ok(staged.inode())
+    }
+
+    /// Reading a file changes only its `atime`.
+    pub async fn is_unchanged(&self, path: &VPath, seen: &FileStat) -> VfsResult<bool> {
+        Ok(self.stat(path).await?.is_some_and(|now| FileStat { atime: seen.atime, ..now } == *seen))
+    }
+
+    /// Removes a file that was just seen. `false`: another has taken its name.
+    pub async fn remove_seen(&self, path: &VPath, seen: &FileStat) -> VfsResult<bool> {
+        match self.remove(path, &Careful::guard(&self.guard, Some(seen))).await {
+            Err(VfsError::Exists) => Ok(false),
+            removed => removed.map(|()| true),
         }
     }
 
+    /// Removes one of the move's own files.
     pub async fn remove_file(&self, path: &VPath) -> VfsResult<()> {
-        match unless_gone(self.root.remove(path.as_bytes(), self.epoch, Durability::Close, &self.guard).await)? {
+        self.remove(path, &self.guard).await
+    }
+
+    pub async fn remove(&self, path: &VPath, guard: &GuardRef) -> VfsResult<()> {
+        match unless_gone(self.root.remove(path.as_bytes(), self.epoch, Durability::Close, guard).await)? {
             Some(caught) => caught.measure_and_unlink(&NoGuard::shared()).await.map(drop),
             None => Ok(()),
         }
-    }
-
-    /// Removes a folder with all that is in it. The home's own folder stays.
-    pub async fn remove_tree(&self, top: VPath) -> Result<(), Trouble> {
-        // Each folder comes twice: before its contents, and to be removed behind them.
-        let mut folders = vec![(top, false)];
-        while let Some((folder, is_emptied)) = folders.pop() {
-            if is_emptied {
-                // A store may hold keys that no client can name. They stay, with their folders.
-                match unless_gone(self.root.remove_dir(folder.as_bytes(), Durability::Close, &self.guard).await) {
-                    Ok(_) | Err(VfsError::NotEmpty) => continue,
-                    Err(error) => return Err(self.trouble(&folder, &error)),
-                }
-            }
-            folders.extend((!folder.is_root()).then(|| (folder.clone(), true)));
-            let mut files = Vec::new();
-            for (name, stat) in self.list(&folder).await? {
-                let path = folder.join(&name);
-                if stat.kind != FileKind::Directory {
-                    files.push(path);
-                    continue;
-                }
-                if stat.mode & 0o700 != 0o700 {
-                    let open = SetStat { mode: Some(0o700), ..SetStat::default() };
-                    let _ = self.root.set_stat(path.as_bytes(), open, &self.guard).await;
-                }
-                folders.push((path, false));
-            }
-            let remove =
-                |path: VPath| async move { self.remove_file(&path).await.map_err(|error| self.trouble(&path, &error)) };
-            futures::stream::iter(files).map(remove).buffer_unordered(LANES).try_collect::<()>().await?;
-        }
-        Ok(())
     }
 
     /// Removes what this move has staged here.
@@ -164,4 +153,9 @@ pub(super) fn unless_gone<T>(found: VfsResult<T>) -> VfsResult<Option<T>> {
         Err(VfsError::NotFound | VfsError::NotDirectory) => Ok(None),
         found => found.map(Some),
     }
+}
+
+/// Returns what a quota counts for a file or a symlink.
+pub(super) fn size_of(stat: &FileStat) -> Amount {
+    Amount::of(if stat.kind == FileKind::File { stat.size } else { 0 }, 1)
 }

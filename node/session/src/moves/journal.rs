@@ -13,13 +13,18 @@ use super::home::{Home, MOST_FILES, TOO_MANY, unless_gone};
 use crate::path::VPath;
 
 /// A second change within the same tick of the storage's clock would leave no trace.
-const FRESH_SECONDS: u64 = 2;
+pub(super) const FRESH_SECONDS: u64 = 2;
 
 /// Says that a copy was made of an original, each as it was seen. So an entry that is out of date matches nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Entry([u8; 16]);
 
 impl Entry {
+    /// Says that the move may remove this file while it stays as it is: a copy that it made, or an original that it
+    /// has copied and read back.
+    pub fn removable(path: &VPath, file: &FileStat) -> Entry {
+        Entry::of(path, file, file)
+    }
     pub fn of(path: &VPath, original: &FileStat, copy: &FileStat) -> Entry {
         let names =
             [original, copy].into_iter().flat_map(|stat| [stat.inode.inode, stat.inode.birth_ns as u64, stat.size]);
@@ -56,11 +61,26 @@ impl Journal {
         VPath::root().join(format!(".flotilla-move-{}", row.number).as_bytes())
     }
 
-    pub async fn load(row: &Move, home: &Home) -> VfsResult<Journal> {
-        let (path, mut all) = (Journal::path_of(row), HashMap::new());
+    /// The path of a second journal, in the old home. It lists the originals of the last pass for their removal.
+    pub fn originals_path(row: &Move) -> VPath {
+        VPath::root().join(format!(".flotilla-moved-{}", row.number).as_bytes())
+    }
+
+    pub fn new(path: VPath) -> Journal {
+        Journal { path, entries: Mutex::default() }
+    }
+
+    /// Stores it again after its removal.
+    pub async fn restore(&self, home: &Home, guard: &GuardRef) -> VfsResult<()> {
+        self.entries().is_unsaved = true;
+        self.save(home, guard).await
+    }
+
+    pub async fn load(path: VPath, home: &Home) -> VfsResult<Journal> {
+        let mut all = HashMap::new();
         let how = OpenHow { read: true, ..OpenHow::default() };
         if let Some(file) = unless_gone(home.root.open(path.as_bytes(), how, &home.guard).await)? {
-            for offset in (0..file.stat(&home.guard).await?.size).step_by(CHUNK).take(2 * MOST_FILES * 16 / CHUNK) {
+            for offset in (0..file.stat(&home.guard).await?.size).step_by(CHUNK).take(4 * MOST_FILES * 16 / CHUNK) {
                 let chunk = file.read(offset, CHUNK, &home.guard).await?;
                 all.extend(chunk.as_chunks().0.iter().map(|entry| (Entry(*entry), false)));
             }
@@ -80,7 +100,7 @@ impl Journal {
         let mut entries = self.entries();
         entries.all.insert(entry, true);
         entries.is_unsaved = true;
-        if entries.all.len() > 2 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
+        if entries.all.len() > 4 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
     }
 
     /// Forgets what the pass has not met.
@@ -103,5 +123,7 @@ impl Journal {
             Ok(())
         })
         .await
+        .map(drop)
+        .inspect_err(|_| self.entries().is_unsaved = true)
     }
 }

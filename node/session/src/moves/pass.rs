@@ -2,24 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use flotilla_model::Amount;
 use flotilla_vfs::{Durability, FileKind, FileStat, SetStat, VfsError, VfsResult};
 use futures::StreamExt;
+use tokio::time::Instant;
 
 use super::attempt::Trouble;
-use super::copy::{Copier, attributes_of};
-use super::home::LANES;
-use super::journal::{Entry, Journal, shows_changes};
+use super::copy::{Copier, attributes_of, have_same_content};
+use super::home::{LANES, size_of};
+use super::journal::{Entry, FRESH_SECONDS, Journal, shows_changes};
+use super::removal::Removal;
 use crate::path::VPath;
 
 type Listing = BTreeMap<Vec<u8>, FileStat>;
 
+const NOT_OURS: VfsError = VfsError::Invalid(
+    "the new home has something else at this name that the move is not known to have made: remove or rename one of the two",
+);
+
 pub(super) struct Pass<'a> {
     copier: Copier<'a>,
     journal: &'a Journal,
-    /// Nobody changes the old home, so no file may be left for later.
-    is_last: bool,
+    /// Only the last pass has it, and lists each original there. No file may be left for later then.
+    originals: Option<&'a Journal>,
+    /// From then on no file that the user has changed is too fresh for an entry.
+    settled_at: Instant,
     tally: Mutex<Tally>,
 }
 
@@ -34,8 +43,9 @@ struct Tally {
 }
 
 impl<'a> Pass<'a> {
-    pub fn new(copier: Copier<'a>, journal: &'a Journal, is_last: bool) -> Self {
-        Pass { copier, journal, is_last, tally: Mutex::default() }
+    pub fn new(copier: Copier<'a>, journal: &'a Journal, originals: Option<&'a Journal>) -> Self {
+        let settled_at = Instant::now() + Duration::from_secs(FRESH_SECONDS + 1);
+        Pass { copier, journal, originals, settled_at, tally: Mutex::default() }
     }
 
     /// Returns what the new home holds. It goes on behind a file that is refused, so that one message counts them all.
@@ -48,7 +58,9 @@ impl<'a> Pass<'a> {
                 return Err(Trouble::Passing(why));
             }
         }
-        self.journal.end_pass();
+        if self.tally().refused == 0 {
+            self.journal.end_pass();
+        }
         match &*self.tally() {
             Tally { refused: 0, copied, .. } => Ok(*copied),
             Tally { refused: 1, first_refusal, .. } => Err(Trouble::Lasting(first_refusal.clone())),
@@ -135,6 +147,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Removes the copies whose originals have gone, and returns the names of the others.
+    /// Files of other programs stay, and are counted.
     async fn remove_surplus(
         &self,
         folder: &VPath,
@@ -146,52 +159,63 @@ impl<'a> Pass<'a> {
             let path = folder.join(&name);
             if originals.get(&name).is_some_and(|original| original.kind == copy.kind) || path == self.journal.path {
                 left.insert(name);
-            } else if copy.kind == FileKind::Directory {
-                new.remove_tree(path).await?;
-            } else {
-                new.remove_file(&path).await.map_err(|error| new.trouble(&path, &error))?;
+            } else if self.remove_copy(&path, copy.kind).await? && originals.contains_key(&name) {
+                return Err(new.trouble(&path, &NOT_OURS));
             }
         }
         Ok(left)
     }
 
-    async fn file(&self, path: &VPath, has_copy: bool) -> Result<(), Trouble> {
-        let Copier { old, new, .. } = self.copier;
-        let look = async || old.stat(path).await.map_err(|error| old.trouble(path, &error));
-        let Some(original) = look().await? else {
-            // A listing that lags names a file that has gone.
-            return new.remove_file(path).await.map_err(|error| new.trouble(path, &error));
-        };
-        let shows_changes = shows_changes(&original, old);
-        let copied = match self.bring(path, &original, has_copy).await {
-            Ok(None) => return Ok(()),
-            Ok(Some(copy)) => Ok(copy),
-            Err(error) => Err(error),
-        };
-        // Reading has changed its `atime`.
-        let is_as_it_was = look().await?.is_some_and(|now| FileStat { atime: original.atime, ..now } == original);
-        match copied {
-            _ if !is_as_it_was && !self.is_last => Ok(()),
-            _ if !is_as_it_was => Err(Trouble::Passing(format!("{}: another program is changing it", path.shown()))),
-            Ok(copy) if shows_changes => Ok(self.journal.add(Entry::of(path, &original, &copy))?),
-            Ok(_) => Ok(()),
-            Err(error) => Err(Trouble::at(&path.shown(), &error)),
-        }
+    /// Returns whether something stays.
+    async fn remove_copy(&self, path: &VPath, kind: FileKind) -> Result<bool, Trouble> {
+        let left =
+            Removal { home: self.copier.new, journal: self.journal, twin: None, spared: &[] }.run(path, kind).await?;
+        self.count(left);
+        Ok(!left.is_zero())
     }
 
-    /// The copy that was made. `None`: the one that is there is good.
+    async fn file(&self, path: &VPath, has_copy: bool) -> Result<(), Trouble> {
+        let (old, trouble) = (self.copier.old, |error| self.copier.old.trouble(path, &error));
+        let Some(original) = old.stat(path).await.map_err(trouble)? else {
+            // A listing that lags names a file that has gone.
+            return self.remove_copy(path, FileKind::File).await.map(drop);
+        };
+        if self.originals.is_some() && !shows_changes(&original, old) {
+            self.copier.attempt.sleep_until(self.settled_at).await.map_err(VfsError::from)?;
+        }
+        let shows_changes = shows_changes(&original, old);
+        if let Some(copied) = self.bring(path, &original, has_copy).await.transpose() {
+            match (old.is_unchanged(path, &original).await.map_err(trouble)?, copied) {
+                (false, _) if self.originals.is_none() => return Ok(()),
+                (false, _) => {
+                    return Err(Trouble::Passing(format!("{}: another program is changing it", path.shown())));
+                }
+                (true, Ok(copy)) if shows_changes => self.journal.add(Entry::of(path, &original, &copy))?,
+                (true, Ok(_)) => return Ok(()),
+                (true, Err(error)) => return Err(Trouble::at(&path.shown(), &error)),
+            }
+        }
+        Ok(self.originals.map_or(Ok(()), |originals| originals.add(Entry::removable(path, &original)))?)
+    }
+
+    /// Returns the copy that was made or compared. `None`: the journal knows that the copy is good.
     async fn bring(&self, path: &VPath, original: &FileStat, has_copy: bool) -> VfsResult<Option<FileStat>> {
-        let (new, size) = (self.copier.new, if original.kind == FileKind::File { original.size } else { 0 });
-        let copy = if has_copy { new.stat(path).await? } else { None };
-        if copy.as_ref().is_some_and(|copy| self.journal.meets(Entry::of(path, original, copy))) {
-            self.count(Amount::of(size, 1));
-            return Ok(None);
+        let Copier { old, new, .. } = self.copier;
+        if has_copy && let Some(copy) = new.stat(path).await? {
+            if !self.journal.meets(Entry::removable(path, &copy)) {
+                // A runner that dies has not saved its last entries.
+                have_same_content(old, new, path).await?.then_some(()).ok_or(NOT_OURS)?;
+                self.count(size_of(original));
+                return self.journal.add(Entry::removable(path, &copy)).map(|()| Some(copy));
+            }
+            if self.journal.meets(Entry::of(path, original, &copy)) {
+                self.count(size_of(original));
+                return Ok(None);
+            }
+            new.remove_seen(path, &copy).await?.then_some(()).ok_or(NOT_OURS)?;
         }
-        if copy.is_some() {
-            new.remove_file(path).await?;
-        }
-        self.copier.copy(path, original, |bytes| self.count(Amount::of(bytes, 0))).await?;
+        let copy = self.copier.copy(path, original, self.journal, |bytes| self.count(Amount::of(bytes, 0))).await?;
         self.count(Amount::of(0, 1));
-        new.stat(path).await?.map(Some).ok_or(VfsError::NotFound)
+        Ok(Some(copy))
     }
 }

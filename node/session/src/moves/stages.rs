@@ -1,13 +1,12 @@
 //! A move from its first look to its end (`docs/protocol.md` 15).
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_model::command::RunnerStep;
 use flotilla_model::reply::AccountRefusal;
-use flotilla_model::{Amount, MoveStage, State};
-use flotilla_vfs::{Durability, FileKind, GuardRef};
+use flotilla_model::{Amount, State};
+use flotilla_vfs::{Durability, FileKind};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -16,7 +15,6 @@ use super::copy::Copier;
 use super::home::{Home, MOST_FILES, TOO_MANY};
 use super::journal::Journal;
 use super::pass::Pass;
-use crate::ledger::LeaseGuard;
 use crate::path::VPath;
 
 /// After a pass of this length, few changes are left for the last one.
@@ -42,10 +40,27 @@ impl Attempt {
         if !self.row.owns_target {
             self.claim(&old, &new).await?;
         }
-        let homes = Homes { journal: Journal::load(&self.row, &new).await?, old, new };
+        let originals = Journal::new(Journal::originals_path(&self.row));
+        if old.stat(&originals.path).await?.is_some() {
+            old.remove_file(&originals.path).await?;
+        }
+        let homes = Homes { journal: Journal::load(Journal::path_of(&self.row), &new).await?, old, new };
         self.catch_up(&homes).await?;
         self.lock(&homes).await?;
-        let found = self.pass(&homes, true).await?;
+        let found = self.pass(&homes, Some(&originals)).await?;
+        if !self.row.options.keeps_files {
+            // The old storage may be full. Without this list the removal compares each file with its copy.
+            let _ = originals.save(&homes.old, &self.guard).await;
+        }
+        let switched = self.switch(&homes, found).await;
+        if switched.is_err() {
+            let _ = homes.journal.restore(&homes.new, &self.lease_guard()).await;
+            let _ = homes.old.remove(&originals.path, &self.lease_guard()).await;
+        }
+        switched
+    }
+
+    async fn switch(&self, homes: &Homes, found: Amount) -> Result<(), Trouble> {
         homes.new.remove_file(&homes.journal.path).await?;
         homes.old.check_storage().and(homes.new.check_storage())?;
         homes.new.leave().await?;
@@ -94,17 +109,17 @@ impl Attempt {
     /// Copies while the user works, until little is left and the user is away or has had the grace.
     async fn catch_up(&self, homes: &Homes) -> Result<(), Trouble> {
         let (mut began, mut before) = (Instant::now(), Duration::MAX);
-        self.pass(homes, false).await?;
+        self.pass(homes, None).await?;
         while began.elapsed() > SHORT && began.elapsed() < before / 2 {
             (before, began) = (began.elapsed(), Instant::now());
-            self.pass(homes, false).await?;
+            self.pass(homes, None).await?;
         }
         self.await_late(&homes.new).await?;
         let cut_at = Instant::now() + Duration::from_secs(self.row.options.grace_seconds.into());
         let is_away = |state: &State| state.slots_in_use(&self.row.username) == 0;
         loop {
             self.wait_for("the user's sessions to end", cut_at, is_away).await?;
-            self.pass(homes, false).await?;
+            self.pass(homes, None).await?;
             if is_away(&self.services.cluster.state()) || Instant::now() >= cut_at {
                 return Ok(());
             }
@@ -131,19 +146,19 @@ impl Attempt {
         self.await_late(&homes.old).await
     }
 
-    async fn await_late(&self, home: &Home) -> Result<(), Trouble> {
+    pub async fn await_late(&self, home: &Home) -> Result<(), Trouble> {
         let deadline = Instant::now() + home.storage.late();
         self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
     }
 
     /// The last one is not throttled, since the user waits for it. The journal is saved also when a pass is stopped.
-    async fn pass(&self, Homes { old, new, journal }: &Homes, is_last: bool) -> Result<Amount, Trouble> {
-        let copier = Copier::new(self, old, new, if is_last { 0 } else { self.row.options.bandwidth });
-        let (over, lease) = (CancellationToken::new(), &(Arc::new(LeaseGuard(Arc::clone(&self.lease))) as GuardRef));
+    async fn pass(&self, Homes { old, new, journal }: &Homes, originals: Option<&Journal>) -> Result<Amount, Trouble> {
+        let copier = Copier::new(self, old, new, if originals.is_some() { 0 } else { self.row.options.bandwidth });
+        let (over, lease) = (CancellationToken::new(), &self.lease_guard());
         let before = self.progress().done.files;
         let walk = async {
             let _at_its_end = over.clone().drop_guard();
-            Pass::new(copier, journal, is_last).run().await
+            Pass::new(copier, journal, originals).run().await
         };
         let save = async {
             let mut pause = SAVE_EVERY;
@@ -159,19 +174,5 @@ impl Attempt {
         self.has_advanced.fetch_or(self.progress().done.files > before, Ordering::AcqRel);
         let found = found?;
         saved.map(|()| found).map_err(|error| new.trouble(&journal.path, &error))
-    }
-
-    /// Empties the home that is given up (15.5).
-    async fn clear(&self) -> Result<(), Trouble> {
-        let row = &self.row;
-        if !row.options.keeps_files {
-            let home = Home::open(self, if row.stage == MoveStage::Removing { &row.from } else { &row.to }).await?;
-            match row.owns_target {
-                true => home.remove_tree(VPath::root()).await?,
-                false => home.remove_file(&Journal::path_of(row)).await?,
-            }
-            home.leave().await?;
-        }
-        self.step(RunnerStep::Finish).await
     }
 }

@@ -172,6 +172,14 @@ impl Objects for EncryptedRoot {
         self.store().judge_move(from, to, replaces, guard).await.map(sizes::stat)
     }
 
+    fn links_folders(&self) -> bool {
+        self.inner.objects().is_some_and(Objects::links_folders)
+    }
+
+    async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.inner.objects().ok_or(VfsError::NotEmpty)?.unlink_folder(path, guard).await
+    }
+
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {
         self.store().move_folder(from, to, guard).await
     }

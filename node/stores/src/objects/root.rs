@@ -103,7 +103,9 @@ impl Root for Home {
         let key = self.reach(path, guard)?;
         self.conditions(guard).await?;
         for _ in 0..ATTEMPTS {
-            if let Some(gone) = self.remove_file(&self.file(&key, guard).await?, guard).await? {
+            let file = self.file(&key, guard).await?;
+            guard.may_remove(&self.stat_of(&file))?;
+            if let Some(gone) = self.remove_file(&file, guard).await? {
                 return Ok(gone);
             }
         }
@@ -145,6 +147,14 @@ impl Objects for Home {
             Some(target) if target.is_folder => Err(VfsError::IsDirectory),
             _ => Ok(source),
         }
+    }
+
+    fn links_folders(&self) -> bool {
+        self.store.nature().links_folders
+    }
+
+    async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.store.remove_folder(&self.reach(path, guard)?, guard).await
     }
 
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {

@@ -1,0 +1,39 @@
+//! The guard that keeps a move from destroying a file that another program has just stored.
+
+use std::sync::Arc;
+
+use flotilla_vfs::{FileStat, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
+
+/// It replaces no file, and removes only the one that was seen. Any other gives `Exists`.
+pub(super) struct Careful {
+    inner: GuardRef,
+    seen: Option<FileStat>,
+}
+
+impl Careful {
+    pub fn guard(inner: &GuardRef, seen: Option<&FileStat>) -> GuardRef {
+        Arc::new(Careful { inner: Arc::clone(inner), seen: seen.cloned() })
+    }
+}
+
+impl Guard for Careful {
+    fn check(&self) -> Result<(), Stopped> {
+        self.inner.check()
+    }
+
+    fn check_lease(&self) -> Result<(), Stopped> {
+        self.inner.check_lease()
+    }
+
+    fn may_use(&self, _name: &[u8], how: Use, _real: RealPath<'_>) -> VfsResult<()> {
+        if matches!(how, Use::Replace(_)) { Err(VfsError::Exists) } else { Ok(()) }
+    }
+
+    fn may_remove(&self, found: &FileStat) -> VfsResult<()> {
+        self.seen
+            .as_ref()
+            .is_some_and(|seen| (seen.inode, seen.ctime) == (found.inode, found.ctime))
+            .then_some(())
+            .ok_or(VfsError::Exists)
+    }
+}

@@ -1,0 +1,78 @@
+//! The last stage of a move: empties the home that is given up, and counts what must stay (`docs/protocol.md` 15.5).
+
+use std::collections::BTreeMap;
+use std::os::unix::ffi::OsStrExt;
+
+use flotilla_model::MoveStage;
+use flotilla_model::command::RunnerStep;
+use flotilla_vfs::FileKind;
+
+use super::attempt::{Attempt, Trouble};
+use super::home::Home;
+use super::journal::Journal;
+use super::removal::Removal;
+use crate::VPath;
+
+impl Attempt {
+    pub async fn clear(&self) -> Result<(), Trouble> {
+        let row = &self.row;
+        if !row.options.keeps_files {
+            let (given_up, kept, journal) = match row.stage {
+                MoveStage::Removing => (&row.from, &row.to, Journal::originals_path(row)),
+                _ => (&row.to, &row.from, Journal::path_of(row)),
+            };
+            let home = Home::open(self, given_up).await?;
+            if row.owns_target {
+                // A deleted user's keys are gone. Then only the journal tells which files may go.
+                let (twin, journal) = (Home::open(self, kept).await.ok(), Journal::load(journal.clone(), &home).await?);
+                let spared = self.homes_within(&home).await;
+                Removal { home: &home, journal: &journal, twin: twin.as_ref(), spared: &spared }
+                    .run(&VPath::root(), FileKind::Directory)
+                    .await?;
+            }
+            home.remove_file(&journal).await?;
+            home.leave().await?;
+            if row.owns_target {
+                self.check_empty(&home).await?;
+            }
+        }
+        self.step(RunnerStep::Finish).await
+    }
+
+    /// Returns the folders that may be the homes of other users, under another spelling of the storage.
+    async fn homes_within(&self, home: &Home) -> Vec<VPath> {
+        let (state, own) = (self.services.cluster.state(), home.storage.place_of(home.place.path()).await);
+        let (mut tops, mut found) = (BTreeMap::new(), Vec::new());
+        for root in state.accounts().map(|row| &row.root).filter(|root| ![&self.row.from, &self.row.to].contains(root))
+        {
+            if !tops.contains_key(&root.storage) {
+                let top = async { Some(self.services.storages.of(root, None).await.ok()?.storage.place_of("").await) };
+                tops.insert(&root.storage, top.await);
+            }
+            let place = tops[&root.storage].as_ref().map(|top| top.join(root.path()));
+            found.extend(place.and_then(|place| {
+                Some(VPath::from_storage(place.strip_prefix(&own).ok()?.as_os_str().as_bytes().to_vec()))
+            }));
+            tokio::task::consume_budget().await;
+        }
+        found
+    }
+
+    /// A scan also counts the keys that no client can name.
+    async fn check_empty(&self, home: &Home) -> Result<(), Trouble> {
+        let scan = || home.storage.scan(home.place.path(), self.row.number.0, &home.guard);
+        let mut left = scan().await?;
+        if left.files > 0 {
+            self.await_late(home).await?;
+            left = scan().await?;
+        }
+        if left.files == 0 {
+            return Ok(());
+        }
+        Err(Trouble::Lasting(format!(
+            "{} files of {} bytes stay in {}: they were added or changed by another program, have names that clients \
+             cannot use, or lie in another user's home. Move them by hand and resume, or cancel with --keep-files",
+            left.files, left.bytes, home.place
+        )))
+    }
+}

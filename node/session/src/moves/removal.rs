@@ -1,0 +1,100 @@
+//! Removes the files of a home that are known to stand elsewhere, and no others (`docs/protocol.md` 15.5).
+
+use flotilla_model::Amount;
+use flotilla_vfs::{Durability, FileKind, FileStat, SetStat, VfsError, VfsResult};
+use futures::{StreamExt, TryStreamExt};
+
+use super::attempt::Trouble;
+use super::copy::have_same_content;
+use super::home::{Home, LANES, size_of, unless_gone};
+use super::journal::{Entry, Journal};
+use crate::VPath;
+
+pub(super) struct Removal<'a> {
+    pub home: &'a Home,
+    /// A file may go if it is as this journal lists it.
+    pub journal: &'a Journal,
+    /// A file may also go if this home has the same content at its path.
+    pub twin: Option<&'a Home>,
+    /// Folders that stay whole, because they may be other users' homes.
+    pub spared: &'a [VPath],
+}
+
+impl Removal<'_> {
+    /// Removes a file or a tree, and returns the sum of the files that stay. The home's own folder stays.
+    pub async fn run(&self, path: &VPath, kind: FileKind) -> Result<Amount, Trouble> {
+        match self.home.root.objects().filter(|objects| objects.links_folders()) {
+            _ if kind != FileKind::Directory => self.file(path, true).await,
+            None => self.tree(path, true).await,
+            Some(_) if self.spared.contains(path) => Ok(Amount::ZERO),
+            Some(_) if path.is_root() => {
+                let mut left = Amount::ZERO;
+                for (name, stat) in self.home.list(path).await? {
+                    left += Box::pin(self.run(&path.join(&name), stat.kind)).await?;
+                }
+                Ok(left)
+            }
+            Some(objects) => {
+                let left = self.tree(path, false).await?;
+                if left.is_zero() {
+                    unless_gone(objects.unlink_folder(path.as_bytes(), &self.home.guard).await)?;
+                }
+                Ok(left)
+            }
+        }
+    }
+
+    /// Without `removes`, it only counts the files that would stay.
+    async fn tree(&self, top: &VPath, removes: bool) -> Result<Amount, Trouble> {
+        // Each folder comes twice: before its contents, and to be removed after them.
+        let (home, mut folders, mut left) = (self.home, vec![(top.clone(), false)], Amount::ZERO);
+        while let Some((folder, is_emptied)) = folders.pop() {
+            if self.spared.contains(&folder) {
+                left += Amount::of(0, 1);
+                continue;
+            }
+            if is_emptied {
+                match unless_gone(home.root.remove_dir(folder.as_bytes(), Durability::Close, &home.guard).await) {
+                    Ok(_) | Err(VfsError::NotEmpty) => continue,
+                    Err(error) => return Err(home.trouble(&folder, &error)),
+                }
+            }
+            folders.extend((removes && !folder.is_root()).then(|| (folder.clone(), true)));
+            let mut files = Vec::new();
+            for (name, stat) in home.list(&folder).await? {
+                let path = folder.join(&name);
+                if stat.kind != FileKind::Directory {
+                    files.push(path);
+                    continue;
+                }
+                if stat.mode & 0o700 != 0o700 {
+                    let open = SetStat { mode: Some(stat.mode | 0o700), ..SetStat::default() };
+                    let _ = home.root.set_stat(path.as_bytes(), open, &home.guard).await;
+                }
+                folders.push((path, false));
+            }
+            let each = futures::stream::iter(files).map(|path| async move { self.file(&path, removes).await });
+            left = each.buffer_unordered(LANES).try_fold(left, |sum, more| async move { Ok(sum + more) }).await?;
+        }
+        Ok(left)
+    }
+
+    async fn file(&self, path: &VPath, removes: bool) -> Result<Amount, Trouble> {
+        let left = async {
+            let Some(found) = self.home.stat(path).await? else { return Ok(Amount::ZERO) };
+            let is_gone = self.may_go(path, &found).await? && (!removes || self.home.remove_seen(path, &found).await?);
+            Ok(if is_gone { Amount::ZERO } else { size_of(&found) })
+        };
+        left.await.map_err(|error| self.home.trouble(path, &error))
+    }
+
+    async fn may_go(&self, path: &VPath, found: &FileStat) -> VfsResult<bool> {
+        match self.twin {
+            _ if self.journal.meets(Entry::removable(path, found)) => Ok(true),
+            Some(twin) => {
+                Ok(have_same_content(self.home, twin, path).await? && self.home.is_unchanged(path, found).await?)
+            }
+            None => Ok(false),
+        }
+    }
+}
