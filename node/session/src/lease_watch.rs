@@ -1,4 +1,5 @@
 //! Ends the node's sessions when their lease is over, besides the checks at each call and write (`docs/protocol.md` 2.3).
+//! It also ends those of users who have expired.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ pub(crate) async fn run(cluster: Arc<dyn Cluster>, registry: Arc<Registry>) {
         let lease = changes.borrow_and_update().clone();
         let left = lease.as_ref().map_or(0, |lease| lease.remaining_ns());
         let ended = registry.end_without_lease();
+        registry.end_expired(&cluster.state());
         if ended > 0 {
             tracing::error!(sender = "lease", sessions = ended, "lease lost: sessions ended");
         }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::{ActiveTransfer, LastRequest, MAX_LAST_REQUESTS, MAX_TRANSFERS, ProbeAnswer};
-use flotilla_model::{Effect, NodeId, SessionId, State, Username};
+use flotilla_model::{Effect, NodeId, SessionId, State, Username, WallTime};
 
 use crate::connection::{Connection, Life};
 use crate::gate::EndReason;
@@ -136,6 +136,16 @@ impl Registry {
         let over: Vec<_> = self.all().into_iter().filter(dead).collect();
         over.iter().for_each(|entry| entry.connection.gate().cut(EndReason::LeaseLost));
         over.len()
+    }
+
+    /// Ends the sessions of users whose date has passed. No log entry marks that moment.
+    pub fn end_expired(&self, state: &State) {
+        let now = WallTime(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64));
+        for entry in self.all() {
+            if !entry.is_ending() && state.user(&entry.username).is_some_and(|user| user.expired(now)) {
+                entry.connection.gate().cut(EndReason::Other("the user has expired".into()));
+            }
+        }
     }
 
     /// Answers for one session of this node (2.5).

@@ -366,3 +366,15 @@ fn a_planted_check_at_dispatch_is_caught() {
     let said = [run.stdout, run.stderr].map(|said| String::from_utf8_lossy(&said).into_owned()).concat();
     assert!(!run.status.success() && said.contains("write past the lease: Ok(())"), "{said}");
 }
+
+#[tokio::test]
+async fn a_session_ends_when_its_user_expires() {
+    let house = House::build().await;
+    house.create("demo", |_| {});
+    let admitted = house.session("demo").await;
+    let soon = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 + 1_000;
+    house.update("demo", UserPatch { expiration_date: Some(soon), ..UserPatch::default() });
+    tokio::time::timeout(Duration::from_secs(60), admitted.session().connection().gate().closed()).await.unwrap();
+    assert!(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 >= soon);
+    assert!(is_over(admitted.session()).await);
+}
