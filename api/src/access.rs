@@ -56,6 +56,7 @@ pub enum Verb {
     CreateJoinToken,
     TransferLeadership,
     DrainNode,
+    RestoreMarker,
     RemoveNode,
     ListHostKeys,
     RotateHostKeys,
@@ -92,6 +93,7 @@ impl Verb {
             Verb::CreateJoinToken
             | Verb::TransferLeadership
             | Verb::DrainNode
+            | Verb::RestoreMarker
             | Verb::RemoveNode
             | Verb::RotateHostKeys => Some("*"),
         }
@@ -168,6 +170,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Moves/CancelMove", Verb::CancelMove),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
+    ("/flotilla.admin.v1.Cluster/RestoreMarker", Verb::RestoreMarker),
     ("/flotilla.admin.v1.Cluster/Ping", Verb::Look),
     ("/flotilla.admin.v1.Sessions/WatchSessions", Verb::ListSessions),
     ("/flotilla.admin.v1.Events/ListEvents", Verb::ReadEvents),

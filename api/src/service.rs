@@ -22,8 +22,10 @@ pub(crate) mod record_input;
 pub mod records;
 pub mod rows;
 pub mod sessions;
+mod storages;
 mod throttle;
 pub mod tokens;
+pub(crate) mod unserved;
 pub mod users;
 pub mod vault;
 
@@ -138,6 +140,7 @@ pub struct Service {
     /// Who holds the cluster's keys; none where there are none (tests).
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
+    min_password_length: usize,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
     pub(crate) loads: progress::Loads,
@@ -157,9 +160,14 @@ impl Service {
             throttle: Arc::default(),
             vault: None,
             filesystems: None,
+            min_password_length: 0,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
         }
+    }
+
+    pub fn with_min_password_length(self, min_password_length: usize) -> Service {
+        Service { min_password_length, ..self }
     }
 
     pub fn with_vault(self, vault: Arc<dyn vault::Vault>) -> Service {
@@ -308,6 +316,7 @@ impl Service {
             Password::Hashed(hash) => return Ok(hash),
             Password::ToHash(password) => password,
         };
+        checks::password_length(&password, self.min_password_length)?;
         asked::with_password();
         let internal = |text: String| ApiError::new(Code::Internal, text);
         let _turn = self.hashing.acquire().await.map_err(|error| internal(error.to_string()))?;

@@ -131,7 +131,8 @@ class User:
         self.cluster, self.clients = cluster, []
         record = cluster.record(**self.live_on(store, settings, place, direct, encrypted), **fields)
         self.name = record["username"]
-        ok(cluster.rest("POST", "users", record))
+        self.warnings = ok(cluster.rest("POST", "users", record)).json().get("warnings", [])
+        self.proxy.seen.clear()
 
     def live_on(self, store, settings={}, place=None, direct=False, encrypted=False):
         """The fields that name a new home. From now on that is where its files are looked for."""

@@ -103,3 +103,16 @@ def test_a_users_passphrase_is_sealed_and_stays_with_its_place(s3, cluster):
     local = cluster.record(filesystem={"provider": 0, "cryptconfig": other})
     assert "passphrase_file" in cluster.rest("POST", "users", local).text
     assert PASSPHRASE.encode() not in cluster.all_written()
+
+
+@pytest.mark.parametrize("cryptconfig", [{}, {"passphrase": plain("the passphrase of the tsets")}])
+def test_a_wrong_or_missing_passphrase_is_found_by_the_files(s3, cluster, user_on, cryptconfig):
+    user = user_on(s3, encrypted=True)
+    user.client().write("d/f", TEXT)
+    record = cluster.record(filesystem=s3.filesystem(user.place, s3.url) | {"cryptconfig": cryptconfig})
+    assert "does not fit the files" in cluster.rest("POST", "users", record).text
+    ok(cluster.rest("POST", "loaddata", {"users": [record]}))
+    pytest.raises(CommandFailed, cluster.sftp, record["username"], "ls").match("passphrase")
+    if not cryptconfig:
+        s3.put(user.place, "plain", b"x")
+        pytest.raises(OSError, cluster.client(record["username"]).read, "d/f").match("is encrypted")

@@ -7,7 +7,7 @@ import paramiko
 import pytest
 
 from cluster import User
-from processes import run, soon
+from processes import CommandFailed, run, soon
 
 
 @pytest.mark.parametrize("name, commit", [("swift", r"PUT \S*/{}\?multipart"), ("tahoe", r"POST .*to_name={}$")])
@@ -103,3 +103,27 @@ def test_scans_run_on_a_schedule(cluster_with):
         user.leave()
     soon(lambda: limited.quota()["used_size"] == 1)
     assert free.quota()["last_scan_index"] == 0
+
+
+def test_markers_do_not_age_and_come_back(s3, cluster_with, tmp_path):
+    (tmp_path / "files").mkdir()
+    (tmp_path / "secret").touch(0o600)
+    (tmp_path / "secret").write_text(s3.secret)
+    place, marker = s3.place(), tmp_path / "files/.flotilla/marker"
+    cluster = cluster_with(f"""[[storage]]\nname = 'files'\npath = '{tmp_path}/files'\n[[storage]]\nname = 'bucket'\npath = '/bucket'\nkey_prefix = '{place}'
+        secret_file = '{tmp_path}/secret'\ns3 = {{endpoint = '{s3.url}', bucket = 'bucket', access_key = '{s3.key}'}}""", 2)
+    s3.s3.delete_object(Bucket="bucket", Key=place + "/.flotilla/marker")
+    os.utime(marker, (1e9, 1e9))
+    soon(lambda: marker.stat().st_mtime > 1e9)
+    sftp = cluster.client("demo")
+    sftp.write("f", b"x")
+    run("find", tmp_path / "files", "-type", "d", "-empty", "-delete")
+    sftp.write("f", b"x")
+    run("find", tmp_path / "files", "-type", "f", "-delete")
+    soon(lambda: cluster.cli("cluster", "status").count("flotilla cluster restore-marker files") == 2)
+    pytest.raises(CommandFailed, cluster.cli, "cluster", "restore-marker", "files").match("--force")
+    (tmp_path / "files/demo/new").write_bytes(b"x")
+    cluster.cli("cluster", "restore-marker", "files")
+    soon(lambda: list(s3.sizes(place)) == [".flotilla/marker"])
+    cluster.await_ready()
+    assert cluster.client("demo", 1).read("new") == b"x"

@@ -2,6 +2,7 @@
 import base64
 import hashlib
 import json
+import re
 import os
 
 import nacl.secret
@@ -12,6 +13,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from cluster import PROGRAM, User
 from processes import CommandFailed, run
+from proxy import Proxy, answer
 from servers import ok, plain
 
 
@@ -60,7 +62,9 @@ def test_the_command_line_gives_a_storage_and_takes_it_away(s3, cluster, tmp_pat
     cluster.cli("user", "update", "moved", "--filesystem-file", tmp_path / "s3.json")
     cluster.client("moved").write("f", b"x")
     assert s3.sizes(place) == {"f": 1} and "Redacted" in cluster.cli("user", "show", "moved")
-    cluster.cli("user", "update", "moved", "--home-dir", cluster.folder / "files/moved")
+    leave = f"{PROGRAM} user update moved --home-dir {cluster.folder}/files/moved --endpoint {cluster.admins[0]} --token-file {cluster.folder}/admin.token"
+    pytest.raises(CommandFailed, run, "script", "-ec", leave, "/dev/null", input="n\n").match("(?s)passphrase.*nothing is changed")
+    assert run("sh", "-c", leave + " 2>&1").startswith("warning: this drops")
     assert cluster.client("moved").listdir() == [] and cluster.rest("GET", "users/moved").json()["filesystem"]["provider"] == 0
 
 
@@ -119,3 +123,21 @@ def test_configured_stores_serve_homes_where_users_own_may_not_reach(s3, swift, 
     run(*check)
     (tmp_path / "tahoe").write_text("no capability")
     pytest.raises(CommandFailed, run, *check).match(r"storage\[2\].tahoe.root_cap")
+
+
+def test_a_store_is_tried_when_it_is_set(s3, cluster):
+    read_only = Proxy(s3.url)
+    read_only.once("^POST", answer(403, "AccessDenied"))
+    wrong = {read_only.url: "may only read", s3.url.replace("http", "https"): "scheme|try http://", "http://127.0.0.1:1": "host and port",
+             f"http://127.0.0.1:{s3.ports['s3.port.https']}": "https://", cluster.admins[0]: "port|may not list"}
+    for endpoint, advice in wrong.items():
+        [warning] = User(cluster, s3, {"endpoint": endpoint}).warnings
+        assert re.search(advice, warning)
+    assert User(cluster, s3).warnings == []
+
+
+def test_a_short_password_gets_a_warning_unless_a_setting_refuses_it(cluster, cluster_with):
+    assert "8 characters" in ok(cluster.rest("POST", "users", cluster.record(password="k7Qw2z"))).json()["warnings"][0]
+    strict = cluster_with("[admin]\nmin_password_length = 10\n", 1)
+    assert "min_password_length" in strict.rest("POST", "users", strict.record(password="größe 789", password_kind="clear")).text
+    assert "warnings" not in ok(strict.rest("POST", "users", strict.record(password="größe 7890"))).json()

@@ -122,6 +122,8 @@ impl PeersSection {
 pub struct AdminSection {
     /// REST, gRPC, metrics and health on one listener. Anything but loopback needs `[admin.tls]`.
     pub listen: SocketAddr,
+    /// Characters that a new password of a user or an admin must have. Hashes and imports are not checked.
+    pub min_password_length: usize,
     /// TLS for the listener. An empty section serves this node's certificate of the cluster's CA.
     pub tls: Option<AdminTlsSection>,
 }
@@ -199,7 +201,7 @@ impl Default for SubsystemSection {
 
 impl Default for AdminSection {
     fn default() -> Self {
-        AdminSection { listen: SocketAddr::from(([127, 0, 0, 1], 8080)), tls: None }
+        AdminSection { listen: SocketAddr::from(([127, 0, 0, 1], 8080)), min_password_length: 0, tls: None }
     }
 }
 

@@ -253,7 +253,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
             drain_seconds: DRAIN,
             ..SftpSection::default()
         },
-        admin: AdminSection { listen: local(own.admin), tls: None },
+        admin: AdminSection { listen: local(own.admin), ..AdminSection::default() },
         health: HealthSection::default(),
         raft: RaftSection::default(),
         log: LogSection {

@@ -149,7 +149,10 @@ impl MachineArgs {
                 listen: vec![Listen { address: sftp, proxy_protocol: Default::default() }],
                 ..Default::default()
             },
-            admin: AdminSection { listen: self.admin.unwrap_or(AdminSection::default().listen), tls: None },
+            admin: AdminSection {
+                listen: self.admin.unwrap_or(AdminSection::default().listen),
+                ..AdminSection::default()
+            },
             health: Default::default(),
             log: Default::default(),
             raft: Default::default(),

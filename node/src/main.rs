@@ -7,6 +7,7 @@ mod backup;
 mod bootstrap;
 mod cli;
 mod config;
+mod confirm;
 mod decrypt;
 mod descriptors;
 mod desk;

@@ -402,7 +402,8 @@ async fn api_server(
         .iter()
         .map(|section| StorageName::parse(&section.name).map(|name| (name, section.path.clone())))
         .collect();
-    let service = Arc::new(Service::new(Arc::clone(cluster), storages?).with_vault(desk).with_filesystems(own));
+    let service = Service::new(Arc::clone(cluster), storages?).with_vault(desk).with_filesystems(own);
+    let service = Arc::new(service.with_min_password_length(config.admin.min_password_length));
     readiness.core.door().add(service.holds());
     let listen = flotilla_api::Config {
         listen: config.admin.listen,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
 use flotilla_cluster::{
-    ActiveTransfer, Agent, Cluster, LastRequest, Lease, ManageError, ProbeAnswer, Status, SubmitError, Submitted,
-    Unavailable,
+    ActiveTransfer, Agent, Cluster, LastRequest, Lease, ManageError, ProbeAnswer, Status, StorageRequest, SubmitError,
+    Submitted, Unavailable,
 };
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, SessionId, State};
 use futures::future::join_all;
@@ -256,6 +256,13 @@ impl Cluster for Handle {
         match self.ask(node, Manage::Drain, deadline).await? {
             Managed::Refused(why) => Err(ManageError::Refused(why)),
             _ => Ok(()),
+        }
+    }
+
+    async fn storages(&self, node: NodeId, request: StorageRequest, deadline: Duration) -> Option<Vec<String>> {
+        match tokio::time::timeout(deadline, self.ask(node, Manage::Storages(request), deadline)).await {
+            Ok(Ok(Managed::Storages(problems))) => Some(problems),
+            _ => None,
         }
     }
 

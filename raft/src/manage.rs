@@ -55,6 +55,10 @@ impl Manager {
                 Some(answer) => Managed::Door(answer),
                 None => Managed::Refused("this node is starting".to_owned()),
             },
+            Manage::Storages(request) => match self.shared.agent() {
+                Some(agent) => Managed::Storages(agent.storages(request).await),
+                None => Managed::Refused("this node is starting".to_owned()),
+            },
             Manage::OfferKey(key) => match self.desk.get() {
                 None => Managed::Refused("this node is starting".to_owned()),
                 Some(desk) => desk.keep_key(&key).map_or_else(Managed::Refused, |()| Managed::Done),

@@ -17,7 +17,7 @@ use crate::service::progress::Goal;
 #[tonic::async_trait]
 impl Cluster for Admin {
     async fn get_status(&self, request: Request<v1::GetStatusRequest>) -> Result<Response<v1::ClusterStatus>, Status> {
-        let view = self.service.cluster_view(&caller(&request)?)?;
+        let view = self.service.cluster_view(&caller(&request)?).await?;
         let message = v1::ClusterStatus {
             cluster_id: view.cluster_id,
             node: view.node.0,
@@ -45,6 +45,15 @@ impl Cluster for Admin {
             Err(_) => return Err(ApiError::field("goal", format_args!("{goal} is unknown")).into()),
         };
         Ok(self.told(Arc::clone(&self.service).watch_node(caller, NodeId(node), goal)?))
+    }
+
+    async fn restore_marker(
+        &self,
+        request: Request<v1::RestoreMarkerRequest>,
+    ) -> Result<Response<v1::RestoreMarkerResponse>, Status> {
+        let v1::RestoreMarkerRequest { storage, force } = request.get_ref();
+        self.service.restore_marker(&caller(&request)?, storage, *force).await?;
+        Ok(answer(self.service.applied_index(), v1::RestoreMarkerResponse {}))
     }
 
     async fn ping(&self, _request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {

@@ -136,6 +136,7 @@ pub(super) fn result(changed: &Changed) -> v1::ChangeResult {
     v1::ChangeResult {
         log_index: changed.index,
         request_id: shown_id(changed.request_id),
+        warnings: asked::warnings(),
         unconfirmed_nodes: changed.unconfirmed.iter().map(|node| node.0).collect(),
     }
 }

@@ -51,7 +51,7 @@ pub(super) async fn cluster(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Answer<ClusterShown>, Failed> {
-    let view = service.cluster_view(&caller)?;
+    let view = service.cluster_view(&caller).await?;
     let body = ClusterShown {
         cluster_id: view.cluster_id,
         leader: view.leader.map(|node| node.0),
@@ -118,7 +118,7 @@ pub(super) async fn status(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Answer<StatusShown>, Failed> {
-    let view = service.cluster_view(&caller)?;
+    let view = service.cluster_view(&caller).await?;
     let off = || Active { is_active: false };
     let error = if view.has_quorum { String::new() } else { view.notes.join("; ") };
     let body = StatusShown {

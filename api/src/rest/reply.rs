@@ -15,7 +15,7 @@ use serde_json::json;
 use super::document::{Described, Method, Operation};
 use super::page::Asked;
 use crate::error::{ApiError, Code};
-use crate::service::Changed;
+use crate::service::{Changed, asked};
 
 /// A JSON answer that says at which log index it holds.
 pub(crate) struct Answer<T, const STATUS: u16 = 200> {
@@ -31,7 +31,11 @@ impl<T, const STATUS: u16> Answer<T, STATUS> {
 
     /// A change's answer: the index and the request id under which it was taken.
     pub(crate) fn of(changed: &Changed, body: T) -> Self {
-        Answer::at(changed.index, body).header(REQUEST_ID, &shown_id(changed.request_id))
+        let mut answer = Answer::at(changed.index, body).header(REQUEST_ID, &shown_id(changed.request_id));
+        for warning in asked::warnings().iter().filter_map(|text| HeaderValue::from_str(text).ok()) {
+            answer.headers.append("flotilla-warning", warning);
+        }
+        answer
     }
 
     /// Adds the record's revision as `ETag`.
@@ -74,11 +78,19 @@ pub(crate) struct Message {
     /// Settings of a dump that are stored and change nothing in this version, by their records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     without_effect: Vec<String>,
+    /// Problems of a change that was made all the same.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl Message {
     pub(crate) fn new(message: impl Into<String>) -> Message {
-        Message { message: message.into(), unconfirmed_nodes: Vec::new(), without_effect: Vec::new() }
+        Message {
+            message: message.into(),
+            unconfirmed_nodes: Vec::new(),
+            without_effect: Vec::new(),
+            warnings: asked::warnings(),
+        }
     }
 }
 

@@ -26,6 +26,7 @@ struct Asked {
     holds_password: Cell<bool>,
     hardened: Arc<OnceCell<Hash>>,
     until: Option<Instant>,
+    warnings: RefCell<Vec<String>>,
 }
 
 tokio::task_local! {
@@ -41,6 +42,7 @@ pub(crate) async fn serve<F: Future>(head: &[&[u8]], patience: Option<Duration>,
         body: RefCell::default(),
         holds_password: Cell::new(false),
         hardened: Arc::default(),
+        warnings: RefCell::default(),
         until: patience.map(|patience| Instant::now() + patience - patience.mul_f32(WAY).min(LONGEST_WAY)),
     };
     ASKED.scope(asked, serving).await
@@ -105,6 +107,22 @@ pub(crate) fn with_message(message: Vec<u8>) {
 /// The request holds a password: a plain digest of it could be guessed at faster than the password's hash.
 pub(crate) fn with_password() {
     let _ = ASKED.try_with(|asked| asked.holds_password.set(true));
+}
+
+const MAX_WARNINGS: usize = 10;
+
+/// Adds a warning to the request's answer, once.
+pub(crate) fn warn(text: String) {
+    let _ = ASKED.try_with(|asked| {
+        let mut all = asked.warnings.borrow_mut();
+        if all.len() < MAX_WARNINGS && !all.contains(&text) {
+            all.push(text);
+        }
+    });
+}
+
+pub(crate) fn warnings() -> Vec<String> {
+    ASKED.try_with(|asked| asked.warnings.borrow().clone()).unwrap_or_default()
 }
 
 fn plain() -> Option<Hash> {

@@ -12,11 +12,12 @@ use super::wall_ms;
 use crate::access::PERMISSIONS;
 use crate::error::ApiError;
 pub use password::PasswordKind;
-pub(crate) use password::{Password, is_lock, password};
+pub(crate) use password::{Password, is_lock, password, password_length};
 
 /// SFTPGo's bound: a positive 32-bit number.
 const MAX_ID: u32 = i32::MAX as u32;
 const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
+const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
 /// What is not offered here is denied anyhow.
 const NOT_OFFERED: [&str; 6] = [
     "DAV",
@@ -92,15 +93,33 @@ fn folder(path: &str) -> Result<String, ApiError> {
 }
 
 pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
-    for denied in [&mut filters.denied_login_methods, &mut filters.denied_protocols] {
+    let methods = &mut filters.denied_login_methods;
+    methods.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
+    // These names tell a closed account from one that needs two steps.
+    let is_closed = denies_all(methods, &LOGIN_METHODS) && denies_all(methods, &OTHER_SSH_METHODS);
+    for denied in [methods, &mut filters.denied_protocols] {
         denied.retain(|name| !NOT_OFFERED.contains(&name.as_str()));
-        denied.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
     }
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
     one_of("filters.denied_login_methods", &filters.denied_login_methods, &LOGIN_METHODS)?;
     one_of("filters.denied_protocols", &filters.denied_protocols, &PROTOCOLS)?;
+    if is_closed {
+        filters.denied_login_methods.extend(OTHER_SSH_METHODS.map(String::from));
+    }
     Ok(Filters { allowed_ip, denied_ip, ..filters })
+}
+
+/// Returns whether the user may log in, but only in a way that is not served.
+pub(super) fn needs_two_steps(filters: &Filters) -> bool {
+    let methods = &filters.denied_login_methods;
+    denies_all(methods, &LOGIN_METHODS)
+        && !denies_all(methods, &OTHER_SSH_METHODS)
+        && !denies_all(&filters.denied_protocols, &["SSH"])
+}
+
+fn denies_all(denied: &[String], names: &[&str]) -> bool {
+    names.iter().all(|name| denied.iter().any(|denied| denied == name))
 }
 
 fn one_of(field: &str, given: &[String], known: &[&str]) -> Result<(), ApiError> {

@@ -46,8 +46,9 @@ pub struct NodeView {
 
 impl Service {
     /// Answers without a quorum too: an operator needs it most then.
-    pub fn cluster_view(&self, caller: &Caller) -> Result<ClusterView, ApiError> {
+    pub async fn cluster_view(&self, caller: &Caller) -> Result<ClusterView, ApiError> {
         caller.may(Verb::GetStatus)?;
+        let storage_problems = self.storage_problems().await;
         let status = self.cluster.status();
         let state = self.cluster.state();
         Ok(ClusterView {
@@ -62,7 +63,7 @@ impl Service {
             has_quorum: has_quorum(caller, &status),
             last_event: state.last_event_number(),
             nodes: nodes(&status, &state),
-            notes: notes(caller, &status, &state),
+            notes: [notes(caller, &status, &state), storage_problems].concat(),
         })
     }
 

@@ -1,8 +1,9 @@
 //! A user's own storage. Only the node knows the kinds of stores, so it is JSON here, and sealed in the log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use flotilla_model::command::ResealSecrets;
+use flotilla_model::command::{ResealSecrets, UserChange};
 use flotilla_model::{Command, Root, SealedSecret, State, Username};
 use serde_json::Value;
 
@@ -11,11 +12,15 @@ use crate::error::{ApiError, Code};
 
 /// Each has at most 16 KiB.
 const RESEALED_AT_ONCE: usize = 32;
+const TRIED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Errors begin with the field that is wrong, and a colon.
+#[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
     /// The user's home, and what to store unless that stays as it is. Secrets that are not said are taken from `before`.
     fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String>;
+    /// Tries the store. An error: the passphrase does not fit its files. A text: the store has another problem.
+    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, String>;
     /// Without its secrets.
     fn show(&self, secret: &SealedSecret) -> Result<Value, String>;
     /// Under today's cluster key.
@@ -72,6 +77,36 @@ impl Service {
             let (field, why) = why.split_once(": ").unwrap_or(("provider", &why));
             ApiError::field(format!("filesystem.{field}"), why)
         })
+    }
+
+    /// Tries a store that a change sets. One that fails may be down or not made yet, so that is only a warning.
+    pub(super) async fn try_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
+        let secret = SealedSecret { name: SealedSecret::name_for(username), sealed: sealed.to_vec(), revision: 0 };
+        let tried =
+            tokio::time::timeout(asked::within(2 * TRIED_WITHIN) / 2, self.filesystems()?.try_out(&secret)).await;
+        let tried = tried.unwrap_or_else(|_| {
+            Ok(Some("the store does not answer: check the endpoint's scheme, host and port".into()))
+        });
+        if let Some(problem) = tried.map_err(|why| ApiError::field("filesystem.cryptconfig.passphrase", why))? {
+            asked::warn(format!("filesystem: {problem}"));
+        }
+        Ok(())
+    }
+
+    /// Warns of a change that takes a user out of its own store.
+    pub(super) fn warn_of_dropped_store(&self, change: &UserChange) {
+        let home = match change {
+            UserChange::Update(update) => update.patch.home.as_ref(),
+            UserChange::Replace(replace) => Some(&replace.spec.home),
+            _ => None,
+        };
+        let (state, username) = (self.local_state(), change.username());
+        if state.filesystem(username).and(state.user(username)).zip(home).is_some_and(|(user, home)| user.home != *home)
+        {
+            asked::warn(format!(
+                "filesystem: {username} has left its store. The files stay there, and its keys and passphrase are dropped"
+            ));
+        }
     }
 
     fn local_home(&self, username: &Username, home_dir: &str) -> Result<Root, ApiError> {

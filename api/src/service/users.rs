@@ -166,6 +166,14 @@ impl Service {
         change: UserChange,
         sealed: Option<Vec<u8>>,
     ) -> Result<Changed, ApiError> {
+        super::unserved::check_change(&self.local_state(), &change)?;
+        match &sealed {
+            Some(sealed) if caller.role.is_none() && !caller.in_bulk => {
+                self.try_store(change.username(), sealed).await?
+            }
+            Some(_) => {}
+            None => self.warn_of_dropped_store(&change),
+        }
         let command = match (caller.role.clone(), sealed) {
             (Some(role), None) => Command::ChangeOfRole(ChangeOfRole { role, change }),
             // Stored keys and the node's own would reach the files of other tenants.

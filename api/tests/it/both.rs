@@ -53,7 +53,7 @@ fn changes(verb: Verb) -> bool {
         Record(act, _) => !matches!(act, Act::Get | Act::List),
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
-        | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove => true,
+        | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove | RestoreMarker => true,
         GetUser | ListUsers | ListSessions | ListRefusedLogins | ListHeldAddresses | GetQuota | ListScans
         | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Look | GetMove | ListMoves => false,
     }
@@ -377,7 +377,9 @@ async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_tw
 #[tokio::test]
 async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice() {
     // What goes beside the log has no request id; the end of a login's token ends who could ask again.
-    let once = |verb: &Verb| !matches!(verb, Verb::Load | Verb::TransferLeadership | Verb::DrainNode | Verb::Logout);
+    let once = |verb: &Verb| {
+        !matches!(verb, Verb::Load | Verb::TransferLeadership | Verb::DrainNode | Verb::RestoreMarker | Verb::Logout)
+    };
     for verb in verbs().into_iter().filter(|verb| changes(*verb)).filter(once) {
         let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(Act::Create, _));
         let name = if creates { NOWHERE } else { THERE };

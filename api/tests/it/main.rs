@@ -31,4 +31,5 @@ mod revocation;
 mod same;
 mod shapes;
 mod tls;
+mod unserved;
 mod without_quorum;

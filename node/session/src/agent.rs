@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
-use flotilla_cluster::{ActiveTransfer, Agent, Changed, LastRequest, ProbeAnswer};
+use flotilla_cluster::{ActiveTransfer, Agent, Changed, LastRequest, ProbeAnswer, StorageRequest};
 use flotilla_model::{NodeId, SessionId, State};
 
 use crate::door::Door;
 use crate::ledger::Ledger;
 use crate::registry::Registry;
+use crate::storages::Storages;
 
 /// Sessions that one probe may ask about.
 const MAX_PROBED: usize = 64;
@@ -19,6 +20,7 @@ pub(crate) struct NodeAgent {
     pub registry: Arc<Registry>,
     pub ledger: Ledger,
     pub door: Arc<Door>,
+    pub storages: Arc<Storages>,
 }
 
 #[async_trait]
@@ -36,6 +38,20 @@ impl Agent for NodeAgent {
     async fn probe(&self, sessions: Vec<SessionId>) -> Vec<ProbeAnswer> {
         let asked = sessions.into_iter().take(MAX_PROBED).map(|id| self.registry.probe(id));
         futures::future::join_all(asked).await
+    }
+
+    async fn storages(&self, request: StorageRequest) -> Vec<String> {
+        match request {
+            StorageRequest::Status => self
+                .storages
+                .status()
+                .into_iter()
+                .filter_map(|one| Some(format!("storage {}: {}", one.name, one.refused?)))
+                .collect(),
+            StorageRequest::RestoreMarker { name, force } => {
+                Vec::from_iter(self.storages.restore_marker(&name, force).await.err())
+            }
+        }
     }
 
     fn door(&self, question: DoorQuestion) -> Option<DoorAnswer> {

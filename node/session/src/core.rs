@@ -44,6 +44,7 @@ impl Core {
             registry: Arc::clone(&registry),
             ledger: ledger.clone(),
             door: Arc::clone(&door),
+            storages: Arc::clone(&storages),
         };
         cluster.set_agent(Arc::new(agent));
         let journal = Arc::<crate::journal::Journal>::default();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Username};
-use flotilla_vfs::{Storage, VfsError, VfsResult};
+use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
 use tokio::time::Instant;
 
 /// Longer than a scan waits for Swift's listings: it needs the keys after the last session has gone.
@@ -36,6 +36,8 @@ struct Opened {
     /// Of its secret. `None`: a login has brought it.
     revision: Option<LogIndex>,
     used: Instant,
+    /// Its passphrase, or the lack of one, was checked against its files.
+    is_checked: bool,
 }
 
 pub(crate) struct OwnStorages {
@@ -53,7 +55,10 @@ impl OwnStorages {
     }
 
     pub fn keep(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
-        self.open().insert(username.clone(), Opened { storage, revision, used: Instant::now() });
+        self.open().insert(
+            username.clone(),
+            Opened { storage, revision, used: Instant::now(), is_checked: revision.is_none() },
+        );
     }
 
     /// The storage of the user's home. `None`: this node has no keys of this user for it.
@@ -70,6 +75,26 @@ impl OwnStorages {
             opened.used = Instant::now();
             Arc::clone(&opened.storage)
         }))
+    }
+
+    /// Checks a user's passphrase at the first login after the storage was opened. A configured storage has a marker
+    /// for that.
+    pub async fn check_passphrase(
+        &self,
+        username: &Username,
+        storage: &Arc<dyn Storage>,
+        root: &dyn flotilla_vfs::Root,
+    ) -> VfsResult<()> {
+        let is_due = |opened: &Opened| !opened.is_checked && Arc::ptr_eq(&opened.storage, storage);
+        if self.open().get(username).is_some_and(is_due) {
+            sample::check_passphrase(root).await?;
+            self.open()
+                .get_mut(username)
+                .filter(|opened| is_due(opened))
+                .into_iter()
+                .for_each(|opened| opened.is_checked = true);
+        }
+        Ok(())
     }
 
     /// Runs for ever.

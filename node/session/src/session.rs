@@ -107,6 +107,8 @@ impl Session {
         let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
         let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
         let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
+        let checked = services.storages.own.check_passphrase(&user.username, &storage.storage, &*root).await;
+        checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
         let progress = Progress::new(services.config.jobs_per_session, Some(Arc::clone(gate)));
         let entering = Entering {
             session: id,

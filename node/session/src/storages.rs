@@ -1,7 +1,10 @@
 //! The node's configured storages: whether each is this cluster's and there (`docs/protocol.md` 8.1). A file-side task looks every TTL/4.
 
+mod restore;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -27,11 +30,13 @@ pub(crate) struct StorageState {
     name: StorageName,
     /// `None`: usable.
     refused: ArcSwap<Option<String>>,
+    /// This process has seen the right marker there.
+    was_usable: AtomicBool,
 }
 
 impl StorageState {
     fn new(storage: Arc<dyn Storage>, name: StorageName, refused: Option<String>) -> Arc<Self> {
-        Arc::new(StorageState { storage, name, refused: ArcSwap::from_pointee(refused) })
+        Arc::new(StorageState { storage, name, refused: ArcSwap::from_pointee(refused), was_usable: false.into() })
     }
 
     /// Why the storage must not be used; looked at by every operation.
@@ -43,6 +48,7 @@ impl StorageState {
     }
 
     fn note(&self, found: Result<(), String>) {
+        self.was_usable.fetch_or(found.is_ok(), Ordering::Relaxed);
         let refused = found.err();
         let before = self.refused.swap(Arc::new(refused.clone()));
         if *before != refused {
@@ -216,11 +222,17 @@ impl Storages {
             (Some(_), None) => Err("its marker names a storage that this cluster does not know".into()),
             // Somebody wrote it while it was read.
             (None, Some(row)) if row.marker_written && !was_written => Ok(Look::Again),
-            (None, Some(row)) if row.marker_written => {
-                Err("its marker is missing: is the share mounted, and is it the same folder as on the other nodes?"
-                    .into())
+            // A store stays the same while the process runs. A new process may have a wrong bucket or passphrase.
+            (None, Some(row))
+                if row.marker_written && (state.storage.is_mounted() || !state.was_usable.load(Ordering::Relaxed)) =>
+            {
+                Err(format!(
+                    "its marker is missing: is the share mounted, and is it the same folder as on the other nodes? \
+                 If a job has removed the marker, run `flotilla cluster restore-marker {}`",
+                    state.name
+                ))
             }
-            (None, Some(row)) if row.marker_by == self.cluster.node() => {
+            (None, Some(row)) if row.marker_written || row.marker_by == self.cluster.node() => {
                 let marker = Marker { storage_id: row.storage_id.clone(), cluster_id: own_id.to_owned() };
                 self.write(state, marker).await
             }

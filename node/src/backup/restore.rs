@@ -14,6 +14,7 @@ use super::read_state;
 use super::seal::BackupKey;
 use crate::bootstrap::{CA_KEY, HOST_KEYS};
 use crate::config::ConfigArgs;
+use crate::confirm::confirm;
 use crate::identity::{Identity, Member, NewIdentity};
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key};
@@ -119,6 +120,12 @@ fn reseal(
         }
         None => {
             if let lost @ 1.. = state.filesystems().count() {
+                let users = state.users_after(None).filter(|user| state.filesystem(&user.username).is_some());
+                let names = Vec::from_iter(users.take(10).map(|user| user.username.as_str())).join(", ");
+                confirm(&format!(
+                    "without --old-cluster-key-file, {lost} users lose the address, keys and passphrase of their own store, \
+                     among them {names}. Their encrypted files cannot be read without that passphrase"
+                ))?;
                 notes
                     .push(format!("{lost} users need their `filesystem` again: it is sealed with the old cluster key"));
             }

@@ -27,6 +27,14 @@ pub enum ClusterCommand {
         #[arg(long, default_value_t = 3_600)]
         life: u32,
     },
+    /// Writes a storage's marker again after a job has removed it. The storage must be mounted on the node that answers.
+    RestoreMarker {
+        /// The storage's name in the configuration.
+        storage: String,
+        /// Write it although no home in the storage has a readable file.
+        #[arg(long)]
+        force: bool,
+    },
     /// Moves leadership, to a node or to the one that is furthest.
     Transfer { node: Option<u64> },
     /// Has a node drain and end: not ready, no new sessions, transfers finish up to a limit.
@@ -70,6 +78,10 @@ pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format
         ClusterCommand::Status { watch: false } => status(client).await,
         ClusterCommand::Status { watch: true } => watch(client, format).await,
         ClusterCommand::Token { life } => token(client, life).await,
+        ClusterCommand::RestoreMarker { storage, force } => {
+            client.cluster().restore_marker(v1::RestoreMarkerRequest { storage: storage.clone(), force }).await?;
+            Ok(Output::done(format!("storage {storage} has its marker")))
+        }
         ClusterCommand::Transfer { node } => {
             let request = v1::TransferLeadershipRequest { node: node.unwrap_or(0) };
             let leader = client.membership().transfer_leadership(request).await?.into_inner().leader;

@@ -48,6 +48,7 @@ impl Output {
     pub(super) fn changed(what: &str, result: Option<v1::ChangeResult>) -> Output {
         let result = result.unwrap_or_default();
         let mut notes = vec![format!("{what} (log index {})", result.log_index)];
+        notes.extend(result.warnings.iter().map(|warning| format!("warning: {warning}")));
         for node in &result.unconfirmed_nodes {
             notes.push(format!(
                 "node {node} has not confirmed the cut of its sessions: nothing of them is acknowledged there later than its lease, 6 s"

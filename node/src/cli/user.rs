@@ -14,6 +14,7 @@ use super::failure::Failure;
 use super::output::{Data, Output};
 use super::secret;
 use super::user_fields::{UserFields, shown};
+use crate::confirm::confirm;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum UserCommand {
@@ -157,6 +158,7 @@ pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output,
             if change.mask.is_empty() {
                 return Err(Failure::usage("nothing to change: give an option, `--help` lists them"));
             }
+            confirm_dropped_store(client, &change).await?;
             update(client, change, &format!("user {username} is updated")).await
         }
         UserCommand::Remove { username, expected_revision } => remove(client, username, expected_revision).await,
@@ -193,6 +195,20 @@ async fn add(
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
+}
+
+/// A new home takes the place of a user's own store. An admin who may not read users is warned only by the answer.
+async fn confirm_dropped_store(client: &Client, Change { user, mask, .. }: &Change) -> Result<(), Failure> {
+    let has_store = |user: &v1::User| shown(user)["filesystem"]["provider"].as_u64() > Some(0);
+    let leaves_store = mask.iter().any(|field| field == "home_dir" || field == "filesystem") && !has_store(user);
+    if leaves_store && get(client, user.username.clone()).await.is_ok_and(|before| has_store(&before)) {
+        confirm(&format!(
+            "this drops the address, keys and passphrase of the store of {}, and leaves the files there. \
+             `flotilla move start` brings them along",
+            user.username
+        ))?;
+    }
+    Ok(())
 }
 
 /// A change of some fields.

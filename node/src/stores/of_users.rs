@@ -7,7 +7,7 @@ use flotilla_api::{Described, Filesystems};
 use flotilla_model::{Root, SealedSecret, UserSpec};
 use flotilla_session::{Opener, Vouched};
 use flotilla_stores::{Swift, SwiftSettings};
-use flotilla_vfs::Storage;
+use flotilla_vfs::{Storage, VfsError, sample};
 use serde_json::{Value, json};
 
 use super::filesystem::{Filesystem, Provider, root_at};
@@ -59,6 +59,7 @@ impl UsersStores {
     }
 }
 
+#[async_trait]
 impl Filesystems for UsersStores {
     fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String> {
         let before = before.and_then(|secret| self.unsealed(secret).ok());
@@ -67,6 +68,29 @@ impl Filesystems for UsersStores {
         let home = now.open(&self.stores)?.0;
         before.map_or(Ok(()), |before| now.check_passphrase(&before, &self.stores))?;
         Ok(Described { record: home, sealed })
+    }
+
+    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, String> {
+        let (home, storage) = self.unsealed(secret)?.open(&self.stores)?;
+        let read = async {
+            Ok(storage.is_root_used(home.path()).await?
+                && sample::check_passphrase(&*storage.open_root(home.path(), 0).await?).await?)
+        };
+        Ok(match read.await {
+            Err(VfsError::Undecryptable(why)) => return Err(format!("it does not fit the files in this store: {why}")),
+            Err(VfsError::Denied) => Some("the keys may not list this key_prefix: on S3, allow s3:ListBucket".into()),
+            Err(VfsError::NotFound) => {
+                Some("the server does not know this place: check the endpoint's port and path".into())
+            }
+            Err(error) => Some(error.to_string()),
+            Ok(_) => storage.check_writable(home.path()).await.err().map(|error| match error {
+                VfsError::Denied => {
+                    "the keys may only read: uploads need s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload"
+                        .into()
+                }
+                error => error.to_string(),
+            }),
+        })
     }
 
     fn show(&self, secret: &SealedSecret) -> Result<Value, String> {

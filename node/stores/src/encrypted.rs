@@ -78,6 +78,14 @@ impl Storage for Encrypted {
         self.inner.write_marker(&Marker { storage_id, ..marker.clone() }).await
     }
 
+    fn is_mounted(&self) -> bool {
+        self.inner.is_mounted()
+    }
+
+    async fn check_writable(&self, path: &str) -> VfsResult<()> {
+        self.inner.check_writable(path).await
+    }
+
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
         let inner = self.inner.open_root_as(path, account, owner).await?;
         Ok(Arc::new(EncryptedRoot { inner, passphrase: self.passphrase.clone(), memory: Arc::clone(&self.memory) }))

@@ -19,7 +19,7 @@ use flotilla_vfs::*;
 use tokio::time::Instant;
 
 use crate::memory::Memory;
-use crate::store::{OURS, Store};
+use crate::store::{Draft, OURS, Store};
 pub use home::Options;
 use home::{Home, Shared};
 pub(crate) use remove::Gone;
@@ -27,21 +27,35 @@ pub(crate) use remove::Gone;
 /// The node asks for the marker every 1.5 s, and requests cost money.
 const MARKER_KEPT: Duration = Duration::from_secs(30);
 
+/// The marker is stored again this often, so that no lifecycle rule finds it a day old.
+const MARKER_RENEWED: Duration = Duration::from_secs(6 * 3_600);
+
 pub struct ObjectStorage {
     name: String,
     shared: Arc<Shared>,
     marker: Mutex<Option<(Instant, Marker)>>,
+    marker_renewed: Mutex<Instant>,
 }
 
 impl ObjectStorage {
     /// Sends nothing yet.
     pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<Memory>) -> Arc<Self> {
         let shared = Arc::new(Shared { store, options, memory, unsure_since: Mutex::default() });
-        Arc::new(ObjectStorage { name: name.to_owned(), shared, marker: Mutex::default() })
+        Arc::new(ObjectStorage {
+            name: name.to_owned(),
+            shared,
+            marker: Mutex::default(),
+            marker_renewed: Instant::now().into(),
+        })
     }
 
     fn home(&self, path: &str, account: u64) -> VfsResult<Home> {
         Home::new(Arc::clone(&self.shared), path, account)
+    }
+
+    fn is_renewal_due(&self) -> bool {
+        let mut renewed = self.marker_renewed.lock().unwrap_or_else(PoisonError::into_inner);
+        (renewed.elapsed() > MARKER_RENEWED).then(|| *renewed = Instant::now()).is_some()
     }
 
     fn marker_key(&self) -> VfsResult<String> {
@@ -77,6 +91,10 @@ impl Storage for ObjectStorage {
         };
         let marker: Marker = serde_json::from_slice(&text).map_err(|_| VfsError::Invalid("it is damaged"))?;
         *kept() = Some((Instant::now(), marker.clone()));
+        if self.is_renewal_due() {
+            // Keys that may only read still serve.
+            let _ = self.shared.store.save(&self.marker_key()?, text, &NoGuard::shared()).await;
+        }
         Ok(Some(marker))
     }
 
@@ -86,6 +104,18 @@ impl Storage for ObjectStorage {
             return Err(VfsError::Exists);
         }
         store.save(&self.marker_key()?, serde_json::json!(marker).to_string().into(), guard).await
+    }
+
+    fn is_mounted(&self) -> bool {
+        false
+    }
+
+    async fn check_writable(&self, path: &str) -> VfsResult<()> {
+        let (home, guard) = (self.home(path, 0)?, &NoGuard::shared());
+        let mut draft = Draft { key: format!("{}{OURS}/probe-write", home.prefix), ..Draft::default() };
+        home.store.check_key(&draft.key, guard).await?;
+        draft.id = home.store.begin(&draft, guard).await?;
+        if draft.id.is_empty() { Ok(()) } else { home.store.abort(&draft, guard).await }
     }
 
     async fn open_root_as(&self, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {

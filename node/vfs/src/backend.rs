@@ -103,6 +103,9 @@ pub enum VfsError {
     NoSpace,
     #[error("invalid: {0}")]
     Invalid(&'static str),
+    /// The passphrase is wrong or missing, or the file is damaged.
+    #[error("{0}")]
+    Undecryptable(&'static str),
     #[error("not supported by this storage: {0}")]
     Unsupported(&'static str),
     /// The name was made and stands; what came after it failed.
@@ -325,6 +328,15 @@ pub trait Storage: Send + Sync + 'static {
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
     /// Makes the marker, once and durably; fails with `Exists`.
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()>;
+    /// Whether another file system can appear at its path. Then a missing marker may mean a share that is not mounted.
+    fn is_mounted(&self) -> bool {
+        true
+    }
+    /// Fails if the storage's keys are known not to allow uploads below this root. It stores nothing.
+    async fn check_writable(&self, _path: &str) -> VfsResult<()> {
+        Ok(())
+    }
+
     /// Opens an account's root, making the folder (0700, durable) if it is not there. Checks that it is on the same mount.
     async fn open_root(&self, path: &str, account: u64) -> VfsResult<Arc<dyn Root>> {
         self.open_root_as(path, account, Owner::default()).await

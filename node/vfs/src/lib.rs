@@ -4,6 +4,7 @@ pub mod backend;
 mod buffer;
 pub mod local;
 mod objects;
+pub mod sample;
 
 pub use backend::*;
 pub use buffer::Buffer;

@@ -50,6 +50,9 @@ pub struct ChangeResult {
     /// acknowledged there later than the node's lease lasts (6 s).
     #[prost(uint64, repeated, tag = "3")]
     pub unconfirmed_nodes: ::prost::alloc::vec::Vec<u64>,
+    /// The change is made, but its caller should know of these problems, such as a short password.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -2085,6 +2088,17 @@ pub mod backups_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreMarkerRequest {
+    /// The name of a [storage](storage).
+    #[prost(string, tag = "1")]
+    pub storage: ::prost::alloc::string::String,
+    /// Also if no home in the storage has a readable file.
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreMarkerResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetStatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2341,6 +2355,31 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "Ping"));
             self.inner.unary(req, path, codec).await
         }
+        /// Writes a storage's lost marker again, through the answering node. Needs the permission of DrainNode.
+        pub async fn restore_marker(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RestoreMarkerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreMarkerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Cluster/RestoreMarker",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "RestoreMarker"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2378,6 +2417,14 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::PingRequest>,
         ) -> std::result::Result<tonic::Response<super::PingResponse>, tonic::Status>;
+        /// Writes a storage's lost marker again, through the answering node. Needs the permission of DrainNode.
+        async fn restore_marker(
+            &self,
+            request: tonic::Request<super::RestoreMarkerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreMarkerResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -2572,6 +2619,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PingSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Cluster/RestoreMarker" => {
+                    #[allow(non_camel_case_types)]
+                    struct RestoreMarkerSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::RestoreMarkerRequest>
+                    for RestoreMarkerSvc<T> {
+                        type Response = super::RestoreMarkerResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RestoreMarkerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::restore_marker(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RestoreMarkerSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -133,6 +133,11 @@ pub trait Agent: Send + Sync + 'static {
     /// a renewal in that batch extends the lease. Must not block on anything but short locks, must not await.
     fn reconcile(&self, state: &Arc<State>, changed: &Changed);
 
+    /// Returns the problems that remain, one line each.
+    async fn storages(&self, _request: StorageRequest) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Which logins this node refused, and whom it holds off. `None`: it has no door.
     fn door(&self, _question: DoorQuestion) -> Option<DoorAnswer> {
         None
@@ -212,6 +217,16 @@ pub trait Cluster: Send + Sync + 'static {
         Err(ManageError::Refused(format!("node {node} is no process")))
     }
 
+    /// As [`Agent::storages`], on any node. `None`: no answer in time, unreachable, or an earlier version.
+    async fn storages(
+        &self,
+        _node: NodeId,
+        _request: StorageRequest,
+        _deadline: std::time::Duration,
+    ) -> Option<Vec<String>> {
+        None
+    }
+
     /// Asks a node about its door. `None`: no answer in time, unreachable, or an earlier version.
     async fn door(&self, _node: NodeId, _question: DoorQuestion, _deadline: std::time::Duration) -> Option<DoorAnswer> {
         None
@@ -250,4 +265,11 @@ pub fn new_request_id() -> RequestId {
     let version = (low & !(0xf << 76)) | (7 << 76);
     let variant = (version & !(0b11 << 62)) | (0b10 << 62);
     RequestId((ms << 80) | variant)
+}
+
+/// An operator's request about one node's configured storages.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub enum StorageRequest {
+    Status,
+    RestoreMarker { name: flotilla_model::StorageName, force: bool },
 }

@@ -1,7 +1,7 @@
 //! Bodies of the calls that are neither openraft's nor proposals.
 
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
-use flotilla_cluster::{ActiveTransfer, LastRequest};
+use flotilla_cluster::{ActiveTransfer, LastRequest, StorageRequest};
 use flotilla_model::{LogIndex, NodeId, SessionId};
 use serde::{Deserialize, Serialize};
 use tonic::Response;
@@ -49,6 +49,7 @@ pub enum Manage {
     LastRequests,
     /// To tell of the logins that it refused, and whom it holds off.
     Door(DoorQuestion),
+    Storages(StorageRequest),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +63,7 @@ pub enum Managed {
     Unknown(String),
     LastRequests(Vec<LastRequest>),
     Door(DoorAnswer),
+    Storages(Vec<String>),
 }
 
 /// Metadata of an answer to appends: the start of the store that acknowledges.

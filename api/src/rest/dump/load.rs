@@ -1,5 +1,6 @@
 //! `/loaddata`: all of a dump is checked before anything is written.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ use crate::rest::{Failed, Once};
 use crate::service::checks::is_lock;
 use crate::service::progress::Loading;
 use crate::service::records::Administered;
+use crate::service::unserved::check_groups;
 use crate::service::users::Unsaid;
 use crate::service::{Caller, Changed, Service, both, union};
 
@@ -90,6 +92,7 @@ pub(in crate::rest) async fn load(
     }
     let loading = service.loads.begin(id, records);
     let loaded = Loaded::read(&service, &loading, body).await;
+    let loaded = loaded.and_then(|loaded| loaded.check_members(&service).map(|()| loaded));
     let loaded = loaded.map_err(|error| ApiError { request_id: Some(id), ..error })?;
     let without_effect = loaded.without_effect();
     let caller = caller.in_bulk();
@@ -204,7 +207,16 @@ impl Loaded {
 const MOST_NAMED: usize = 100;
 
 impl Loaded {
-    /// Records with settings that change nothing. They are loaded all the same: a dump is moved as a whole, and nobody edits it for that.
+    fn check_members(&self, service: &Service) -> Result<(), ApiError> {
+        let state = service.local_state();
+        let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
+        self.users.iter().enumerate().try_for_each(|(at, (name, user, _))| {
+            check_groups(&state, name, &user.record.groups, |group| groups.get(group).copied())
+                .map_err(|error| in_row("users", at, error))
+        })
+    }
+
+    /// Lists records with settings that change nothing. They are loaded, because no new user depends on them.
     fn without_effect(&self) -> Vec<String> {
         fn named<S: Administered>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// Made by the server.
-pub(crate) const MADE: [&str; 16] = [
+pub(crate) const MADE: [&str; 17] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -23,6 +23,7 @@ pub(crate) const MADE: [&str; 16] = [
     "last_password_change",
     "oidc_custom_fields",
     "revision",
+    "warnings",
     // Of the addition to an answer that ended sessions.
     "unconfirmed_nodes",
 ];

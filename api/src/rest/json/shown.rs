@@ -7,12 +7,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{MembershipBody, PermissionName};
-use crate::service::Service;
+use crate::service::{Service, asked};
 
 /// A user.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "User")]
 pub(crate) struct UserShown {
+    /// Problems of a user that was created all the same.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
     id: u64,
     /// 0: disabled, 1: enabled.
     status: u8,
@@ -61,6 +64,7 @@ impl UserShown {
         let own = service.filesystem_shown(state, &user.username).and_then(|shown| serde_json::from_value(shown).ok());
         let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
         UserShown {
+            warnings: asked::warnings(),
             id: user.incarnation,
             status: u8::from(user.status == Status::Enabled),
             username: user.username.to_string(),

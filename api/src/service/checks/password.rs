@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::error::ApiError;
+use crate::service::asked;
 
 /// What a caller says that its text is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -25,8 +26,8 @@ pub(crate) enum Password {
     Hashed(String),
 }
 
-/// Characters of a new password that is given without a word on its kind.
-const LEAST: usize = 8;
+/// A shorter password gets a warning.
+const ADVISED_LENGTH: usize = 8;
 
 const ANYHOW: &str = "if it is the password itself, say so with password_kind \"clear\"";
 
@@ -43,12 +44,22 @@ pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, Api
         (PasswordKind::Auto, Text::Lock) => refused(format_args!(
             "what account files hold where no password fits: leave the field out, or disable the record; {ANYHOW}"
         )),
-        (PasswordKind::Auto, _) if text.chars().count() < LEAST => refused(format_args!(
-            "{} of at least {LEAST} characters; to set it all the same, say password_kind \"clear\"",
-            text.chars().count()
-        )),
         (PasswordKind::Auto, Text::Either | Text::Clear) => Ok(Password::ToHash(text)),
     }
+}
+
+pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiError> {
+    let length = password.chars().count();
+    if length < minimum {
+        return Err(ApiError::field(
+            "password",
+            format_args!("it has {length} characters, and admin.min_password_length is {minimum}"),
+        ));
+    }
+    if length < ADVISED_LENGTH {
+        asked::warn(format!("password: fewer than {ADVISED_LENGTH} characters are easy to guess"));
+    }
+    Ok(())
 }
 
 /// Judges what a row of a dump holds as a password: such texts come out of tables, many at a time, and nobody looks at each. Whether it is
@@ -60,20 +71,5 @@ pub(crate) fn is_lock(text: Option<&str>, kind: PasswordKind) -> Result<bool, Ap
             Err(ApiError::field("password", why))
         }
         told => Ok(told == Some(Text::Lock)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_short_password_is_taken_from_who_says_that_it_is_one() {
-        let judged = |text: &str, kind| password(text.into(), kind);
-        let refused = judged("größe 7", PasswordKind::Auto).expect_err("too short");
-        assert!(refused.message.contains("7 of at least 8 characters"), "{refused}");
-        for (text, kind) in [("größe 78", PasswordKind::Auto), ("a", PasswordKind::Clear)] {
-            assert_eq!(judged(text, kind).ok(), Some(Password::ToHash(text.into())));
-        }
     }
 }

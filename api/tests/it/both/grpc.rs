@@ -226,6 +226,10 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let asked = server.membership().transfer_leadership(v1::TransferLeadershipRequest { node: 0 }).await;
             asked.map(|answer| answer.into_inner().leader.into())
         }
+        RestoreMarker => {
+            let request = v1::RestoreMarkerRequest { storage: "files".into(), force: false };
+            server.status().restore_marker(request).await.map(|_| Value::Null)
+        }
         DrainNode => server.membership().drain_node(v1::DrainNodeRequest { node: 1 }).await.map(|_| Value::Null),
         RemoveNode => {
             let request = v1::RemoveNodeRequest { node: 2, request_id: once.into(), ..Default::default() };

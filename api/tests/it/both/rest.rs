@@ -64,7 +64,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
             call(Method::POST, "/loaddata", name, roles)
         }
         GetQuota | CreateToken | ListTokens | DeleteToken | SaveBackup | CreateJoinToken | TransferLeadership
-        | DrainNode | RemoveNode | ListHostKeys | RotateHostKeys | ImportHostKeys | Import => None,
+        | DrainNode | RemoveNode | ListHostKeys | RotateHostKeys | ImportHostKeys | Import | RestoreMarker => None,
     }
 }
 

@@ -12,12 +12,12 @@ pub const BLOCK: u64 = 64 << 10;
 pub const HEADER: usize = 40;
 const TAG: u64 = 16;
 const SEALED: u64 = BLOCK + TAG;
-const MAGIC: &[u8] = b"FLOTENC1";
+const MAGIC: &[u8] = flotilla_vfs::sample::ENCRYPTED_MAGIC;
 /// HKDF does not slow a guess down, so the passphrase itself must be hard to guess.
 const SHORTEST: usize = 16;
 
 const NOT_ENCRYPTED: VfsError = VfsError::Invalid("the stored file is not encrypted");
-pub const DAMAGED: VfsError = VfsError::Invalid("the stored file is damaged, or has another passphrase");
+pub const DAMAGED: VfsError = VfsError::Undecryptable("the stored file is damaged, or has another passphrase");
 
 /// An empty file is stored empty.
 pub fn stored_size(content: u64) -> u64 {

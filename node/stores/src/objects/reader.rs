@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flotilla_vfs::sample::{CIPHERTEXT, ENCRYPTED_MAGIC};
 use flotilla_vfs::{File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
 use tokio::sync::OnceCell;
 
@@ -35,12 +36,22 @@ struct Block {
 impl Block {
     async fn fetch(&self, guard: &GuardRef) -> VfsResult<&Bytes> {
         let (home, object) = &*self.source;
-        self.data.get_or_try_init(|| home.store.read(object, self.range.clone(), guard)).await
+        self.data
+            .get_or_try_init(|| async {
+                check_plain(home, self.range.start, home.store.read(object, self.range.clone(), guard).await?)
+            })
+            .await
     }
 
     fn within(&self, wanted: &Range<u64>) -> Range<usize> {
         (wanted.start - self.range.start) as usize..(wanted.end.min(self.range.end) - self.range.start) as usize
     }
+}
+
+/// Refuses the first bytes of an encrypted file where no layer will decrypt them.
+fn check_plain(home: &Home, offset: u64, data: Bytes) -> VfsResult<Bytes> {
+    let is_served = home.options.is_encrypted || home.options.serves_ciphertext;
+    if offset == 0 && data.starts_with(ENCRYPTED_MAGIC) && !is_served { Err(CIPHERTEXT) } else { Ok(data) }
 }
 
 fn number_at(offset: u64) -> u64 {
@@ -60,7 +71,12 @@ impl Reader {
             return Ok(Reader::new(home, home.file(key, guard).await?));
         };
         let (source, _held) = (Arc::new((home.clone(), object)), home.memory.hold(data.len()));
-        let first = Block { source: Arc::clone(&source), range: 0..data.len() as u64, data: data.into(), _held };
+        let first = Block {
+            source: Arc::clone(&source),
+            range: 0..data.len() as u64,
+            data: check_plain(home, 0, data)?.into(),
+            _held,
+        };
         Ok(Reader { source, blocks: Mutex::new([(0, Arc::new(first))].into()) })
     }
 
@@ -123,7 +139,7 @@ impl File for Reader {
         while !wanted.is_empty() {
             let piece = match self.block(number_at(wanted.start), guard) {
                 Some(block) => block.fetch(guard).await?.slice(block.within(&wanted)),
-                None => home.store.read(object, wanted.clone(), guard).await?,
+                None => check_plain(home, wanted.start, home.store.read(object, wanted.clone(), guard).await?)?,
             };
             wanted.start += piece.len() as u64;
             pieces.push(piece);

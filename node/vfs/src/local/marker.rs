@@ -4,8 +4,9 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::backend::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
@@ -17,6 +18,8 @@ pub(super) const MARKER: &str = "marker";
 /// A marker is two short lines; whatever is longer is none.
 const MARKER_MAX: usize = 4096;
 const TRIES: usize = 16;
+/// An older marker gets a new time, so that no job removes it for its age.
+const FRESH_SECONDS: i64 = 600;
 
 /// Looks for the marker anew, by path: an unmounted or swapped share is found out.
 pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
@@ -56,6 +59,7 @@ fn read_text(shared: &Shared, guard: &GuardRef, ours: impl AsFd) -> VfsResult<Op
         Err(Errno::NOENT) => return Ok(None),
         Err(errno) => return Err(fact(errno)),
     };
+    keep_fresh(&file);
     let mut text = Vec::with_capacity(MARKER_MAX);
     while text.len() < MARKER_MAX {
         let offset = text.len() as u64;
@@ -65,6 +69,15 @@ fn read_text(shared: &Shared, guard: &GuardRef, ours: impl AsFd) -> VfsResult<Op
         }
     }
     Ok(Some(text))
+}
+
+/// A storage that cannot be written is still usable, so errors are ignored.
+fn keep_fresh(marker: &OwnedFd) {
+    let limit = clock_gettime(ClockId::Realtime).tv_sec - FRESH_SECONDS;
+    if rustix::fs::fstat(marker).is_ok_and(|stat| stat.st_mtime < limit) {
+        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+        let _ = rustix::fs::futimens(marker, &Timestamps { last_access: now, last_modification: now });
+    }
 }
 
 /// Writes the marker; `Exists` if there is one.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use rustix::fs::Statx;
+use rustix::io::Errno;
 
 use crate::backend::{GuardRef, VfsError, VfsResult};
 
@@ -65,6 +66,13 @@ impl StagingFolder {
         let uploads = std::mem::take(&mut *self.uploads());
         for upload in uploads.into_values().filter_map(|upload| upload.upgrade()) {
             upload.close_as_fenced();
+        }
+    }
+
+    fn is_removed(&self) -> bool {
+        match rustix::fs::fstat(&self.folder) {
+            Ok(stat) => stat.st_nlink == 0,
+            Err(errno) => matches!(errno, Errno::STALE | Errno::NOENT),
         }
     }
 
@@ -146,10 +154,14 @@ impl Registry {
 }
 
 impl Shared {
-    /// The staging folder of an account in an epoch, made at its first use.
+    /// Returns the staging folder of an account in an epoch. It is made at its first use, and again after a job has
+    /// removed it. After a fence the guard refuses every call that would use a new one.
     pub(super) fn staging(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagingFolder>> {
         if let Some(folder) = self.staging.find(account, epoch)? {
-            return Ok(folder);
+            if !folder.is_removed() {
+                return Ok(folder);
+            }
+            self.staging.table().open.retain(|_, open| open.as_ptr() != Arc::as_ptr(&folder));
         }
         let ours = self.ours(guard)?;
         let (of_account, _) = enter_or_make(self.keeper, guard, &ours, &account.to_string())?;

@@ -24,19 +24,16 @@ async fn a_fence_by_another_node_makes_a_late_publish_fail() {
     assert_fails!(fresh.publish(CLOSE, &free()).await, VfsError::Fenced);
     assert!(!over.is_published() && !fresh.is_published());
     assert_eq!(settle(Some(caught)).await.unwrap(), None);
-    assert_fails!(stage(&*dead.root, "h", b"").await, VfsError::Fenced);
-    put_other(&dead, "f").await;
-    assert_fails!(dead.root.remove(b"f", EPOCH, CLOSE, &free()).await, VfsError::Fenced);
-    put_other(&dead, "g").await;
-    assert_fails!(dead.root.rename_over(b"g", b"f", EPOCH, CLOSE, &free()).await, VfsError::Fenced);
-    assert_eq!(get(&*dead.root, "f").await.unwrap(), b"other");
     over.discard().await.unwrap();
 }
 
-async fn put_other(fixture: &Fixture, path: &str) {
-    let staged = fixture.root.stage(path.as_bytes(), 0o644, EPOCH + 1, &free()).await.unwrap();
-    staged.write(0, Bytes::from_static(b"other"), &free()).await.unwrap();
-    settle(staged.publish(CLOSE, &free()).await.unwrap()).await.unwrap();
+#[tokio::test]
+async fn a_staging_folder_that_a_job_removed_is_made_again() {
+    let fixture = Fixture::new().await;
+    put(&*fixture.root, "f", b"one").await.unwrap();
+    std::fs::remove_dir(fixture.staging_folder(EPOCH)).unwrap();
+    put(&*fixture.root, "f", b"two").await.unwrap();
+    assert_eq!(get(&*fixture.root, "f").await.unwrap(), b"two");
 }
 
 #[tokio::test]

@@ -1,0 +1,40 @@
+//! The nodes' configured storages: their problems, and lost markers.
+
+use std::time::Duration;
+
+use flotilla_cluster::StorageRequest;
+use flotilla_model::StorageName;
+use futures::future::join_all;
+
+use super::{Caller, Service};
+use crate::access::Verb;
+use crate::error::{ApiError, Code};
+
+const STATUS_WITHIN: Duration = Duration::from_millis(500);
+const RESTORE_WITHIN: Duration = Duration::from_secs(10);
+
+impl Service {
+    /// Returns a line for each storage that a living node refuses.
+    pub(super) async fn storage_problems(&self) -> Vec<String> {
+        let (state, away) = (self.local_state(), self.cluster.status().away);
+        let asked = state.nodes().filter(|node| node.alive && !away.contains(&node.id)).map(|node| async move {
+            let problems =
+                self.cluster.storages(node.id, StorageRequest::Status, STATUS_WITHIN).await.unwrap_or_default();
+            Vec::from_iter(problems.iter().map(|problem| format!("node {} ({}): {problem}", node.id, node.name)))
+        });
+        join_all(asked).await.concat()
+    }
+
+    /// Has this node write a storage's marker again.
+    pub async fn restore_marker(&self, caller: &Caller, storage: &str, force: bool) -> Result<(), ApiError> {
+        caller.may(Verb::RestoreMarker)?;
+        let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };
+        match self.cluster.storages(self.cluster.node(), request, RESTORE_WITHIN).await.as_deref() {
+            Some([]) => Ok(()),
+            Some(problems) => Err(ApiError::new(Code::Conflict, problems.join("; "))),
+            None => {
+                Err(ApiError { definite: false, ..ApiError::new(Code::Unavailable, "the storage does not answer") })
+            }
+        }
+    }
+}

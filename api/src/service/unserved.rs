@@ -1,0 +1,58 @@
+//! Refuses users whom this version would lock out or give more rights than they should have.
+//! A stored user may be sent back as it is.
+
+use flotilla_model::command::UserChange;
+use flotilla_model::{Filters, GroupSpec, MemberOf, Membership, Name, State, Username};
+
+use super::checks;
+use super::records::Administered;
+use crate::error::ApiError;
+
+/// Checks a user's filters.
+pub(super) fn filters(state: &State, username: &Username, filters: Filters) -> Result<Filters, ApiError> {
+    let filters = checks::filters(filters)?;
+    let is_stored = state.user(username).is_some_and(|user| checks::needs_two_steps(&user.filters));
+    if checks::needs_two_steps(&filters) && !is_stored {
+        let why = format_args!(
+            "{username} could log in only in two steps or by keyboard-interactive, which this version does not serve. \
+             Allow password or publickey, or set status 0"
+        );
+        return Err(ApiError::field("filters.denied_login_methods", why));
+    }
+    Ok(filters)
+}
+
+pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), ApiError> {
+    let groups = match change {
+        UserChange::Create(create) => &create.spec.groups[..],
+        UserChange::Replace(replace) => &replace.spec.groups,
+        UserChange::Update(update) => update.patch.groups.as_deref().unwrap_or_default(),
+        UserChange::Delete(_) => &[],
+    };
+    check_groups(state, change.username(), groups, |_| None)
+}
+
+/// Refuses a user who should inherit a group's settings. `new_group` gives a group that the same request stores.
+pub(crate) fn check_groups<'a>(
+    state: &'a State,
+    username: &Username,
+    groups: &[MemberOf],
+    new_group: impl Fn(&Name) -> Option<&'a GroupSpec>,
+) -> Result<(), ApiError> {
+    for member in groups.iter().filter(|member| member.membership != Membership::Plain) {
+        let stored =
+            state.kept::<GroupSpec>(&member.group).map(|group| group.spec.without_effect()).unwrap_or_default();
+        let settings = new_group(&member.group).map_or_else(|| stored.clone(), Administered::without_effect);
+        let is_stored = settings == stored && state.user(username).is_some_and(|user| user.groups.contains(member));
+        if !settings.is_empty() && !is_stored {
+            let fields = Vec::from_iter(settings.iter().map(|(field, _)| *field)).join(", ");
+            let why = format_args!(
+                "{username} would not inherit {fields} from group {} in this version. \
+                 Set them on the user, and make the membership type 3",
+                member.group
+            );
+            return Err(ApiError::field("groups", why));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,44 @@
+//! Writes a lost marker again, at an operator's command (`docs/protocol.md` 8.1).
+
+use flotilla_model::StorageName;
+use flotilla_vfs::{Marker, VfsError, sample};
+
+use super::Storages;
+
+/// Homes that are looked for.
+const MAX_HOMES: usize = 100;
+
+impl Storages {
+    /// Unless it is forced, it needs a home that is not empty, which a bare mount point lacks. On a store the node
+    /// must also be able to read a file there.
+    pub(crate) async fn restore_marker(&self, name: &StorageName, force: bool) -> Result<(), String> {
+        let (state, place) = (self.cluster.state(), self.by_name.get(name));
+        let Some(((place, row), settings)) = place.zip(state.storage(name)).zip(state.settings()) else {
+            return Err(format!("this node has no storage {name}"));
+        };
+        let storage = &place.load_full().storage;
+        let restored = async {
+            if storage.read_marker().await?.is_some() {
+                return Ok(());
+            }
+            let mut is_proven = force;
+            for account in state.accounts().filter(|account| account.root.storage == *name).take(MAX_HOMES) {
+                let path = account.root.path();
+                if !is_proven && storage.is_root_used(path).await? {
+                    is_proven = storage.is_mounted()
+                        || sample::check_passphrase(&*storage.open_root(path, account.id.0).await?).await?;
+                }
+            }
+            if !is_proven {
+                return Err(VfsError::StorageRefused(
+                    "no home in it has a readable file. If it is mounted and the right one, say --force".into(),
+                ));
+            }
+            tracing::warn!(sender = "storage", storage = %name, "a lost marker is written again");
+            storage
+                .write_marker(&Marker { storage_id: row.storage_id.clone(), cluster_id: settings.cluster_id.clone() })
+                .await
+        };
+        restored.await.and(self.usable(name).await.map(drop)).map_err(|error| error.to_string())
+    }
+}

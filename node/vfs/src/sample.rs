@@ -1,0 +1,51 @@
+//! Checks a root's passphrase, or the lack of one, against a few of its files (`docs/protocol.md` 14.4).
+
+use crate::{FileKind, NoGuard, OpenHow, Root, VfsError, VfsResult};
+
+/// The first bytes of an encrypted file.
+pub const ENCRYPTED_MAGIC: &[u8] = b"FLOTENC1";
+pub const CIPHERTEXT: VfsError = VfsError::Undecryptable("the stored file is encrypted, and no passphrase is set");
+const MAX_FOLDERS: usize = 16;
+const MAX_ENTRIES: usize = 100;
+const MAX_FILES: usize = 4;
+
+/// Fails with `Undecryptable` if the sample has such a file and none that can be read. Returns whether one was read.
+pub async fn check_passphrase(root: &dyn Root) -> VfsResult<bool> {
+    let mut outcome = Ok(false);
+    for path in some_files(root).await? {
+        match read_start(root, &path).await {
+            Ok(()) => return Ok(true),
+            Err(error @ VfsError::Undecryptable(_)) => outcome = Err(error),
+            Err(error @ (VfsError::Io(_) | VfsError::StorageRefused(_))) => return Err(error),
+            // It is archived, gone, or another program's plain file.
+            Err(_) => {}
+        }
+    }
+    outcome
+}
+
+/// Returns the files with content in the first folder that has any.
+async fn some_files(root: &dyn Root) -> VfsResult<Vec<Vec<u8>>> {
+    let (guard, mut folders, mut files) = (&NoGuard::shared(), vec![Vec::new()], Vec::new());
+    for _ in 0..MAX_FOLDERS {
+        let Some(folder) = folders.pop().filter(|_| files.is_empty()) else { break };
+        let entries = match async { root.open_dir(&folder, guard).await?.next(MAX_ENTRIES, guard).await }.await {
+            Err(error @ (VfsError::Io(_) | VfsError::StorageRefused(_))) => return Err(error),
+            listed => listed.unwrap_or_default(),
+        };
+        for entry in entries {
+            let path = if folder.is_empty() { entry.name } else { [&folder[..], b"/", &entry.name].concat() };
+            match entry.stat.kind {
+                FileKind::Directory => folders.push(path),
+                FileKind::File if entry.stat.size > 0 && files.len() < MAX_FILES => files.push(path),
+                _ => {}
+            }
+        }
+    }
+    Ok(files)
+}
+
+async fn read_start(root: &dyn Root, path: &[u8]) -> VfsResult<()> {
+    let (guard, how) = (&NoGuard::shared(), OpenHow { read: true, ..OpenHow::default() });
+    root.open(path, how, guard).await?.read(0, ENCRYPTED_MAGIC.len(), guard).await.map(drop)
+}
