@@ -27,6 +27,7 @@ fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnc
 enum Late {
     Publish,
     Remove,
+    RenameOver,
 }
 
 async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) -> bool {
@@ -36,11 +37,13 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) ->
     if is_there {
         put(&*live_root, "f", b"old").await.unwrap();
     }
+    put(&*live_root, "g", b"late").await.unwrap();
     let staged = frozen.root.stage(b"f", 0o644, LATE, &free()).await.unwrap();
     staged.write(0, bytes::Bytes::from_static(b"late"), &free()).await.unwrap();
     let guard = Interrupt::frozen(call, fence_and_store(live, live_root.clone()));
     let failed = match late {
         Late::Publish => staged.publish(Durability::Close, &as_guard(&guard)).await.err(),
+        Late::RenameOver => frozen.root.rename_over(b"g", b"f", LATE, Durability::Close, &as_guard(&guard)).await.err(),
         Late::Remove => frozen.root.remove(b"f", LATE, Durability::Close, &as_guard(&guard)).await.err(),
     };
     if !guard.has_acted() {
@@ -58,7 +61,9 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) ->
 async fn a_late_call_replaces_nothing_that_was_acknowledged() {
     let no_flags = Without { exchange: true, no_replace: true, hard_links: false };
     for without in [Without::default(), no_flags] {
-        for (late, is_there) in [(Late::Publish, true), (Late::Publish, false), (Late::Remove, true)] {
+        for (late, is_there) in
+            [(Late::Publish, true), (Late::Publish, false), (Late::Remove, true), (Late::RenameOver, true)]
+        {
             let mut call = 0;
             while freeze_at(call, late, is_there, without).await {
                 call += 1;
