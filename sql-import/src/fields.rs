@@ -10,11 +10,14 @@ pub(crate) enum Type {
     Home,
     Enabled,
     Disabled,
+    Shell,
     Date,
     Count,
     Size,
     Rate,
     Permissions,
+    Writable,
+    ReadOnly,
     Filesystem,
     Filters,
     Addresses,
@@ -33,23 +36,31 @@ const fn field(name: &'static str, read_as: Type, other_names: &'static str) -> 
 }
 
 /// In the order in which they are read.
-pub(crate) static FIELDS: [Field; 24] = [
+pub(crate) static FIELDS: [Field; 28] = [
     field("username", Type::Name, "login loginname user userid account name"),
     field("deleted", Type::Deleted, "deletedat isdeleted"),
-    field("password", Type::Password, "passwordhash passwd pass pwd pw pwhash hash encryptedpassword userpass"),
+    field(
+        "password",
+        Type::Password,
+        "passwordhash passwd pass pwd pw pwhash hash encryptedpassword userpass userpassword",
+    ),
     field("public_keys", Type::Keys, "publickey pubkey sshkeys sshkey authorizedkeys keys"),
     field("home_dir", Type::Home, "homedirectory home dir directory folder"),
-    field("status", Type::Enabled, "enabled isenabled active isactive loginallowed"),
+    field("status", Type::Enabled, "enabled isenabled active isactive loginallowed loginenabled enableflag"),
     field("disabled", Type::Disabled, "isdisabled locked islocked blocked suspended"),
     field("expiration_date", Type::Date, "expiresat expires expiry expirydate expiration validuntil"),
+    field("shell", Type::Shell, "loginshell"),
+    field("password_expires", Type::Date, ""),
     field("uid", Type::Count, ""),
     field("gid", Type::Count, ""),
-    field("max_sessions", Type::Count, "maxconnections"),
+    field("max_sessions", Type::Count, "maxconnections maxloginnumber"),
     field("quota_size", Type::Size, "quotabytes quotakb quotamb quotagb quota"),
     field("quota_files", Type::Count, "maxfiles"),
     field("upload_bandwidth", Type::Rate, "ulbandwidth"),
     field("download_bandwidth", Type::Rate, "dlbandwidth"),
     field("permissions", Type::Permissions, ""),
+    field("writable", Type::Writable, "writepermission canwrite"),
+    field("read_only", Type::ReadOnly, "isreadonly"),
     field("filesystem", Type::Filesystem, ""),
     field("filters", Type::Filters, ""),
     field("allowed_ip", Type::Addresses, "allowedips ipaddress ipaccess"),
@@ -61,6 +72,10 @@ pub(crate) static FIELDS: [Field; 24] = [
 ];
 
 impl Field {
+    /// Whether these close an account depends on the old server's settings, so only the operator can say it.
+    pub fn is_never_guessed(&self) -> bool {
+        matches!(self.name, "shell" | "password_expires")
+    }
     /// The column that this field is likeliest to be in.
     pub fn guess<'a>(&self, columns: &'a [String]) -> Option<&'a String> {
         let mut names = [self.name].into_iter().chain(self.other_names.split_whitespace());

@@ -5,7 +5,8 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::fields::{self, FIELDS, Field, Type};
 use crate::mapping::{Mapping, Rule};
 use crate::row::{Bound, Mapper, Outcome, Row};
-use crate::value::keys;
+use crate::unused::UnusedColumn;
+use crate::value::{keys, number};
 
 /// How a source was read.
 #[derive(Debug, Default)]
@@ -13,6 +14,10 @@ pub struct Layout {
     /// With all that was guessed.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
+    /// What the operator must say about unused columns before a plan is made.
+    pub questions: Vec<String>,
+    /// The first row whose quota puts the unit of the whole column in doubt.
+    pub doubtful_quota: Option<u64>,
     /// What the source holds beside its users.
     pub notes: Vec<String>,
 }
@@ -30,12 +35,13 @@ impl std::fmt::Display for NoNames {
 pub(crate) struct Intake<'a> {
     pub layout: Layout,
     mapper: Mapper,
+    unused: Vec<UnusedColumn>,
     take: &'a mut dyn FnMut(Row) -> Result<()>,
 }
 
 impl<'a> Intake<'a> {
     pub fn new(mapping: Mapping, take: &'a mut dyn FnMut(Row) -> Result<()>) -> Self {
-        Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), take }
+        Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), unused: Vec::new(), take }
     }
 
     /// `known`: what is known of such a source; the operator's word goes before it.
@@ -45,10 +51,14 @@ impl<'a> Intake<'a> {
         if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
             bail!("{unknown:?} is no field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
-        check_left_behind(&mapping)?;
+        check_left_behind(&mapping, &columns)?;
         mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
         let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
-        let free: Vec<String> = columns.iter().filter(|column| !is_named(column)).cloned().collect();
+        let free: Vec<String> = columns
+            .iter()
+            .filter(|column| !is_named(column) && !is_listed(&mapping.without, column))
+            .cloned()
+            .collect();
         for field in FIELDS.iter().filter(|field| !mapping.leaves_behind(field.name)) {
             let Some(rule) = completed(field, mapping.fields.get(field.name), &free) else { continue };
             let at = rule.column.as_ref().map(|name| position(&columns, name).context(field.name)).transpose()?;
@@ -60,8 +70,10 @@ impl<'a> Intake<'a> {
         let unserved = mapping.unserved.iter().filter(|name| !mapping.leaves_behind(name));
         self.mapper.unserved =
             unserved.filter_map(|name| Some((name.clone(), position(&columns, name).ok()?))).collect();
-        let unused = columns.into_iter().enumerate().filter(|(at, name)| !self.mapper.reads(*at) && !name.is_empty());
-        self.layout.unused_columns = unused.map(|(_, name)| name).collect();
+        for (at, name) in columns.iter().enumerate().filter(|(at, name)| !self.mapper.reads(*at) && !name.is_empty()) {
+            self.layout.unused_columns.push(name.clone());
+            self.unused.extend(UnusedColumn::new(at, name).filter(|_| !is_left_on_purpose(&mapping, &columns, name)));
+        }
         self.layout.mapping = mapping;
         Ok(())
     }
@@ -69,7 +81,15 @@ impl<'a> Intake<'a> {
     /// A cell for each column; NULL is empty.
     pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
         let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
+        self.unused.iter_mut().for_each(|column| column.note(cells[column.at]));
+        if self.mapper.quota_without_unit(&cells).is_some_and(number::is_doubtful_size) {
+            self.layout.doubtful_quota.get_or_insert(number);
+        }
         (self.take)(self.mapper.row(&self.layout.mapping, number, &cells))
+    }
+
+    pub fn finish(self) -> Layout {
+        Layout { questions: self.unused.iter().filter_map(UnusedColumn::question).collect(), ..self.layout }
     }
 
     /// A row that its source has judged already. Only its name is read, where it has one.
@@ -80,12 +100,30 @@ impl<'a> Intake<'a> {
     }
 }
 
+fn is_listed(names: &[String], column: &str) -> bool {
+    names.iter().any(|name| fields::plain(name) == fields::plain(column))
+}
+
+/// Returns whether the mapping names the column, or drops or sets the field that it would fill.
+fn is_left_on_purpose(mapping: &Mapping, columns: &[String], column: &String) -> bool {
+    let is_replaced = |field: &&Field| {
+        mapping.leaves_behind(field.name) || mapping.fields.get(field.name).is_some_and(|rule| rule.column.is_none())
+    };
+    is_listed(&mapping.without, column)
+        || is_listed(&mapping.harmless, column)
+        || FIELDS.iter().filter(is_replaced).any(|field| field.guess(columns) == Some(column))
+}
+
 /// A misspelt one would bring along what was meant to stay behind.
-fn check_left_behind(mapping: &Mapping) -> Result<()> {
+fn check_left_behind(mapping: &Mapping, columns: &[String]) -> Result<()> {
     let known =
         Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));
-    match mapping.without.iter().find(|name| !known.contains(&name.as_str()) && !name.starts_with("filters.")) {
-        Some(unknown) => bail!("--without {unknown:?} is none of: {}, filters.NAME", known.join(", ")),
+    match mapping
+        .without
+        .iter()
+        .find(|name| !known.contains(&name.as_str()) && !name.starts_with("filters.") && !is_listed(columns, name))
+    {
+        Some(unknown) => bail!("--without {unknown:?} is none of: {}, filters.NAME, a column", known.join(", ")),
         None => Ok(()),
     }
 }
@@ -94,7 +132,7 @@ fn check_left_behind(mapping: &Mapping) -> Result<()> {
 fn completed(field: &Field, said: Option<&Rule>, columns: &[String]) -> Option<Rule> {
     let mut rule = said.cloned().unwrap_or_default();
     if rule.column.is_none() && rule.value.is_none() {
-        rule.column = Some(field.guess(columns)?.clone());
+        rule.column = Some(field.guess(columns).filter(|_| said.is_some() || !field.is_never_guessed())?.clone());
     }
     if field.read_as == Type::Size && rule.unit.is_none() {
         rule.unit = rule.column.as_deref().and_then(fields::unit_in).map(Into::into);

@@ -12,6 +12,7 @@ pub mod source;
 pub mod suggest;
 pub mod summary;
 pub mod survey;
+mod unused;
 mod value;
 
 pub use intake::Layout;

@@ -25,7 +25,10 @@ pub struct Mapping {
     /// Columns with settings that have no effect here. A row with one of them set is refused.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unserved: Vec<String>,
-    /// Fields, `filters.NAME` and unserved columns that are left behind.
+    /// Columns that are known to restrict nobody. The source need not have them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub harmless: Vec<String>,
+    /// Fields, `filters.NAME` and columns that are left behind.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
     /// A field that is not named here is looked for under its usual names.
@@ -54,7 +57,7 @@ pub struct Rule {
 pub enum PasswordFormat {
     /// A text that can be no hash is the password itself
     Clear,
-    /// Every text is the password itself, whatever it looks like
+    /// Every text that contains no known hash is the password itself
     AllClear,
     /// Digests without salt, in hexadecimal digits, base64 or bytes; likewise those below
     Md5,
@@ -95,6 +98,7 @@ impl Mapping {
             password_formats: [below.password_formats, self.password_formats].concat(),
             no_password_for_unknown: self.no_password_for_unknown || below.no_password_for_unknown,
             unserved: [below.unserved, self.unserved].concat(),
+            harmless: [below.harmless, self.harmless].concat(),
             without: [below.without, self.without].concat(),
             fields: below.fields.into_iter().chain(self.fields).collect(),
             homes: below.homes.into_iter().chain(self.homes).collect(),
@@ -105,6 +109,9 @@ impl Mapping {
     pub fn speaks_of(&self, field: &str) -> bool {
         let feeding = match field {
             "filters" => &["filters", "allowed_ip", "denied_ip"][..],
+            "permissions" => &["permissions", "writable", "read_only"],
+            "expiration_date" => &["expiration_date", "password_expires"],
+            "status" => &["status", "disabled", "shell"],
             _ => &[field],
         };
         let is_said = |name: &&str| self.fields.contains_key(*name) || self.leaves_behind(name);

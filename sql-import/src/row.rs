@@ -1,5 +1,7 @@
 //! Makes a user of a row, in the form that the REST interface takes, or says why not.
 
+mod access;
+
 use anyhow::{Context, Result, bail, ensure};
 use flotilla_auth::name;
 use serde::{Deserialize, Serialize};
@@ -10,8 +12,10 @@ use crate::fields::{Field, Type};
 use crate::mapping::{Mapping, Rule};
 use crate::value::{self, date, home, keys, number, password, sftpgo};
 
+pub use self::access::Access;
+
 /// A user is sent to a node in one message, with others.
-const MOST_BYTES: usize = 256 << 10;
+pub(crate) const MOST_BYTES: usize = 256 << 10;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
@@ -19,6 +23,7 @@ pub struct Row {
     pub number: u64,
     pub username: String,
     pub outcome: Outcome,
+    pub access: Access,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -37,7 +42,12 @@ pub struct User {
     /// `None`: where the cluster puts users of whom nothing is said.
     pub home: Option<String>,
     pub(crate) has_quota: bool,
+    /// Its quota is a number that is taken for bytes.
+    pub(crate) has_bare_quota: bool,
     pub(crate) writes: bool,
+    pub(crate) is_disabled: bool,
+    pub(crate) is_expired: bool,
+    pub(crate) is_limited: bool,
     /// What was left behind.
     pub notes: Vec<String>,
 }
@@ -80,7 +90,7 @@ impl Row {
     pub(crate) fn new(number: u64, name: &[u8], outcome: Outcome) -> Row {
         let typed = String::from_utf8_lossy(name);
         let username = name::username(typed.trim()).map_or_else(|_| typed.chars().take(64).collect(), String::from);
-        Row { number, username, outcome }
+        Row { number, username, outcome, access: Access::Open }
     }
 }
 
@@ -113,7 +123,13 @@ impl Mapper {
     pub fn row(&self, mapping: &Mapping, number: u64, cells: &[&[u8]]) -> Row {
         let outcome =
             self.outcome(mapping, cells).unwrap_or_else(|error| Outcome::Refused(shortened(format!("{error:#}"))));
-        Row::new(number, self.fields[0].cell(cells), outcome)
+        Row { access: self.access(mapping, cells), ..Row::new(number, self.fields[0].cell(cells), outcome) }
+    }
+
+    /// Returns the cell of the quota, unless its column has a unit.
+    pub fn quota_without_unit<'a>(&self, cells: &[&'a [u8]]) -> Option<&'a str> {
+        let bound = self.fields.iter().find(|bound| bound.field.read_as == Type::Size && bound.rule.unit.is_none())?;
+        str::from_utf8(cells[bound.at?]).ok().map(str::trim)
     }
 
     fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {
@@ -129,6 +145,7 @@ impl Mapper {
         let set = self.unserved.iter().filter(|(_, at)| value::is_set(&String::from_utf8_lossy(cells[*at])));
         let set = Vec::from_iter(set.map(|(name, _)| name.as_str())).join(",");
         ensure!(set.is_empty(), "{set}: not served in this version; `--without {set}` brings the user all the same");
+        draft.user.has_bare_quota = self.quota_without_unit(cells).and_then(number::bare).is_some();
         draft.finish().map(Outcome::User)
     }
 }
@@ -149,7 +166,7 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
-    fn take(&mut self, Bound { field, rule, .. }: &Bound, cell: &[u8]) -> Result<()> {
+    fn take(&mut self, bound @ Bound { field, rule, .. }: &Bound, cell: &[u8]) -> Result<()> {
         ensure!(cell.len() <= MOST_BYTES, "it is longer than 256 KiB");
         let text = || std::str::from_utf8(cell).map(str::trim).ok().context("it is not UTF-8");
         let unit = rule.unit.as_deref();
@@ -160,13 +177,14 @@ impl Draft<'_> {
             Type::Password => self.password(cell)?,
             Type::Keys => self.keys = keys::of_cell(text()?)?,
             Type::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
-            Type::Enabled => self.disable_if(!value::is_enabled(text()?, &rule.yes)?),
-            Type::Disabled => self.disable_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
-            Type::Date => self.set(field, date::read(text()?, unit, self.mapping.date_order)?),
+            Type::Enabled | Type::Disabled | Type::Shell => self.disable_if(bound.disables(text()?)?),
+            Type::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
             Type::Count => self.set(field, number::count(text()?)?),
             Type::Size => self.set(field, number::size(text()?, unit)?),
             Type::Rate => self.set(field, number::rate(text()?, unit)?),
             Type::Permissions => self.set(field, sftpgo::permissions(text()?)?),
+            Type::Writable => self.read_only_if(!value::is_yes(text()?, &rule.yes)?),
+            Type::ReadOnly => self.read_only_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
             Type::Filesystem => sftpgo::local_only(text()?)?,
             Type::Filters => self.set(field, sftpgo::filters(text()?, self.mapping)?),
             Type::Addresses => self.addresses(field, value::words(text()?)?),
@@ -184,7 +202,22 @@ impl Draft<'_> {
 
     fn disable_if(&mut self, is_disabled: bool) {
         if is_disabled {
+            self.user.is_disabled = true;
             self.record["status"] = 0.into();
+        }
+    }
+
+    /// The earliest date holds.
+    fn expire_by(&mut self, ms: u64) {
+        if ms != 0 && self.record["expiration_date"].as_u64().is_none_or(|other| ms < other) {
+            self.user.is_expired = date::has_passed(ms);
+            self.record["expiration_date"] = ms.into();
+        }
+    }
+
+    fn read_only_if(&mut self, is_read_only: bool) {
+        if is_read_only {
+            sftpgo::make_read_only(&mut self.record["permissions"]);
         }
     }
 
@@ -224,6 +257,10 @@ impl Draft<'_> {
         let json = record.to_string();
         ensure!(json.len() <= MOST_BYTES, "the user is longer than 256 KiB");
         let has_quota = record.get("quota_size").or(record.get("quota_files")).is_some();
+        user.is_limited = has_quota
+            || ["max_sessions", "upload_bandwidth", "download_bandwidth"]
+                .iter()
+                .any(|field| record.get(field).is_some());
         Ok(User { json, has_quota, writes: sftpgo::allow_changes(&record["permissions"]), ..user })
     }
 }

@@ -54,6 +54,6 @@ impl Source {
                 read.with_context(|| path.display().to_string())?;
             }
         }
-        Ok(intake.layout)
+        Ok(intake.finish())
     }
 }

@@ -50,6 +50,7 @@ async fn tried(source: &Source, said: Mapping) -> Result<String> {
         seen.rows_read
     ));
     text.extend(reasons.values().map(|(rows, why)| comment(&format!("{rows} refused so far: {why}"))));
+    text.extend(layout.questions.iter().map(|question| comment(question)));
     text += &toml::to_string(&layout.mapping)?;
     text.extend(
         seen.homes.iter().map(|(parent, homes)| {

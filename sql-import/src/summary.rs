@@ -7,13 +7,35 @@ use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{self, Kind, Text};
 use serde::{Deserialize, Serialize};
 
+use crate::fields::plain;
+use crate::mapping::Mapping;
 use crate::plan::Verdict;
-use crate::row::Password;
+use crate::row::{Password, User};
 
 /// With more parents than these, homes are counted by folders further up.
 const MOST_PARENTS: usize = 50;
 /// One hash of argon2id as it is made here.
 const UPGRADE_SECONDS: f64 = 0.02;
+/// What holds for a field that no column gives.
+const DEFAULTS: [(&str, &str); 10] = [
+    ("status", "everybody is enabled"),
+    ("expiration_date", "nobody expires"),
+    ("permissions", "everybody may read, write and delete"),
+    ("home_dir", "each home is a folder of the user's name in the first storage"),
+    ("quota_size", "no limit on bytes"),
+    ("quota_files", "no limit on files"),
+    ("max_sessions", "no limit on sessions"),
+    ("upload_bandwidth", "no limit on upload speed"),
+    ("download_bandwidth", "no limit on download speed"),
+    ("filters", "logins from any address"),
+];
+/// What holds for a column without a unit.
+const UNITS: [(&str, &str); 4] = [
+    ("quota_size", "bare numbers in quota_size are bytes"),
+    ("upload_bandwidth", "bare numbers in upload_bandwidth are KiB a second"),
+    ("download_bandwidth", "bare numbers in download_bandwidth are KiB a second"),
+    ("expiration_date", "times without a zone are UTC"),
+];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Summary {
@@ -27,9 +49,36 @@ pub struct Summary {
     pub fields: BTreeMap<String, String>,
     pub unused_columns: Vec<String>,
     pub notes: Vec<String>,
+    /// The defaults that stand in for what the source does not say.
+    #[serde(default)]
+    pub assumed: Vec<String>,
+    #[serde(default)]
+    pub users: Users,
     /// Components of a path that tell parents apart; `None`: all.
     #[serde(skip)]
     depth: Option<usize>,
+}
+
+/// Counts of the rows that could be read. Each is enabled, disabled or expired.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Users {
+    pub enabled: u64,
+    pub disabled: u64,
+    pub expired: u64,
+    pub limited: u64,
+    pub read_only: u64,
+}
+
+impl Users {
+    pub fn note(&mut self, user: &User) {
+        match (user.is_disabled, user.is_expired) {
+            (true, _) => self.disabled += 1,
+            (_, true) => self.expired += 1,
+            _ => self.enabled += 1,
+        }
+        self.limited += u64::from(user.is_limited);
+        self.read_only += u64::from(!user.writes);
+    }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -48,6 +97,7 @@ pub struct Homes {
 
 impl Summary {
     pub fn of(layout: crate::Layout, rows_read: u64) -> Summary {
+        let assumed = assumed(&layout);
         let fields = layout.mapping.fields.into_iter().map(|(field, rule)| {
             let unit = rule.unit.map(|unit| format!(" in {unit}")).unwrap_or_default();
             (field, rule.column.unwrap_or_else(|| format!("{:?}", rule.value.unwrap_or_default())) + &unit)
@@ -59,6 +109,7 @@ impl Summary {
             fields: fields.collect(),
             unused_columns: layout.unused_columns,
             notes: layout.notes,
+            assumed,
             ..Summary::default()
         }
     }
@@ -95,4 +146,16 @@ impl Summary {
         let parent: std::path::PathBuf = parent.components().take(self.depth.unwrap_or(usize::MAX)).collect();
         self.homes.entry(parent.to_string_lossy().into_owned()).or_default().users += users;
     }
+}
+
+fn assumed(layout: &crate::Layout) -> Vec<String> {
+    let taken = Mapping { without: Vec::new(), ..layout.mapping.clone() };
+    let defaults = DEFAULTS.iter().filter(|(field, _)| !taken.speaks_of(field));
+    let units = UNITS.iter().filter(|(field, _)| taken.fields.get(*field).is_some_and(|rule| rule.unit.is_none()));
+    let shells = layout
+        .unused_columns
+        .iter()
+        .any(|column| plain(column).ends_with("shell"))
+        .then_some("no shell closes an account");
+    defaults.chain(units).map(|(_, text)| *text).chain(shells).map(Into::into).collect()
 }

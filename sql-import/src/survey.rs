@@ -12,8 +12,10 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use flotilla_auth::name;
 
+use crate::Layout;
 use crate::plan::write_line;
 use crate::row::{Outcome, Password, Row, User};
+use crate::value::number::SAY_UNIT;
 
 /// More than a node's memory holds.
 const MOST_ROWS: u64 = 20_000_000;
@@ -32,6 +34,9 @@ pub struct Seen {
     digests: RandomState,
     /// Sorted at the end.
     names: Vec<Named>,
+    /// Digests of homes, with their rows. Sorted at the end.
+    homes: Vec<(u64, u32)>,
+    doubtful_quota: Option<u64>,
     /// By each folder above a home.
     below: HashMap<u64, Below>,
 }
@@ -76,9 +81,11 @@ impl Survey {
     }
 
     /// The rows again, in their order.
-    pub fn finish(self) -> Result<(Seen, impl Iterator<Item = Result<Row>>)> {
+    pub fn finish(self, layout: &Layout) -> Result<(Seen, impl Iterator<Item = Result<Row>> + use<>)> {
         let Survey { spool, mut clear_passwords, mut seen, .. } = self;
         seen.names.sort_unstable();
+        seen.homes.sort_unstable();
+        seen.doubtful_quota = layout.doubtful_quota;
         let mut spool = spool.into_inner()?;
         spool.rewind()?;
         let rows = BufReader::new(spool).lines().map(move |line| {
@@ -93,13 +100,14 @@ impl Survey {
 }
 
 impl Seen {
-    fn note(&mut self, Row { number, username, outcome }: &Row) {
+    fn note(&mut self, Row { number, username, outcome, .. }: &Row) {
         self.rows += 1;
         let row = *number as u32;
         if !matches!(outcome, Outcome::Skipped(_)) {
             self.names.push(self.named(username, row));
         }
         let Outcome::User(User { home: Some(home), has_quota, .. }) = outcome else { return };
+        self.homes.push((self.digests.hash_one(Path::new(home)), row));
         for above in Path::new(home).ancestors().skip(1) {
             let below = self.below.entry(self.digests.hash_one(above)).or_insert(Below { row, has_quota: false });
             if *has_quota && !below.has_quota {
@@ -122,6 +130,13 @@ impl Seen {
             .take_while(move |other| other.folded == folded)
     }
 
+    /// Returns another row with the same home.
+    fn sharing(&self, home: &str, row: u64) -> Option<u32> {
+        let own = self.digests.hash_one(Path::new(home));
+        let from = &self.homes[self.homes.partition_point(|(other, _)| *other < own)..];
+        from.iter().take_while(|(other, _)| *other == own).map(|(_, row)| *row).find(|other| u64::from(*other) != row)
+    }
+
     /// Whether the source has a user of this name, also in a row that is refused.
     pub fn has(&self, username: &str) -> bool {
         let own = self.named(username, 0);
@@ -129,14 +144,24 @@ impl Seen {
     }
 
     /// Refuses all rows of one name, and the outer one of two homes that cannot both be: a supervisor's home would else refuse all below it.
-    pub fn judged(&self, row: Row) -> Row {
-        let Outcome::User(user) = &row.outcome else { return row };
+    pub fn judged(&self, mut row: Row) -> Row {
+        let Outcome::User(user) = &mut row.outcome else { return row };
+        if let Some(home) = &user.home
+            && let Some(other) = self.sharing(home, row.number)
+        {
+            user.notes.push(format!("shares the home {home} with row {other}"));
+        }
         let own = self.named(&row.username, row.number as u32);
         let twin = self.alike(own.folded).find(|other| other.row != own.row);
         let below = user.home.as_ref().and_then(|home| self.below.get(&self.digests.hash_one(Path::new(home))));
         let why = match (twin, below) {
             (Some(twin), _) if twin.exact == own.exact => format!("username: row {} has the same", twin.row),
             (Some(twin), _) => format!("username: that of row {} differs only by case", twin.row),
+            _ if user.has_bare_quota
+                && let Some(other) = self.doubtful_quota =>
+            {
+                format!("quota_size: row {other} shows that the column {SAY_UNIT}")
+            }
             (_, Some(below)) if user.has_quota => {
                 format!("home_dir: it has a quota and contains the home of row {}", below.row)
             }

@@ -34,6 +34,14 @@ pub(crate) fn is_enabled(text: &str, yes: &[String]) -> Result<bool> {
     }
 }
 
+/// `valid`: the mapping's own list of shells.
+pub(crate) fn is_login_shell(text: &str, valid: &[String]) -> bool {
+    if !valid.is_empty() {
+        return is_among(text, valid);
+    }
+    !["/nologin", "/false", "/true", "/dev/null", "/nonexistent"].iter().any(|end| text.ends_with(end))
+}
+
 /// Whether a flag, a number, a date or a list says anything.
 pub(crate) fn is_set(text: &str) -> bool {
     let is_zero = text.chars().all(|c| "0-:. []{}".contains(c));

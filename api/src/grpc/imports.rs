@@ -97,9 +97,10 @@ impl Imports for Admin {
     ) -> Result<Response<v1::FindFoldersResponse>, Status> {
         let index = self.service.import_state(&caller(&request)?)?.applied_index();
         let found = self.service.find_folders(bounded("paths", request.into_inner().paths)?).await;
-        let folders = found.into_iter().map(|(storage, exists)| v1::find_folders_response::Folder {
+        let folders = found.into_iter().map(|(storage, found)| v1::find_folders_response::Folder {
             storage: storage.map(String::from).unwrap_or_default(),
-            exists,
+            exists: found.exists,
+            problem: found.problem.unwrap_or_default(),
         });
         Ok(answer(index, v1::FindFoldersResponse { folders: folders.collect() }))
     }

@@ -1,5 +1,6 @@
 //! Imports. Sources are read elsewhere, by the command line: a node judges rows for a plan, and proposes the steps of a run.
 
+mod folders;
 mod plan;
 mod run;
 

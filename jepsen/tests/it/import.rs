@@ -7,6 +7,7 @@ mod in_step;
 mod kills;
 mod logins;
 mod presets;
+mod restrictions;
 mod servers;
 
 use std::process::Stdio;

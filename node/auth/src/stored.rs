@@ -117,10 +117,21 @@ pub fn read(text: &str) -> Text {
     match known(text) {
         Some(kind) => Text::Known(kind),
         None if is_lock(text) => Text::Lock,
-        None if is_like_a_hash(text) => Text::LikeAHash,
+        None if is_like_a_hash(text) || contains_hash(text) => Text::LikeAHash,
         None if is_either(text) => Text::Either,
         None => Text::Clear,
     }
+}
+
+/// Returns whether a hash of a known kind stands anywhere in a text that is short enough for a password.
+pub fn contains_hash(text: &str) -> bool {
+    let text = &text[..text.floor_char_boundary(crate::password::MAX_PASSWORD_BYTES)];
+    let is_of_hash = |c: char| c.is_ascii() && (is_digest(c as u8) || ",${}".contains(c));
+    let is_mysql = |rest: &str| rest.get(..40).is_some_and(is_hex);
+    text.split('*').skip(1).any(is_mysql)
+        || text.split(|c| !is_of_hash(c)).map(|run| run.trim_end_matches([',', '$', '}'])).any(|run| {
+            run.contains(['$', '{']) && (0..run.len().saturating_sub(LEAST_STUMP)).any(|at| known(&run[at..]).is_some())
+        })
 }
 
 /// A known hash in the form in which it is stored: without what LDAP and Django put before it, with its scheme in capitals.
@@ -222,4 +233,5 @@ fn is_lock(text: &str) -> bool {
     let rest = text.trim_start_matches('!');
     matches!(text, "!" | "!!" | "*" | "x" | "!*" | "*LK*" | "*NP*" | "*LOCKED*")
         || (rest.len() < text.len() && before_a_hash(rest))
+        || (text.starts_with(['*', '!']) && contains_hash(&text[1..]))
 }

@@ -1,11 +1,13 @@
 //! `flotilla import …`: plan from a source, apply the plan, undo it.
 
 mod apply;
+mod closed;
 mod link;
 mod missing;
 mod options;
 mod plan;
 mod report;
+mod trials;
 mod undo;
 
 use std::path::{Path, PathBuf};

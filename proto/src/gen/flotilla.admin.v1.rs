@@ -5005,6 +5005,9 @@ pub mod find_folders_response {
         /// Absent: it lies in no storage, or the storage did not answer in time.
         #[prost(bool, optional, tag = "2")]
         pub exists: ::core::option::Option<bool>,
+        /// Why the node could not use it as a home, or make it. Empty: no problem is known.
+        #[prost(string, tag = "3")]
+        pub problem: ::prost::alloc::string::String,
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

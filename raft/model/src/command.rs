@@ -119,6 +119,8 @@ pub const FEATURE_LEVEL: u32 = 8;
 pub const REPLACEMENTS: u32 = 8;
 /// From this level on nodes ask for scans that find the changes of other programs.
 pub const RECOUNTS: u32 = 8;
+/// From this level on an import that disables a user keeps the edits that were made by hand.
+pub const KEEPS_EDITS: u32 = 8;
 /// From this level on a user's files may be moved.
 pub const MOVES: u32 = 7;
 /// From this level on a user that an import took over can be put back after any number of runs.

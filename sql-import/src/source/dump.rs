@@ -1,7 +1,10 @@
 //! SFTPGo's JSON dump, a user at a time: a million are never in memory.
 
+use std::cell::Cell;
 use std::fmt;
+use std::io::{self, BufReader, Read};
 use std::path::Path;
+use std::rc::Rc;
 
 use anyhow::{Result, ensure};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -12,7 +15,9 @@ use crate::fields::FIELDS;
 use crate::intake::Intake;
 
 /// Fields of a mapping that are none of SFTPGo's.
-const OURS: [&str; 4] = ["deleted", "disabled", "allowed_ip", "denied_ip"];
+const OURS: [&str; 8] =
+    ["deleted", "disabled", "shell", "password_expires", "writable", "read_only", "allowed_ip", "denied_ip"];
+const MAX_USER_BYTES: usize = 16 << 20;
 const OTHER_RECORDS: [&str; 4] = ["admins", "roles", "groups", "folders"];
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
@@ -22,14 +27,32 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let fields = FIELDS.iter().map(|field| field.name).filter(|name| !OURS.contains(name)).chain(["deleted_at"]);
     let columns: Vec<String> = fields.map(Into::into).chain(known.unserved.clone()).collect();
     intake.begin(&columns, known)?;
-    let mut json = serde_json::Deserializer::from_reader(file::open(path, &intake.layout.mapping)?);
-    let mut dump = Dump { intake, columns, has_users: false };
+    let room = Rc::new(Cell::new(usize::MAX));
+    let file = Bounded { inner: file::open(path, &intake.layout.mapping)?, room: room.clone() };
+    let mut json = serde_json::Deserializer::from_reader(BufReader::new(file));
+    let mut dump = Dump { intake, columns, has_users: false, room };
     dump.deserialize(&mut json)?;
     ensure!(dump.has_users, "it has no list \"users\": is it a dump of SFTPGo?");
     Ok(json.end()?)
 }
 
+/// Fails when one user has used up its room, before it is in memory as a whole.
+struct Bounded<R> {
+    inner: R,
+    room: Rc<Cell<usize>>,
+}
+
+impl<R: Read> Read for Bounded<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.inner.read(buffer)?;
+        self.room
+            .set(self.room.get().checked_sub(count).ok_or_else(|| io::Error::other("a user is longer than 16 MiB"))?);
+        Ok(count)
+    }
+}
+
 struct Dump<'a, 'b> {
+    room: Rc<Cell<usize>>,
     intake: &'a mut Intake<'b>,
     columns: Vec<String>,
     has_users: bool,
@@ -69,8 +92,10 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut users: A) -> Result<(), A::Error> {
         self.has_users = true;
         let mut number = 0;
+        self.room.set(MAX_USER_BYTES);
         while let Some(mut user) = users.next_element::<Map<String, Value>>()? {
             number += 1;
+            self.room.set(MAX_USER_BYTES);
             // The first versions had no status.
             user.entry("status").or_insert(1.into());
             let cells = self.columns.iter().map(|column| match user.remove(column) {
@@ -80,6 +105,7 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
             });
             self.intake.row(number, &Vec::from_iter(cells)).map_err(A::Error::custom)?;
         }
+        self.room.set(usize::MAX);
         Ok(())
     }
 }

@@ -11,18 +11,22 @@ use crate::intake::Intake;
 use crate::mapping::Mapping;
 use crate::row::Outcome;
 
-/// The seventh is the shell in the file, and comes from `shadow` here.
-const OF_SYSTEM: &str = "username password uid gid gecos home expires";
+const OF_SYSTEM: &str = "username password uid gid gecos home shell";
+const OF_SHADOW: [&str; 2] = ["expires", "password_expires"];
 const OF_PURE_FTPD: &str = "username password uid gid gecos home upload_bandwidth download_bandwidth upload_ratio download_ratio \
     max_sessions quota_files quota_bytes allowed_local_ip denied_local_ip allowed_ip denied_ip hours";
 const KNOWN: &str = r#"
-    unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
+    harmless = ["upload_ratio", "download_ratio"]
+unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
     fields = { expiration_date.unit = "days", upload_bandwidth.unit = "B", download_bandwidth.unit = "B" }
 "#;
 const NOBODY: u32 = 65_534;
 
-/// Hash and day of expiry, by name.
-type Shadow = HashMap<String, (String, String)>;
+/// `chage` takes a password's maximum age from this many days on for none.
+const NO_MAX_AGE: i64 = 10_000;
+
+/// The hash and the cells of `OF_SHADOW`, by name.
+type Shadow = HashMap<String, [String; 3]>;
 
 pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mut Intake<'_>) -> Result<()> {
     let mapping = &intake.layout.mapping;
@@ -34,7 +38,7 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
     let mut entries = file::entries(path, mapping)?.peekable();
     let is_pure_ftpd = matches!(entries.peek(), Some(Ok((_, line))) if line.split(':').count() == 18);
     let columns: Vec<&str> = if is_pure_ftpd { OF_PURE_FTPD } else { OF_SYSTEM }.split(' ').collect();
-    intake.begin(&columns, Mapping::built_in(KNOWN))?;
+    intake.begin(&[&columns[..], if is_pure_ftpd { &[] } else { &OF_SHADOW }].concat(), Mapping::built_in(KNOWN))?;
     for entry in entries {
         let (number, line) = entry?;
         let mut cells: Vec<&str> = line.split(':').collect();
@@ -44,9 +48,12 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
             continue;
         }
         if !is_pure_ftpd {
-            (cells[1], cells[6]) = shadow.get(cells[0]).map_or((cells[1], ""), |(hash, expires)| (hash, expires));
+            let [hash, dates @ ..] =
+                shadow.get(cells[0]).map_or([cells[1], "", ""], |line| line.each_ref().map(String::as_str));
+            cells[1] = hash;
+            cells.extend(dates);
         }
-        if is_no_hash(cells[1]) {
+        if is_no_hash(cells[1]) && stored::read(cells[1]) != Text::Lock {
             cells[1] = "";
         }
         cells[4] = cells[4].trim_end_matches(',');
@@ -80,11 +87,21 @@ fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) ->
 
 fn read_shadow(path: &Path, mapping: &Mapping) -> Result<Shadow> {
     let account = |(number, line): (u64, String)| {
-        let [name, hash, _, _, _, _, _, expires, _] = Vec::from_iter(line.split(':'))[..] else {
+        let [name, hash, changed, _, max_age, _, _, expires, _] = Vec::from_iter(line.split(':'))[..] else {
             bail!("line {number} has not 9 fields")
         };
         // `chage -E 0` locks an account.
-        Ok((name.to_owned(), (hash.to_owned(), if expires == "0" { "1" } else { expires }.to_owned())))
+        let expires = if expires == "0" { "1" } else { expires };
+        Ok((name.to_owned(), [hash.into(), expires.into(), last_day(changed, max_age).unwrap_or_default()]))
     };
     file::entries(path, mapping)?.map(|entry| account(entry?)).collect()
+}
+
+/// Returns the last day on which a password works without a change. Day 0 demands a change at once.
+fn last_day(changed: &str, max_age: &str) -> Option<String> {
+    let day = match changed.parse::<u32>().ok()? {
+        0 => 0,
+        changed => i64::from(changed) + max_age.parse::<i64>().ok().filter(|days| (0..NO_MAX_AGE).contains(days))?,
+    };
+    Some(chrono::DateTime::from_timestamp(day * 86_400, 0)?.date_naive().to_string())
 }

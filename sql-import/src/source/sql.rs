@@ -25,6 +25,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<
     mapping.query = Some(query.clone());
     intake.layout.notes.extend(preset.and_then(Preset::note).map(Into::into));
     intake.begin(&columns, preset.map(Preset::mapping).unwrap_or_default())?;
+    let query = database.bounded(&query).await?;
     database.begin_snapshot().await?;
     let (mut rows, mut number) = (database.rows(&query), 0);
     let broke = |number| {

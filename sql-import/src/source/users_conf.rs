@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anyhow::Result;
-use flotilla_auth::stored::{self, Text};
 
 use super::file;
 use crate::intake::Intake;
@@ -26,9 +25,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             continue;
         }
         cells.resize(COLUMNS.len(), "");
-        // Each line says what its password is. A hash whose mark was forgotten is still no password.
-        let is_hash = is_marked || matches!(stored::read(cells[1]), Text::Known(_));
-        intake.layout.mapping.password_formats = if is_hash { Vec::new() } else { vec![PasswordFormat::AllClear] };
+        // Each line says what its password is.
+        intake.layout.mapping.password_formats = if is_marked { Vec::new() } else { vec![PasswordFormat::AllClear] };
         intake.row(number, &cells)?;
     }
     intake.layout.mapping.password_formats.clear();

@@ -41,6 +41,23 @@ pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> 
     Ok(u64::try_from(ms).unwrap_or(1))
 }
 
+pub(crate) fn now() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}
+
+pub(crate) fn has_passed(ms: u64) -> bool {
+    (1..=now()).contains(&ms)
+}
+
+/// Returns whether a text is a date after tomorrow. A time stamp in any zone is earlier.
+pub(crate) fn is_in_future(text: &str) -> bool {
+    let is_ahead = |order| read(text, None, Some(order)).ok().map(|ms| ms > now() + 2 * DAY_MS as u64);
+    // Every form has a year of four digits. This test spares most texts the parsers.
+    text.contains("20")
+        && text.parse::<f64>().is_err()
+        && [DateOrder::Dmy, DateOrder::Mdy].into_iter().filter_map(is_ahead).min() == Some(true)
+}
+
 fn counted(number: f64, unit: Option<&str>) -> Result<i64> {
     let days = |days: f64| (days * DAY_MS as f64).round() as i64;
     Ok(match unit {

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 /// A smaller quota without a unit is likelier to be in megabytes than in bytes.
 const LEAST_BYTES: f64 = 100_000.0;
+pub(crate) const SAY_UNIT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
 /// `M`, `MB` and `MiB` are all 1024 × 1024: that is what servers mean by them, and nobody gets less room than before.
 fn bytes_of_unit(unit: &str) -> Option<u64> {
@@ -27,9 +28,17 @@ pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
         bytes_of_unit(unit).with_context(|| format!("{unit:?} is no unit: B, KiB, MiB, GiB, TiB"))
     })?;
     let number = limit(digits, factor == 1)?;
-    let is_doubtful = unit.is_none() && number > 0.0 && number < LEAST_BYTES;
-    ensure!(!is_doubtful, "{text:?} may be bytes or megabytes: say --unit quota_size=MiB, or =B");
+    ensure!(unit.is_some() || !is_doubtful_size(text), "{text:?} {SAY_UNIT}");
     whole(number * factor as f64)
+}
+
+/// Returns a limit that has no unit of its own.
+pub(crate) fn bare(text: &str) -> Option<f64> {
+    limit(text, true).ok().filter(|number| *number > 0.0)
+}
+
+pub(crate) fn is_doubtful_size(text: &str) -> bool {
+    bare(text).is_some_and(|number| number < LEAST_BYTES)
 }
 
 /// In KiB a second, which is also what a bare number is.

@@ -30,8 +30,9 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
     let password = match stored::read(text) {
         _ if bare.is_empty() => return Ok(None),
         Text::Lock => return Ok(None),
-        _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
         Text::Known(_) => hash(bare)?,
+        _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
+        _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
         _ if stored::begins_as(bare).is_some() => hash(bare)?,
         Text::LikeAHash => bail!("a hash of a kind that is not known{}", named(bare)),
         _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats)) => digest?,
@@ -40,6 +41,11 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
         Text::Clear => bail!("no hash; if it is the password itself, say --password-format clear"),
     };
     Ok(Some(password))
+}
+
+/// Returns whether somebody has put text around a hash, so that its password no longer fits.
+pub(crate) fn is_locked(text: &str) -> bool {
+    !matches!(stored::read(text), Text::Known(_)) && stored::contains_hash(text)
 }
 
 fn hash(text: &str) -> Result<Password> {

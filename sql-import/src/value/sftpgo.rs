@@ -15,6 +15,13 @@ pub(crate) fn permissions(text: &str) -> Result<Value> {
     Ok(json!({"/": super::words(&text.to_lowercase())?}))
 }
 
+pub(crate) fn make_read_only(permissions: &mut Value) {
+    for names in permissions.as_object_mut().into_iter().flat_map(Map::values_mut).filter_map(Value::as_array_mut) {
+        let is_held = |wanted: &&str| names.iter().any(|name| name == wanted || name == "*");
+        *names = ["list", "download"].into_iter().filter(is_held).map(Value::from).collect();
+    }
+}
+
 pub(crate) fn allow_changes(permissions: &Value) -> bool {
     let names = permissions.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_array).flatten();
     rights::allow_changes(

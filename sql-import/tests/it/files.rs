@@ -155,3 +155,24 @@ fn folders_of_keys_give_users_and_add_keys_to_any_source_but_no_key_loses_its_re
     let keys = format!("keys = '{}/%username%/.ssh/keys'", folder.path().display());
     assert_eq!(rows("login\ncid\neve", Format::Csv, &keys), Ok(vec![user("cid"), json!({"username": "eve"})]));
 }
+
+#[test]
+fn a_text_that_contains_a_hash_is_never_clear() {
+    for form in ["H", "*H", "*LK*H", "!!H", "#H", "ünlock H", "old_H", "H (closed)", "'H'", "{crypt}!H", "H!"] {
+        for hash in [HASH, "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19"] {
+            let table = format!("login,password\nann,{}", form.replace('H', hash));
+            let read = rows(table, Format::Csv, "password_formats = ['all-clear']").unwrap();
+            assert!(read[0].get("clear").is_none(), "{form}");
+            assert_eq!(read[0].get("password").is_some(), form == "H", "{form}");
+        }
+    }
+}
+
+#[test]
+fn the_many_small_passes_of_pure_pw_are_within_the_bound() {
+    let hash = "$argon2id$v=19$m=8192,t=127,p=1$V7bKfOVYbysbeFk4CkQMMQ$/KgZ+A504LTYzOa02sXYNdNuhOGoKU1XmgR+c+OO9j0";
+    let read =
+        rows(format!("pp5:{hash}:1:1::/home/pp5/./::::::::::::"), Format::Passwd { shadow: None, min_uid: 0 }, "");
+    assert_eq!(read.unwrap()[0]["password"], hash);
+    assert!(flotilla_auth::verify_password(hash, b"pw-pp5").unwrap());
+}

@@ -1,22 +1,13 @@
 //! What a plan asks of a node. Nothing here changes anything.
 
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-
 use flotilla_auth::name;
 use flotilla_model::command::ImportedUser;
-use flotilla_model::{
-    Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, StorageName, Username, WallTime,
-};
+use flotilla_model::{Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, Username, WallTime};
 
 use super::{PlanBase, cluster_id, plan_anew};
 use crate::error::{ApiError, Code};
 use crate::service::vault::Marker;
 use crate::service::{Service, wall_ms};
-
-/// How long a storage may take to say which folders it has.
-const LOOK: Duration = Duration::from_secs(5);
 
 pub(crate) enum Verdict {
     Create,
@@ -44,23 +35,6 @@ impl Service {
 
     pub(crate) fn marker(&self, base: &PlanBase) -> Result<Marker, ApiError> {
         self.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(plan_anew)
-    }
-
-    /// For each path its storage, and whether a folder is there. Nothing outside the storages is looked at.
-    pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, Option<bool>)> {
-        let storages: Vec<_> = paths.iter().map(|path| self.root_of(path).ok().map(|root| root.storage)).collect();
-        let inside: Vec<_> =
-            paths.into_iter().zip(&storages).map(|(path, storage)| storage.as_ref().and(Some(path))).collect();
-        let look = async {
-            let turn = Arc::clone(&self.looking).acquire_owned().await.ok()?;
-            let look = move || {
-                let _turn = turn;
-                Vec::from_iter(inside.into_iter().map(|path| Some(Path::new(&path?).is_dir())))
-            };
-            tokio::task::spawn_blocking(look).await.ok()
-        };
-        let found = tokio::time::timeout(LOOK, look).await.ok().flatten().unwrap_or_default();
-        storages.into_iter().zip(found.into_iter().chain(std::iter::repeat(None))).collect()
     }
 }
 

@@ -66,7 +66,10 @@ impl Operator {
             INSERT INTO quotalimits VALUES ('u-md5crypt', 'user', false, 1e10, 0, 0, 7, 0, 0), ('metered', 'user', true, 1e6, 0, 0, 0, 0, 0);"
         );
         database.sql(&tables).await;
-        let users = self.tries("--preset proftpd", &["metered"], "md5crypt").await;
+        let shared = "INSERT INTO users VALUES ('of-group', '', 1, 1, '/srv/c', '');
+            INSERT INTO quotalimits VALUES ('staff', 'group', false, 1e9, 0, 0, 0, 0, 0);";
+        database.sql(shared).await;
+        let users = self.tries("--preset proftpd", &["metered", "of-group"], "md5crypt").await;
         let fields = ["quota_size", "quota_files", "public_keys"].map(|field| &users["u-md5crypt"][field]);
         assert_eq!(json!(fields), json!([10_000_000_000u64, 7, [format!("{KEY} a"), format!("{KEY} b")]]));
     }
@@ -97,6 +100,15 @@ async fn presets_read_their_products_tables_in_mariadb() {
         ]),
         json!([10 << 20, 4, ["127.0.0.1"], operator.0.files().join("pure/u-raw-sha1"), 0])
     );
+    load("panels").await;
+    for preset in ["froxlor", "ispconfig"] {
+        let users = operator.tries(&format!("--preset {preset}"), &[], "md5crypt").await;
+        assert_eq!(
+            json!([users["u-md5crypt"]["quota_size"], users["off"]["quota_size"], users["off"]["status"]]),
+            json!([5 << 20, 0, 0])
+        );
+    }
+
     load("vsftpd").await;
     operator.tries("--preset vsftpd-pam --table accounts_crypt0 --password-format all-clear", &[], "plain").await;
     operator.tries("--preset vsftpd-pam --table accounts_crypt1 --no-password-for-unknown", &[], "yescrypt").await;

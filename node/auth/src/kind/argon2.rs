@@ -15,8 +15,8 @@ pub(super) fn parse(text: &str) -> Parsed {
     let version = hash.version.map(Version::try_from).transpose().ok()?.unwrap_or_default();
     let (salt, expected) = (hash.salt?, hash.hash?);
     let (memory_kib, passes) = (u64::from(params.m_cost()), u64::from(params.t_cost()));
-    if memory_kib > 256 << 10 || passes > 10 || params.p_cost() > 16 {
-        return Some(Err("256 MiB, 10 passes or 16 lanes of argon2"));
+    if memory_kib > 256 << 10 || memory_kib * passes > 2_560 << 10 || params.p_cost() > 16 {
+        return Some(Err("256 MiB, 2,560 MiB in all passes or 16 lanes of argon2"));
     }
     Some(Ok(Hash::new(memory_kib * passes * NS_PER_BLOCK, memory_kib << 10, move |password| {
         let mut computed = vec![0; expected.len()];

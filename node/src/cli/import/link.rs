@@ -65,6 +65,23 @@ impl Link {
         }
     }
 
+    /// Visits the enabled users that a source has brought.
+    pub async fn each_enabled(
+        &mut self,
+        source: &str,
+        mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
+    ) -> Result<(), Failure> {
+        let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new() };
+        loop {
+            let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
+            page.users.into_iter().try_for_each(&mut visit)?;
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
     pub async fn sources(&mut self) -> Result<Vec<v1::ImportSource>, Failure> {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }

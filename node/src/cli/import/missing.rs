@@ -1,6 +1,5 @@
 //! Users that earlier runs brought and the source no longer has. An empty or a wrong table must not disable everybody.
 
-use flotilla_proto::admin::v1;
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::survey::Seen;
 
@@ -15,39 +14,24 @@ pub(super) async fn plan(
     link: &mut Link,
     source: &str,
     seen: &Seen,
+    in_doubt: u64,
     options: &Options,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
 ) -> Result<(), Failure> {
-    if options.missing == Missing::Keep {
-        return Ok(());
-    }
-    let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new() };
-    let (mut staying, mut going) = (0, 0);
-    loop {
-        let page = link.call(async |mut node| node.list_imported(request.clone()).await).await?;
-        for user in page.users {
-            if seen.has(&user.username) {
-                staying += 1;
-            } else if user.edited_by_hand {
-                add(Entry::new(
-                    None,
-                    user.username,
-                    Verdict::Conflict,
-                    "no longer at the source, but edited here".into(),
-                ))?;
-            } else {
-                going += 1;
-                add(Entry {
-                    revision: user.revision,
-                    ..Entry::new(None, user.username, Verdict::Disable, "no longer at the source".into())
-                })?;
-            }
+    let (mut all, mut going) = (0u64, in_doubt);
+    link.each_enabled(source, |user| {
+        all += 1;
+        if options.missing == Missing::Keep || seen.has(&user.username) {
+            return Ok(());
         }
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            return check(staying, going, options.disable_at_most);
-        }
-    }
+        going += 1;
+        add(Entry {
+            revision: user.revision,
+            ..Entry::new(None, user.username, Verdict::Disable, "no longer at the source".into())
+        })
+    })
+    .await?;
+    check(all.saturating_sub(going), going, options.disable_at_most)
 }
 
 fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), Failure> {
@@ -56,7 +40,8 @@ fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), Failure> 
         return Ok(());
     }
     Err(Failure::conflict(format!(
-        "{going} of the {all} users that this source brought are missing from it, so nothing is planned. Is it the right table? \
+        "{going} of the {all} users that this source brought are missing from it or have no readable status, \
+         so nothing is planned. Is it the right table? \
          Another table needs its own --source NAME; --missing keep leaves them; --disable-at-most {going} disables them"
     )))
 }

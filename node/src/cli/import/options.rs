@@ -72,7 +72,7 @@ pub struct Options {
     /// Of dates such as 01/02/2027.
     #[arg(long, help_heading = MAPPING)]
     date_order: Option<DateOrder>,
-    /// Fields and settings to leave behind, such as uid,gid or filters.file_patterns.
+    /// Fields, columns and settings to leave behind, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
 
@@ -82,6 +82,9 @@ pub struct Options {
     /// Where the plan is written. Default: SOURCE.plan.
     #[arg(long, value_name = "FILE", help_heading = RUN)]
     pub plan: Option<PathBuf>,
+    /// Plan only if the password in FILE fits the row of this user.
+    #[arg(long, value_name = "NAME=FILE", value_parser = pair, help_heading = RUN)]
+    pub try_password: Option<(String, String)>,
     /// Carry the plan out at once: for a timer.
     #[arg(long, help_heading = RUN)]
     pub apply: bool,

@@ -14,9 +14,11 @@ use flotilla_sql_import::survey::Survey;
 use futures::{StreamExt, TryStreamExt};
 use serde_json::value::RawValue;
 
+use super::closed::Closed;
 use super::link::{Link, batch};
 use super::missing;
 use super::options::Options;
+use super::trials::Trials;
 use crate::cli::failure::Failure;
 use crate::cli::progress::Bar;
 
@@ -27,6 +29,7 @@ pub(super) async fn make(
     (source, mapping): (Source, Mapping),
     options: &Options,
 ) -> Result<Plan, Failure> {
+    let (mut trials, mut closed) = (Trials::new(options)?, Closed::default());
     let prepared =
         link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
     let base = prepared.base.unwrap_or_default();
@@ -34,7 +37,13 @@ pub(super) async fn make(
     let mut survey = Survey::new(folder_of(path), prepared.default_parent)?;
     let layout =
         source.read(mapping, &mut |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"))).await?;
-    let (seen, rows) = survey.finish()?;
+    if !layout.questions.is_empty() {
+        return Err(Failure::conflict(format!(
+            "nothing is planned, because a restriction might be lost: {}",
+            layout.questions.join("; ")
+        )));
+    }
+    let (seen, rows) = survey.finish(&layout)?;
 
     let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
     let mut file =
@@ -43,18 +52,20 @@ pub(super) async fn make(
     let mut summary = Summary::of(layout, seen.rows);
     let mut rows = rows.map(|row| row.map(|row| seen.judged(row)));
     while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
+        rows.iter().for_each(|row| trials.note(row));
         let judged = judge(link, &base, rows, options).await?;
         judged.iter().try_for_each(|judged| judged.check_columns(&mapping, options))?;
         judged.iter().for_each(|judged| judged.count(&mut summary));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let mut entries = futures::stream::iter(judged).map(Judged::entry).buffered(cores);
-        while let Some(entry) = entries.try_next().await? {
-            file.add(&entry, &mut summary)?;
+        let with_access = async |judged: Judged| anyhow::Ok((judged.0.access, judged.entry().await?));
+        let mut entries = futures::stream::iter(judged).map(with_access).buffered(cores);
+        while let Some((access, entry)) = entries.try_next().await? {
+            file.add(&closed.overrule(link, name, entry, access).await?, &mut summary)?;
             bar.count("judging", summary.counts.values().sum(), seen.rows, "rows");
         }
     }
-    missing::plan(link, name, &seen, options, |entry| file.add(&entry, &mut summary)).await?;
-    find_homes(link, &mut summary).await?;
+    missing::plan(link, name, &seen, closed.in_doubt, options, |entry| file.add(&entry, &mut summary)).await?;
+    trials.finish(link, &mut summary).await?;
     Ok(file.finish(&summary)?)
 }
 
@@ -109,6 +120,7 @@ impl Judged {
 
     fn count(&self, summary: &mut Summary) {
         let Some(user) = user_of(&self.0) else { return };
+        summary.users.note(user);
         user.home.iter().for_each(|home| summary.note_home(home));
         // A first plan often refuses all homes, and shall show the kinds of hashes all the same.
         if self.has_new_password() || self.1.kind() == Kind::Refused {
@@ -118,7 +130,7 @@ impl Judged {
 
     async fn entry(self) -> anyhow::Result<Entry> {
         let has_new_password = self.has_new_password();
-        let Judged(Row { number, username, outcome }, said) = self;
+        let Judged(Row { number, username, outcome, .. }, said) = self;
         let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
         let (mut user, verdict) = match (outcome, said.kind()) {
             (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
@@ -157,13 +169,4 @@ fn with_advice(reason: String) -> String {
         }
         _ => reason,
     }
-}
-
-async fn find_homes(link: &mut Link, summary: &mut Summary) -> Result<(), Failure> {
-    let request = v1::FindFoldersRequest { paths: summary.homes.keys().cloned().collect() };
-    let found = link.call(async |mut node| node.find_folders(request.clone()).await).await?;
-    for (homes, folder) in summary.homes.values_mut().zip(found.folders) {
-        (homes.storage, homes.exists) = (Some(folder.storage).filter(|name| !name.is_empty()), folder.exists);
-    }
-    Ok(())
 }

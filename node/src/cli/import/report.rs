@@ -8,7 +8,7 @@ use anyhow::Result;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Entry, Plan, Verdict};
-use flotilla_sql_import::summary::{Homes, Summary};
+use flotilla_sql_import::summary::{Homes, Summary, Users};
 use serde_json::{Value, json};
 
 use super::link::Link;
@@ -39,7 +39,7 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     if (shown.len() as u64) < total {
         end += &format!("every row: flotilla import show {}\n", path.display());
     }
-    let parts = [columns(summary), passwords(summary), homes(summary), unless_empty(ROW, shown), end];
+    let parts = [columns(summary), users(summary), passwords(summary), homes(summary), unless_empty(ROW, shown), end];
     let text = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n");
     let mut value = serde_json::to_value(summary)?;
     value["source"] = json!(plan.head.source);
@@ -80,6 +80,14 @@ fn columns(summary: &Summary) -> String {
         "fields: {}\ncolumns not used: {}\n{notes}",
         cell("", &fields.collect()),
         cell("", &json!(summary.unused_columns))
+    )
+}
+
+fn users(summary: &Summary) -> String {
+    let Users { enabled, disabled, expired, limited, read_only } = summary.users;
+    let assumed: String = summary.assumed.iter().map(|default| format!("assumed: {default}\n")).collect();
+    format!(
+        "{assumed}users: {enabled} enabled, {disabled} disabled, {expired} expired; {limited} limited, {read_only} read-only\n"
     )
 }
 

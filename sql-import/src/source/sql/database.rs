@@ -127,10 +127,33 @@ impl Database {
         }
     }
 
-    /// Without running it. Servers prepare one statement only, so none can end the read-only transaction and go on.
+    /// Returns the query with its long cells cut by the database, just beyond what a row may have. A query that cannot
+    /// be nested stays as it is.
+    pub async fn bounded(&mut self, query: &str) -> Result<String> {
+        let types = self.describe(query).await??.into_iter().map(|(_, kind)| kind);
+        let cell = |(at, kind): (usize, String)| {
+            let name = format!("c{at}");
+            ((self.dialect.cut)(&name, &kind, crate::row::MOST_BYTES + 1).unwrap_or(name.clone()), name)
+        };
+        let (cells, names): (Vec<String>, Vec<String>) = types.enumerate().map(cell).unzip();
+        let inner = query.trim_end().trim_end_matches(';');
+        let nested = format!(
+            "WITH flotilla_rows ({}) AS ({inner}\n) SELECT {} FROM flotilla_rows",
+            names.join(", "),
+            cells.join(", ")
+        );
+        Ok(if cells != names && self.describe(&nested).await?.is_ok() { nested } else { query.into() })
+    }
+
     pub async fn columns(&mut self, query: &str) -> Result<Result<Vec<String>, Said>> {
-        fn names(statement: impl Statement) -> Vec<String> {
-            statement.columns().iter().map(|column| column.name().to_owned()).collect()
+        Ok(self.describe(query).await?.map(|columns| columns.into_iter().map(|(name, _)| name).collect()))
+    }
+
+    /// Returns each column's name and type without running the query. Servers prepare one statement only, so none can
+    /// end the read-only transaction and go on.
+    async fn describe(&mut self, query: &str) -> Result<Result<Vec<(String, String)>, Said>> {
+        fn names(statement: impl Statement) -> Vec<(String, String)> {
+            statement.columns().iter().map(|column| (column.name().into(), column.type_info().name().into())).collect()
         }
         let query = AssertSqlSafe(query).into_sql_str();
         let columns = match &mut self.driver {

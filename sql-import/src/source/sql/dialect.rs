@@ -7,6 +7,8 @@ pub(super) struct Dialect {
     pub tables: &'static str,
     /// Joins the texts of a group, a line each; `{}` is the column.
     lines_of: &'static str,
+    /// Gives the expression that cuts a cell of this type to a length. `None`: the type is short.
+    pub cut: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
     /// What the driver reads in a URL. It passes over others, and a misspelt `sslmode` would turn verification off.
     pub parameters: &'static str,
 }
@@ -17,6 +19,13 @@ pub(super) const POSTGRES: Dialect = Dialect {
     tables: "SELECT table_schema || '.' || table_name FROM information_schema.tables \
         WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1 LIMIT 50",
     lines_of: "string_agg({}, chr(10))",
+    cut: |cell, kind, length| match kind {
+        "BYTEA" => Some(format!("substr({cell}, 1, {length})")),
+        "TEXT" | "VARCHAR" | "JSON" | "JSONB" | "TEXT[]" | "VARCHAR[]" | "xml" | "citext" => {
+            Some(format!("substr({cell}::text, 1, {length})"))
+        }
+        _ => None,
+    },
     parameters: "sslmode sslrootcert sslcert sslkey ssl-mode ssl-ca ssl-cert ssl-key host hostaddr port dbname user password application_name options",
 };
 
@@ -27,6 +36,9 @@ pub(super) const MYSQL: Dialect = Dialect {
         START TRANSACTION WITH CONSISTENT SNAPSHOT",
     tables: "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() ORDER BY 1 LIMIT 50",
     lines_of: "GROUP_CONCAT({} SEPARATOR '\n')",
+    cut: |cell, kind, length| {
+        ["TEXT", "BLOB", "JSON"].iter().any(|long| kind.ends_with(long)).then(|| format!("LEFT({cell}, {length})"))
+    },
     parameters: "ssl-mode ssl-ca ssl-cert ssl-key sslmode sslca sslcert sslkey socket charset collation timezone",
 };
 
@@ -35,6 +47,8 @@ pub(super) const SQLITE: Dialect = Dialect {
     snapshot: "PRAGMA query_only = ON; BEGIN",
     tables: "SELECT name FROM sqlite_master WHERE type IN ('table', 'view') ORDER BY 1 LIMIT 50",
     lines_of: "group_concat({}, char(10))",
+    // SQLite runs in this process. `octet_length` does not load the cell, and `substr` would.
+    cut: |cell, _, length| Some(format!("iif(octet_length({cell}) > {length}, zeroblob({length}), {cell})")),
     parameters: "immutable mode",
 };
 

@@ -20,6 +20,8 @@ pub enum Preset {
     VsftpdPam,
     Django,
     Laravel,
+    Froxlor,
+    Ispconfig,
 }
 
 impl Preset {
@@ -29,18 +31,34 @@ impl Preset {
                 r#"unserved = ["groups", "virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"]
                 fields = { quota_size.unit = "B", expiration_date.unit = "ms" }"#
             }
-            Preset::Proftpd => r#"unserved = ["transfer_limits"]"#,
-            Preset::PureFtpd => r#"fields.quota_size.unit = "MiB""#,
+            Preset::Proftpd => r#"unserved = ["transfer_limits", "shared_limits"]"#,
+            Preset::PureFtpd => {
+                r#"harmless = ["ULRatio", "DLRatio"]
+                fields.quota_size.unit = "MiB""#
+            }
             Preset::Laravel => r#"fields = { username = "email", email = "email", description = "name" }"#,
-            Preset::VsftpdPam | Preset::Django => "",
+            Preset::Django => r#"harmless = ["is_staff", "is_superuser"]"#,
+            // Its shells are for SSH logins. `login_enabled` closes an account.
+            Preset::Froxlor => {
+                r#"harmless = ["shell", "customerid", "up_bytes", "down_bytes"]
+                fields.status = { column = "login_enabled", yes = ["Y"] }"#
+            }
+            // Its `uid` and `gid` are names, and the `sys_` columns are the panel's own rights.
+            Preset::Ispconfig => {
+                r#"harmless = ["sys_userid", "sys_groupid", "sys_perm_user", "sys_perm_group", "sys_perm_other"]
+                without = ["uid", "gid"]
+                fields = { status = "active", quota_size.unit = "MiB" }"#
+            }
+            Preset::VsftpdPam => "",
         })
     }
 
     pub(super) fn note(self) -> Option<&'static str> {
         match self {
-            Preset::Proftpd => {
-                Some("only quotas of the type `user` come along; those of a group, a class or all do not")
-            }
+            Preset::Proftpd => Some(
+                "proftpd.conf is not read: if SQLUserWhereClause, <Limit> or /etc/ftpusers keep users out, name a view without them",
+            ),
+            Preset::Ispconfig => Some("the users of all servers are read: a --query can choose a server_id"),
             Preset::Sftpgo => Some("admins are not imported: POST /api/v2/loaddata takes them from a dump"),
             _ => None,
         }
@@ -53,6 +71,8 @@ impl Preset {
             Preset::PureFtpd => &["users", "ftpd"],
             Preset::VsftpdPam => &["accounts", "users"],
             Preset::Django => &["auth_user"],
+            Preset::Froxlor => &["ftp_users"],
+            Preset::Ispconfig => &["ftp_user"],
         }
     }
 
@@ -64,6 +84,7 @@ impl Preset {
         let schema = table.rfind('.').map_or("", |dot| &table[..=dot]);
         let joins = match self {
             Preset::Proftpd => of_proftpd(database, &users, schema).await?,
+            Preset::Froxlor => Vec::from_iter(of_froxlor(database, schema).await?),
             Preset::Sftpgo => of_sftpgo(database, &users, table.strip_suffix("users").unwrap_or(schema)).await?,
             _ => Vec::new(),
         };
@@ -112,8 +133,24 @@ async fn of_proftpd(database: &mut Database, users: &Table, schema: &str) -> Res
             name_in(users)?
         );
         joins.push(Join { columns: "q.quota_bytes, q.quota_files, q.transfer_limits".into(), table });
+        // ProFTPD falls back on these for a user without a row. Classes and system groups are not in the database.
+        let table = format!(
+            "(SELECT COUNT(*) AS n FROM {} WHERE quota_type <> 'user' AND (bytes_in_avail > 0 OR bytes_out_avail > 0 \
+             OR bytes_xfer_avail > 0 OR files_in_avail > 0 OR files_out_avail > 0 OR files_xfer_avail > 0)) s ON q.name IS NULL",
+            limits.quoted
+        );
+        joins.push(Join { columns: "s.n AS shared_limits".into(), table });
     }
     Ok(joins)
+}
+
+/// Gives each account its customer's disk space, which is in KiB.
+async fn of_froxlor(database: &mut Database, schema: &str) -> Result<Option<Join>> {
+    Ok(database.find(&[[schema, "panel_customers"].concat()]).await?.map(|customers| Join {
+        columns: "CASE WHEN c.diskspace > 0 THEN c.diskspace END AS quota_kb, COALESCE(c.deactivated, 1) AS disabled"
+            .into(),
+        table: format!("{} c ON c.customerid = u.customerid", customers.quoted),
+    }))
 }
 
 async fn of_sftpgo(database: &mut Database, users: &Table, prefix: &str) -> Result<Vec<Join>> {

@@ -2,7 +2,7 @@
 
 use super::judge::spec_to_store;
 use crate::apply::{Scope, change_user, validate};
-use crate::command::{ImportedUser, KEEPS_TAKEN_OVER};
+use crate::command::{ImportedUser, KEEPS_EDITS, KEEPS_TAKEN_OVER};
 use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, State, Status, User, UserSpec, Username};
 
 pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {
@@ -46,8 +46,20 @@ fn taken_over(state: &State, user: &User, standing: &Standing, keeps_password: b
     (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| Standing::TakenOver(Box::new(first)))
 }
 
-pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {
+pub(super) fn disable(scope: &mut Scope<'_>, mut source: Source, username: &Username, revision: LogIndex) -> Reply {
     let spec = UserSpec { status: Status::Disabled, ..change_user::expect(scope, username, None)?.spec() };
+    let state = &scope.state;
+    let is_edited =
+        state.feature_level() >= KEEPS_EDITS && state.standing(&source.name, username) == Standing::EditedByHand;
+    if let Some(origin) = state.origin(username).filter(|origin| is_edited && origin.run != source.run).cloned() {
+        let user = change_user::expect(scope, username, Some(revision))?;
+        let done = change_user::apply(scope, &user, spec)?;
+        // The origin keeps its old revision, so no later run or undo replaces the edits.
+        scope.put(Origin { run: source.run, ..Origin::clone(&origin) });
+        source.counts.changed += 1;
+        scope.put(source);
+        return Ok(done);
+    }
     let password = scope.state.origin(username).and_then(|origin| origin.password);
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision)
 }

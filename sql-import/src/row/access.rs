@@ -1,0 +1,48 @@
+//! Tells whether the source lets a row's user in. It answers for refused rows too.
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use super::{Bound, Mapper};
+use crate::fields::Type;
+use crate::mapping::Mapping;
+use crate::value::{self, date, password};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Access {
+    #[default]
+    Open,
+    /// A cell that decides it cannot be read.
+    Unknown,
+    Closed,
+}
+
+impl Mapper {
+    pub(super) fn access(&self, mapping: &Mapping, cells: &[&[u8]]) -> Access {
+        let has_keys = mapping.keys.is_some()
+            || self.fields.iter().any(|bound| bound.field.read_as == Type::Keys && !bound.cell(cells).is_empty());
+        let of_field = |bound: &Bound| {
+            let text = String::from_utf8_lossy(bound.cell(cells));
+            let closes = match bound.field.read_as {
+                Type::Date => {
+                    date::read(text.trim(), bound.rule.unit.as_deref(), mapping.date_order).map(date::has_passed)
+                }
+                Type::Password => Ok(!has_keys && password::is_locked(&text)),
+                _ => bound.disables(text.trim()),
+            };
+            closes.map_or(Access::Unknown, |closes| if closes { Access::Closed } else { Access::Open })
+        };
+        self.fields.iter().map(of_field).max().unwrap_or_default()
+    }
+}
+
+impl Bound {
+    pub(super) fn disables(&self, text: &str) -> Result<bool> {
+        Ok(match self.field.read_as {
+            Type::Enabled => !value::is_enabled(text, &self.rule.yes)?,
+            Type::Disabled => !text.is_empty() && value::is_yes(text, &self.rule.yes)?,
+            Type::Shell => !value::is_login_shell(text, &self.rule.yes),
+            _ => false,
+        })
+    }
+}

@@ -1,0 +1,125 @@
+//! Finds unused columns that look like a status, an expiry or a limit, by their names or by their values.
+
+use crate::fields::plain;
+use crate::value::{self, date, number};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Look {
+    Shell,
+    Ageing,
+    Expiry,
+    Limit,
+    Addresses,
+    Permission,
+    Status,
+}
+
+/// Parts of names. One of up to five letters must begin a word, and one of up to three must be a whole word.
+const NAMES: [(Look, &str); 7] = [
+    (Look::Shell, "shell loginshell"),
+    (Look::Ageing, "passwordexpir"),
+    (Look::Expiry, "expir expire expiry exp valid until end ends enddate deadline ablauf gueltig gültig caduc"),
+    (Look::Limit, "limit quota diskquota max maxlogin maxsize maxconn maximum bandwidth rate loadrate speed hours"),
+    (Look::Addresses, "ip ips cidr whitelist allowlist blacklist"),
+    (Look::Permission, "perm permission rights readonly write ro rw acl can"),
+    (
+        Look::Status,
+        "status state enable disable activ active aktiv actif lock locked block suspend ban banned gesperrt sperr \
+                    delete removed revoke closed archived approved allow denied deny frozen terminated",
+    ),
+];
+/// Words of columns that record what has happened.
+const RECORDS: [&str; 9] = ["last", "first", "used", "count", "created", "updated", "modified", "accessed", "joined"];
+const STATES: [&str; 14] =
+    ["x", "j", "ja", "nein", "oui", "non", "si", "aktiv", "gesperrt", "open", "closed", "expired", "deleted", "banned"];
+/// A longer text is no flag, date or number.
+const MAX_VALUE_BYTES: usize = 40;
+
+/// What an unused column has held so far.
+#[derive(Default)]
+pub(crate) struct UnusedColumn {
+    pub at: usize,
+    name: String,
+    by_name: Option<Look>,
+    by_value: Option<Look>,
+    first: Option<String>,
+    varies: bool,
+    has_other_than_flags: bool,
+}
+
+impl UnusedColumn {
+    /// `None`: its name shows that it restricts nobody.
+    pub fn new(at: usize, name: &str) -> Option<UnusedColumn> {
+        let (words, whole) = (words(name), plain(name));
+        let has = |part: &str| match part.len() {
+            ..=3 => words.iter().any(|word| word == part),
+            4..=5 => words.iter().any(|word| word.starts_with(part)),
+            _ => whole.contains(part),
+        };
+        let by_name = NAMES.iter().find(|(_, parts)| parts.split(' ').any(has)).map(|(look, _)| *look);
+        // `max_file_count` is a limit, and `used_quota` is none.
+        let is_record = match by_name {
+            Some(_) => {
+                words.iter().any(|word| word == "used") || whole.starts_with("last") && by_name != Some(Look::Expiry)
+            }
+            None => words.iter().any(|word| word == "id" || RECORDS.contains(&word.as_str())),
+        };
+        (!is_record).then(|| UnusedColumn { at, name: name.into(), by_name, ..UnusedColumn::default() })
+    }
+
+    pub fn note(&mut self, cell: &[u8]) {
+        let cell = cell.trim_ascii();
+        let text = &*String::from_utf8_lossy(&cell[..cell.len().min(MAX_VALUE_BYTES)]).to_lowercase();
+        self.varies |= self.first.get_or_insert_with(|| text.into()) != text;
+        if text.is_empty() || self.by_value.is_some() {
+            return;
+        }
+        self.has_other_than_flags =
+            self.has_other_than_flags || !STATES.contains(&text) && value::is_enabled(text, &[]).is_err();
+        self.by_value = match self.by_name {
+            Some(Look::Status | Look::Permission) => self.by_name,
+            Some(Look::Shell) => self.by_name.filter(|_| !value::is_login_shell(text, &[])),
+            Some(_) => self.by_name.filter(|_| value::is_set(text) && !["-1", "*"].contains(&text)),
+            None if ["disabled", "inactive", "locked", "blocked", "suspended", "expired"].contains(&text) => {
+                Some(Look::Status)
+            }
+            None if date::is_in_future(text) => Some(Look::Expiry),
+            None if is_size(text) => Some(Look::Limit),
+            None => None,
+        };
+    }
+
+    /// Returns what the operator must decide, if the column looks like a restriction.
+    pub fn question(&self) -> Option<String> {
+        let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
+        let (what, fields) = match self.by_value.or(is_flag.then_some(Look::Status))? {
+            // A shell that everybody has closes nobody's account.
+            Look::Shell if !self.varies => return None,
+            Look::Shell => ("shells that may close accounts", "shell"),
+            Look::Ageing => ("password ageing", "password_expires"),
+            Look::Expiry => ("an expiry", "expiration_date"),
+            Look::Limit => ("a limit", "quota_size|quota_files|max_sessions|upload_bandwidth|download_bandwidth"),
+            Look::Addresses => ("a list of addresses", "allowed_ip|denied_ip"),
+            Look::Permission => ("a permission", "permissions|writable|read_only"),
+            Look::Status => ("a status", "status|disabled|deleted"),
+        };
+        Some(format!("column {0:?} looks like {what}: say --field {fields}={0:?}, or --without {0:?}", self.name))
+    }
+}
+
+fn is_size(text: &str) -> bool {
+    ["kb", "mb", "gb", "tb", "ib"].iter().any(|unit| text.ends_with(unit))
+        && number::size(text, None).is_ok_and(|bytes| bytes > 0)
+}
+
+/// Splits `validTo` and `VALID_TO` alike.
+fn words(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(letter);
+    }
+    spaced.split(|c: char| !c.is_alphanumeric()).map(str::to_lowercase).collect()
+}
