@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use flotilla_model::{Filters, Status, UserPatch, UserSpec, Username};
 
+use super::Service;
 use super::checks::{self, PasswordKind};
 use super::filesystem::Described;
-use super::{Service, unserved};
 use crate::error::ApiError;
 
 /// Creation and full replacement. Lengths and counts are apply's to judge.
@@ -58,7 +58,7 @@ impl Service {
             permissions: checks::permissions(input.permissions)?,
             upload_bandwidth: input.upload_bandwidth,
             download_bandwidth: input.download_bandwidth,
-            filters: unserved::filters(&self.local_state(), username, input.filters)?,
+            filters: checks::filters(input.filters)?,
             email: input.email,
             description: input.description,
             additional_info: input.additional_info,
@@ -100,7 +100,7 @@ impl Service {
                 "permissions" => patch.permissions = Some(checks::permissions(permissions.clone())?),
                 "upload_bandwidth" => patch.upload_bandwidth = Some(input.upload_bandwidth),
                 "download_bandwidth" => patch.download_bandwidth = Some(input.download_bandwidth),
-                "filters" => patch.filters = Some(unserved::filters(&self.local_state(), username, filters.clone())?),
+                "filters" => patch.filters = Some(checks::filters(filters.clone())?),
                 "email" => patch.email = Some(input.email.clone()),
                 "description" => patch.description = Some(input.description.clone()),
                 "groups" => patch.groups = Some(checks::memberships(&input.groups)?),

@@ -153,6 +153,8 @@ async fn read_proxy(shared: &Shared, tcp: &mut TcpStream, peer: SocketAddr) -> R
 
 /// From our identification string to the last byte.
 async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
+    // russh first calls the handler within a login request, where a reason could only follow a false refusal.
+    let unavailable = peer.unavailable().await;
     let patience = peer.shared.config.limits.first_bytes.min(peer.shared.now.load().login_grace);
     let started = russh::server::run_stream(peer.shared.russh(), sock, Handler::new(Arc::clone(&peer)));
     let mut running = match tokio::time::timeout(patience, started).await {
@@ -168,6 +170,9 @@ async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
         }
     };
     peer.set_handle(running.handle());
+    if let Some(reason) = unavailable {
+        peer.turn_away(reason).await;
+    }
     let gate = Arc::clone(peer.connection.gate());
     let ended = tokio::select! {
         ended = &mut running => Some(ended),

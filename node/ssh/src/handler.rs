@@ -12,6 +12,7 @@ mod peer;
 mod refuse;
 mod running;
 mod subsystem;
+mod unavailable;
 
 use flotilla_auth::Secret;
 use russh::client::GexParams;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_auth::{PublicKey, Secret};
-use flotilla_session::{Admitted, AuthOutcome, Cause, Credential};
+use flotilla_session::{Admitted, AuthOutcome, Credential};
 use russh::Disconnect;
 use russh::keys::{Algorithm, PublicKeyBase64};
 use russh::server::{Auth, PublicKeyOffer, Session, VerifiedPublicKey};
@@ -13,8 +13,6 @@ use tokio::time::Instant;
 use super::{Ended, Handler, Tried};
 use crate::policy;
 
-/// How long a login waits for this node to have a lease, as in an election.
-const LEASE_WAIT: Duration = Duration::from_secs(5);
 /// Beyond the core's own deadline, should it not keep it.
 const OVERTIME: Duration = Duration::from_secs(1);
 
@@ -55,18 +53,10 @@ fn rejection() -> Auth {
 }
 
 impl Handler {
-    /// A node that knows already that it cannot log anybody in says why, before any credential is asked for: the reason tells nothing
-    /// about one. russh sends it before it reads on.
+    /// The node may have become unavailable since the connection began.
     pub(super) async fn say_if_unavailable(&self) {
-        if let Some(reason) = self.unavailable().await {
-            self.peer.note_tried(Tried::Blameless);
-            let (door, connection) = (self.peer.shared.core.door(), &self.peer.connection);
-            door.turned_away(
-                connection.remote().ip(),
-                connection.client(),
-                &Cause::Unavailable.because(reason.clone()),
-            );
-            self.peer.disconnect(Disconnect::ServiceNotAvailable, reason).await;
+        if let Some(reason) = self.peer.unavailable().await {
+            self.peer.turn_away(reason).await;
         }
     }
 
@@ -172,23 +162,6 @@ impl Handler {
             AuthOutcome::KeyAcceptable | AuthOutcome::Accepted(_) => {}
         }
         Ok(outcome)
-    }
-
-    /// Why nobody can log in here now; waits as long as an election may take.
-    async fn unavailable(&self) -> Option<String> {
-        if self.peer.shared.core.is_draining() {
-            return Some("this node is shutting down: try again".into());
-        }
-        let mut leases = self.peer.shared.cluster.lease_changes();
-        let live = leases.wait_for(|lease| lease.as_ref().is_some_and(|lease| !lease.is_dead()));
-        tokio::select! {
-            lease = tokio::time::timeout(LEASE_WAIT, live) => match lease {
-                Ok(Ok(_)) => None,
-                _ => Some("this node has no quorum: try again later, or another node".into()),
-            },
-            () = self.peer.wire.client_left() => None,
-            _ = self.peer.connection.gate().closed() => None,
-        }
     }
 }
 

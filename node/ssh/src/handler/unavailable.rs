@@ -1,0 +1,38 @@
+//! A node that can log nobody in says why, before it asks for a credential.
+
+use std::time::Duration;
+
+use flotilla_session::Cause;
+use russh::Disconnect;
+
+use super::{Peer, Tried};
+
+/// How long a login waits for this node to have a lease, as in an election.
+const LEASE_WAIT: Duration = Duration::from_secs(5);
+
+impl Peer {
+    /// Returns why nobody can log in here now. It waits as long as an election may take.
+    pub(crate) async fn unavailable(&self) -> Option<String> {
+        if self.shared.core.is_draining() {
+            return Some("this node is shutting down: try again".into());
+        }
+        let mut leases = self.shared.cluster.lease_changes();
+        let live = leases.wait_for(|lease| lease.as_ref().is_some_and(|lease| !lease.is_dead()));
+        tokio::select! {
+            lease = tokio::time::timeout(LEASE_WAIT, live) => match lease {
+                Ok(Ok(_)) => None,
+                _ => Some("this node has no quorum: try again later, or another node".into()),
+            },
+            () = self.wire.client_left() => None,
+            _ = self.connection.gate().closed() => None,
+        }
+    }
+
+    /// russh sends the reason after the key exchange, and before it reads on.
+    pub(crate) async fn turn_away(&self, reason: String) {
+        self.note_tried(Tried::Blameless);
+        let cause = Cause::Unavailable.because(reason.clone());
+        self.shared.core.door().turned_away(self.connection.remote().ip(), self.connection.client(), &cause);
+        self.disconnect(Disconnect::ServiceNotAvailable, reason).await;
+    }
+}
