@@ -45,6 +45,7 @@ pub(crate) struct UnusedColumn {
     first: Option<String>,
     varies: bool,
     has_other_than_flags: bool,
+    has_login_shell: bool,
 }
 
 impl UnusedColumn {
@@ -71,6 +72,7 @@ impl UnusedColumn {
         let cell = cell.trim_ascii();
         let text = &*String::from_utf8_lossy(&cell[..cell.len().min(MAX_VALUE_BYTES)]).to_lowercase();
         self.varies |= self.first.get_or_insert_with(|| text.into()) != text;
+        self.has_login_shell |= self.by_name == Some(Look::Shell) && value::is_login_shell(text, &[]);
         if text.is_empty() || self.by_value.is_some() {
             return;
         }
@@ -93,8 +95,8 @@ impl UnusedColumn {
     pub fn question(&self) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
         let (what, fields) = match self.by_value.or(is_flag.then_some(Look::Status))? {
-            // A shell that everybody has closes nobody's account.
-            Look::Shell if !self.varies => return None,
+            // If nobody has a real shell, the old server demands none.
+            Look::Shell if !self.has_login_shell => return None,
             Look::Shell => ("shells that may close accounts", "shell"),
             Look::Ageing => ("password ageing", "password_expires"),
             Look::Expiry => ("an expiry", "expiration_date"),

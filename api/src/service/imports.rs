@@ -44,6 +44,7 @@ impl Service {
             return Err(ApiError::field("filesystem.provider", "an import takes only 0 (local): use loaddata"));
         }
         let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?.record;
+        super::unserved::check_logins(&self.local_state(), &username, &spec.filters)?;
         Ok(ImportedUser { username, spec, password })
     }
 }

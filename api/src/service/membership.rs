@@ -112,7 +112,7 @@ impl Service {
     }
 
     /// For the history. What is asked for is the remedy where the log takes nothing: then this node's own log tells of it.
-    async fn note(&self, caller: &Caller, note: Note) {
+    pub(super) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
             tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flotilla_cluster::StorageRequest;
 use flotilla_model::StorageName;
+use flotilla_model::command::{NOTES_MARKERS, Note};
 use futures::future::join_all;
 
 use super::{Caller, Service};
@@ -30,7 +31,12 @@ impl Service {
         caller.may(Verb::RestoreMarker)?;
         let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };
         match self.cluster.storages(self.cluster.node(), request, RESTORE_WITHIN).await.as_deref() {
-            Some([]) => Ok(()),
+            Some([]) => {
+                if self.local_state().feature_level() >= NOTES_MARKERS {
+                    self.note(caller, Note::MarkerRestored { storage: storage.into() }).await;
+                }
+                Ok(())
+            }
             Some(problems) => Err(ApiError::new(Code::Conflict, problems.join("; "))),
             None => {
                 Err(ApiError { definite: false, ..ApiError::new(Code::Unavailable, "the storage does not answer") })

@@ -1,34 +1,36 @@
 //! Refuses users whom this version would lock out or give more rights than they should have.
 //! A stored user may be sent back as it is.
 
-use flotilla_model::command::UserChange;
+use flotilla_model::command::{CreateUser, ReplaceUser, UserChange};
 use flotilla_model::{Filters, GroupSpec, MemberOf, Membership, Name, State, Username};
 
 use super::checks;
 use super::records::Administered;
 use crate::error::ApiError;
 
-/// Checks a user's filters.
-pub(super) fn filters(state: &State, username: &Username, filters: Filters) -> Result<Filters, ApiError> {
-    let filters = checks::filters(filters)?;
+pub(crate) fn check_logins(state: &State, username: &Username, filters: &Filters) -> Result<(), ApiError> {
     let is_stored = state.user(username).is_some_and(|user| checks::needs_two_steps(&user.filters));
-    if checks::needs_two_steps(&filters) && !is_stored {
+    if checks::needs_two_steps(filters) && !is_stored {
         let why = format_args!(
             "{username} could log in only in two steps or by keyboard-interactive, which this version does not serve. \
              Allow password or publickey, or set status 0"
         );
         return Err(ApiError::field("filters.denied_login_methods", why));
     }
-    Ok(filters)
+    Ok(())
 }
 
 pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), ApiError> {
-    let groups = match change {
-        UserChange::Create(create) => &create.spec.groups[..],
-        UserChange::Replace(replace) => &replace.spec.groups,
-        UserChange::Update(update) => update.patch.groups.as_deref().unwrap_or_default(),
-        UserChange::Delete(_) => &[],
+    let (filters, groups) = match change {
+        UserChange::Create(CreateUser { spec, .. }) | UserChange::Replace(ReplaceUser { spec, .. }) => {
+            (Some(&spec.filters), &spec.groups[..])
+        }
+        UserChange::Update(update) => {
+            (update.patch.filters.as_ref(), update.patch.groups.as_deref().unwrap_or_default())
+        }
+        UserChange::Delete(_) => return Ok(()),
     };
+    filters.map_or(Ok(()), |filters| check_logins(state, change.username(), filters))?;
     check_groups(state, change.username(), groups, |_| None)
 }
 

@@ -166,7 +166,10 @@ impl Service {
         change: UserChange,
         sealed: Option<Vec<u8>>,
     ) -> Result<Changed, ApiError> {
-        super::unserved::check_change(&self.local_state(), &change)?;
+        // A dump was checked as a whole.
+        if !caller.in_bulk {
+            super::unserved::check_change(&self.local_state(), &change)?;
+        }
         match &sealed {
             Some(sealed) if caller.role.is_none() && !caller.in_bulk => {
                 self.try_store(change.username(), sealed).await?

@@ -173,6 +173,9 @@ impl Cluster for Switched {
     async fn transfer(&self, to: Option<NodeId>, _deadline: Duration) -> Result<NodeId, ManageError> {
         self.answers().map(|()| to.unwrap_or(self.local.node()))
     }
+    async fn storages(&self, _: NodeId, _: flotilla_cluster::StorageRequest, _: Duration) -> Option<Vec<String>> {
+        Some(Vec::new())
+    }
     async fn drain(&self, _node: NodeId, _deadline: Duration) -> Result<(), ManageError> {
         self.answers()
     }

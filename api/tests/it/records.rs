@@ -86,10 +86,10 @@ async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
     assert_eq!(made["virtual_folders"][0]["mapped_path"], "/srv/f", "the folder's own fields are shown");
     server.make("/roles", json!({"name": "r", "description": "d"})).await;
     let user = json!({
-        "username": "u", "permissions": {"/": ["*"]}, "role": "r", "groups": [{"name": "g", "type": 1}],
+        "username": "u", "permissions": {"/": ["*"]}, "role": "r", "groups": [{"name": "g", "type": 3}],
     });
     let user = server.make("/users", user).await;
-    assert_eq!((&user["role"], &user["groups"]), (&json!("r"), &json!([{"name": "g", "type": 1}])));
+    assert_eq!((&user["role"], &user["groups"]), (&json!("r"), &json!([{"name": "g", "type": 3}])));
 
     let request = v1::GetGroupRequest { name: "g".into(), consistency: 0 };
     let group = server.groups().get_group(request).await.expect("read").into_inner().group.expect("the record");
@@ -107,7 +107,7 @@ async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
     assert_eq!((role.description.as_str(), role.users), ("d", vec!["u".to_owned()]));
     let request = v1::GetUserRequest { username: "u".into(), consistency: 0 };
     let user = server.users().get_user(request).await.expect("read").into_inner().user.expect("the record");
-    assert_eq!((user.role.as_str(), user.groups[0].name.as_str(), user.groups[0].r#type), ("r", "g", 1));
+    assert_eq!((user.role.as_str(), user.groups[0].name.as_str(), user.groups[0].r#type), ("r", "g", 3));
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn what_was_read_can_be_sent_back_and_changes_nothing() {
     server.load("groups", json!({"name": "g", "virtual_folders": mount})).await;
     server.make("/roles", json!({"name": "r"})).await;
     server.make("/admins", json!({"username": "a", "permissions": ["*"]})).await;
-    let user = json!({"username": "u", "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 2}], "role": "r"});
+    let user = json!({"username": "u", "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 3}], "role": "r"});
     server.make("/users", user).await;
     for path in ["/folders/f", "/groups/g", "/roles/r", "/admins/a", "/users/u"] {
         let read = server.get(path).await;
@@ -231,7 +231,7 @@ async fn a_dump_loads_into_another_cluster_with_its_passwords() {
         .await;
     for number in 0..600 {
         let name = format!("u{number:03}");
-        let user = json!({"username": name, "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 1}]});
+        let user = json!({"username": name, "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 3}]});
         server.make("/users", user).await;
     }
     let password = json!({"permissions": {"/": ["*"]}, "password": "correct horse"});

@@ -12,7 +12,7 @@ async fn a_member_who_should_inherit_settings_is_refused_by_name() {
     let ann = |kind: u8| json!({"username": "ann", "permissions": {"/": ["*"]}, "groups": [{"name": "readers", "type": kind}]});
     let load =
         async |kind| server.send(Method::POST, "/loaddata", &json!({"groups": [group], "users": [ann(kind)]})).await;
-    assert!(load(1).await.text.contains("ann would not inherit permissions from group readers"));
+    assert!(load(1).await.text.contains("ann would not inherit user_settings.permissions from group readers"));
     assert_eq!(server.get("/groups/readers").await.status, 404);
     assert_eq!(load(3).await.status, 200);
     assert!(server.send(Method::PUT, "/users/ann", &ann(2)).await.text.contains("would not inherit"));

@@ -227,8 +227,8 @@ async fn an_admin_is_added_shown_changed_and_removed() {
     node.run(&["api-key", "add", "other"]).await.expect("made");
     let short = node.file("short", "pw");
     let passwd = ["admin", "passwd", "ann", "--password-file", &short];
-    assert_eq!(node.code(&passwd).await, failure::USAGE, "short");
-    let changed = node.run(&[&passwd[..], &["--password-kind", "clear"]].concat()).await.expect("changed");
+    let changed = node.run(&passwd).await.expect("changed");
+    assert!(changed.notes.iter().any(|note| note.contains("fewer than 8 characters")), "{changed:?}");
     assert!(changed.notes.iter().any(|note| note.contains("go on: nightly (")), "{changed:?}");
     assert!(node.run(&["admin", "list"]).await.expect("listed").data.text(Format::Table).contains("ann"));
     assert_eq!(node.code(&["admin", "update", "ann"]).await, failure::USAGE);

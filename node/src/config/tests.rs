@@ -258,6 +258,7 @@ fn schema_knows_every_key_and_secrets_are_only_named_by_files() {
     }
     // Names of objects and of keys, which every request shows.
     keys.retain(|key| !["key_prefix", "access_key", "kms_key_id"].contains(&key.as_str()));
+    keys.retain(|key| key != "min_password_length");
     for key in &keys {
         let secret = ["key", "secret", "password", "token"].iter().any(|word| key.contains(word));
         assert!(!secret || key.ends_with("_file"), "{key} would put a secret into the configuration");

@@ -25,7 +25,7 @@ use crate::rest::{Failed, Once};
 use crate::service::checks::is_lock;
 use crate::service::progress::Loading;
 use crate::service::records::Administered;
-use crate::service::unserved::check_groups;
+use crate::service::unserved::{check_groups, check_logins};
 use crate::service::users::Unsaid;
 use crate::service::{Caller, Changed, Service, both, union};
 
@@ -91,8 +91,11 @@ pub(in crate::rest) async fn load(
         return Ok(reply::done(&before, RESTORED));
     }
     let loading = service.loads.begin(id, records);
+    // The users of Flotilla's own dump get the rights that they had before.
+    let is_own = !body.left_out.is_null();
     let loaded = Loaded::read(&service, &loading, body).await;
-    let loaded = loaded.and_then(|loaded| loaded.check_members(&service).map(|()| loaded));
+    let loaded =
+        loaded.and_then(|loaded| if is_own { Ok(loaded) } else { loaded.check_served(&service).map(|()| loaded) });
     let loaded = loaded.map_err(|error| ApiError { request_id: Some(id), ..error })?;
     let without_effect = loaded.without_effect();
     let caller = caller.in_bulk();
@@ -141,9 +144,9 @@ pub(in crate::rest) struct LoadBody {
     /// SFTPGo's version of the form.
     #[schemars(range(max = 17))]
     version: Option<u64>,
-    /// What the dump says of itself: ignored.
+    /// Only Flotilla's own dumps have it. Its value is ignored.
     left_out: Value,
-    /// Ignored likewise.
+    /// Ignored.
     hash_unknown_to_sftpgo: Value,
 }
 
@@ -207,16 +210,17 @@ impl Loaded {
 const MOST_NAMED: usize = 100;
 
 impl Loaded {
-    fn check_members(&self, service: &Service) -> Result<(), ApiError> {
+    fn check_served(&self, service: &Service) -> Result<(), ApiError> {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
         self.users.iter().enumerate().try_for_each(|(at, (name, user, _))| {
             check_groups(&state, name, &user.record.groups, |group| groups.get(group).copied())
+                .and_then(|()| check_logins(&state, name, &user.record.filters))
                 .map_err(|error| in_row("users", at, error))
         })
     }
 
-    /// Lists records with settings that change nothing. They are loaded, because no new user depends on them.
+    /// Lists records with settings that change nothing. They are loaded all the same.
     fn without_effect(&self) -> Vec<String> {
         fn named<S: Administered>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();

@@ -90,6 +90,7 @@ impl Told {
             Noted(Note::LeadershipMoves { to: Some(node) }) => told("transfer_asked", "node", node, vec![]),
             Noted(Note::LeadershipMoves { to: None }) => told("transfer_asked", "cluster", &"", vec![]),
             Noted(Note::NodeDrains { node }) => told("drain_asked", "node", node, vec![]),
+            Noted(Note::MarkerRestored { storage }) => told("marker_restored", "storage", storage, vec![]),
             Noted(Note::AddressReleased { range }) => told("address_released", "address", range, vec![]),
             Import { source, moment, counts } => {
                 let (kind, counts): (_, &[_]) = match moment {

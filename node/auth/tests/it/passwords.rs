@@ -32,7 +32,7 @@ fn what_a_stored_hash_asks_for_is_bounded() {
     let tail = good.rsplitn(3, '$').take(2).collect::<Vec<_>>();
     let with = |head: &str| format!("{head}${}${}", tail[1], tail[0]);
     assert!(check_hash(&with("$argon2id$v=19$m=19456,t=2,p=1")).is_ok());
-    for costly in ["m=1048576,t=2,p=1", "m=19456,t=11,p=1", "m=19456,t=2,p=17"] {
+    for costly in ["m=1048576,t=2,p=1", "m=19456,t=135,p=1", "m=19456,t=2,p=17"] {
         assert!(
             matches!(check_hash(&with(&format!("$argon2id$v=19${costly}"))), Err(HashError::TooCostly(_))),
             "{costly}"

@@ -23,6 +23,8 @@ fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnc
     }
 }
 
+const RENAME_CALL: usize = 3;
+
 #[derive(Clone, Copy, Debug)]
 enum Late {
     Publish,
@@ -48,6 +50,10 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) ->
     };
     if !guard.has_acted() {
         return false;
+    }
+    // A plain rename that has begun cannot be fenced (`docs/protocol.md` 8.5). Every call before it can.
+    if matches!(late, Late::RenameOver) && call == RENAME_CALL {
+        return true;
     }
     let context = format!("{late:?} there={is_there} {without:?} frozen in call {call}: {failed:?}");
     assert_eq!(get(&*live_root, "f").await.ok().as_deref(), Some(&b"acknowledged"[..]), "{context}");

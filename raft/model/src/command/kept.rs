@@ -54,7 +54,14 @@ pub enum Note {
     AddressReleased {
         range: String,
     },
+    /// A storage's marker was written again by command. From the feature level `NOTES_MARKERS` on.
+    MarkerRestored {
+        storage: String,
+    },
 }
+
+/// From this level on all nodes can read `Note::MarkerRestored`.
+pub const NOTES_MARKERS: u32 = 8;
 
 /// From this level on all nodes can read `Note::AddressReleased`.
 pub const NOTES_RELEASES: u32 = 3;
