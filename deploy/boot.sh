@@ -301,4 +301,14 @@ on sftp2 flotilla backup restore /root/state.backup --config /etc/flotilla/floti
 of_service sftp2
 start sftp2
 on sftp2 flotilla user show alice >/dev/null || fail "the restored node does not know alice"
+
+say "subsystem.md: a system user's home"
+on sftp2 useradd --create-home --key HOME_MODE=0700 carol
+on sftp2 install -D -m 644 /usr/share/doc/flotilla/examples/home.conf /etc/systemd/system/flotilla.service.d/home.conf
+printf '[subsystem]\n[[storage]]\nname = "home"\npath = "/home"\n' >>"$work/sftp2/root/etc/flotilla/flotilla.toml"
+on sftp2 systemctl daemon-reload
+on sftp2 timeout 60 systemctl restart flotilla || fail "the node does not start with /home"
+sftp -q -b - -D "nsenter --target ${leader[sftp2]} --all runuser -u carol -- flotilla subsystem -c /etc/flotilla" \
+  <<<"put $work/one.bin" >/dev/null || fail "an upload into /home"
+[ "$(on sftp2 stat -c %U:%s /home/carol/one.bin)" = carol:3000000 ] || fail "the file is not its user's"
 say "done"
