@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes the data folders that `raft/src/store/format/released.rs` opens: make.sh PROGRAM ARCHIVE
-# format-1.tar.gz is of the program of commit 75f60b4. It is never made again by another one.
+# format-1.tar.gz is of the program of commit 75f60b4, and level-7.tar.gz of 6aaa48e. No other program makes them again.
 set -euo pipefail
 flotilla=$1 archive=$2
 lab=$(mktemp -d)

@@ -1,4 +1,4 @@
-//! Data folders of the release 75f60b4 open whole, and today's records are the same bytes. `raft/tests/released/make.sh` made them.
+//! Data folders of the releases open whole, and today's records are the same bytes. `raft/tests/released/make.sh` made them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,10 +19,12 @@ use crate::store::backend::LogReads;
 use crate::store::sealed::sealed;
 use crate::store::{LogStore, redb_backend};
 
+const FIRST_RELEASE: &str = "format-1.tar.gz";
+
 /// Node 1 has a snapshot and a purged log on sled, node 2 its whole log on redb, node 3 a snapshot and a purged log on redb.
-fn unpacked() -> TempDir {
+fn unpacked(archive: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/format-1.tar.gz");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(archive);
     let tar = std::process::Command::new("tar").arg("xzf").arg(archive).current_dir(&dir).status();
     assert!(tar.expect("tar runs").success());
     dir
@@ -30,7 +32,15 @@ fn unpacked() -> TempDir {
 
 #[tokio::test]
 async fn the_data_folders_of_the_first_release_open_with_their_users_usage_and_members() -> anyhow::Result<()> {
-    let dir = unpacked();
+    opens_whole(unpacked(FIRST_RELEASE)).await
+}
+
+#[tokio::test]
+async fn the_data_folders_of_the_second_release_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-7.tar.gz")).await
+}
+
+async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
     for (node, store) in [(1, StoreChoice::Sled), (2, StoreChoice::Redb), (3, StoreChoice::Redb)] {
         let path = dir.path().join(node.to_string());
         let (cluster, _): (String, u64) = read_value(&path.join("CLUSTER"))?.expect("the folder has an owner");
@@ -61,7 +71,7 @@ async fn the_data_folders_of_the_first_release_open_with_their_users_usage_and_m
 
 #[test]
 fn entries_of_every_kind_are_written_as_the_first_release_wrote_them() -> io::Result<()> {
-    let dir = unpacked();
+    let dir = unpacked(FIRST_RELEASE);
     let (_writer, reader, _) = redb_backend::open(&dir.path().join("2/log"))?;
     let mut kinds = std::collections::HashSet::new();
     for (index, bytes) in reader.entries(0..=u64::MAX, usize::MAX)? {
@@ -76,7 +86,7 @@ fn entries_of_every_kind_are_written_as_the_first_release_wrote_them() -> io::Re
 
 #[test]
 fn votes_log_ids_and_snapshot_heads_are_written_as_the_first_release_wrote_them() -> io::Result<()> {
-    let dir = unpacked();
+    let dir = unpacked(FIRST_RELEASE);
     let log = dir.path().join("3/log");
     let file = std::fs::read(log.join(redb_backend::FILE))?;
     let (_writer, _, found) = redb_backend::open(&log)?;
