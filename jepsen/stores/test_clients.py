@@ -1,7 +1,9 @@
 """OpenSSH, lftp and rclone as people use them."""
+import hashlib
 import os
 import subprocess
 
+import paramiko
 import pytest
 
 from cluster import MIB
@@ -53,3 +55,13 @@ def test_clients_resume_and_times_are_kept(s3, user_on, tmp_path, monkeypatch):
     for entry in sftp.listdir_attr():
         assert entry.st_mtime == 1e9 and sftp.read(entry.filename) == whole, entry.filename
     user.assert_holds(dict.fromkeys(["openssh", "lftp", "timed", "rclone"], len(whole)))
+
+
+def test_checksums_are_answered_in_the_drafts_form_and_in_paramikos(cluster, user_on):
+    sftp, digest, zero = user_on(cluster.files).client(), hashlib.md5(b"x").digest(), paramiko.sftp.int64(0)
+    sftp.write("f", b"x")
+    file = sftp.open("f")
+    assert file.check("md5") == digest
+    for request in [("check-file-name", "f"), ("check-file-handle", file.handle)]:
+        _, answer = sftp._request(paramiko.sftp.CMD_EXTENDED, *request, "md5", zero, zero, 0)
+        assert (answer.get_text(), answer.get_remainder()) == ("md5", digest)

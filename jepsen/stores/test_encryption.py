@@ -35,6 +35,13 @@ def test_what_is_stored_opens_by_the_manual_and_by_the_command(vault, user_on):
     pytest.raises(OSError, user.clients[0].read, "f").match("not encrypted")
 
 
+def test_a_file_that_the_release_6aaa48e_encrypted_opens(vault, user_on):
+    user = user_on(vault)
+    sftp = user.client()
+    run("cp", "6aaa48e.encrypted", vault.folder / user.place / "f")
+    assert sftp.read("f") == TEXT[:65_600]
+
+
 def test_a_quota_counts_the_content_also_in_a_scan(anywhere, user_on):
     user = user_on(anywhere, encrypted=True, quota_size=len(TEXT), quota_files=1)
     for node in range(3):

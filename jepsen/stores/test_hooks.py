@@ -67,6 +67,8 @@ def test_a_hook_moves_renames_and_rewrites_its_file(cluster, user_on, tmp_path):
         on("upload", lambda facts: run("sh", "-c", script, facts["path"]))
         sftp.write(name, b"x")
     assert (tmp_path / "away").read_bytes() == b"x"
+    user.leave()
+    soon(lambda: user.quota()["used_size"] == 5)  # a scan finds the hook's own files
     user.assert_holds({"renamed.done": 1, "rewritten": 2, "summed": 1, "summed.sum": 1})
 
 

@@ -11,7 +11,8 @@ from servers import ok
 
 def lftp(user, script, node=0):
     ssh = " ".join(["ssh", *user.cluster.ssh_options(node)])
-    settings = f"set net:reconnect-interval-base 1; set net:reconnect-interval-multiplier 1; set sftp:connect-program '{ssh}'"
+    # After a cut in its last writes lftp closes the file early, and goes on only after its timeout.
+    settings = f"set net:timeout 20; set net:reconnect-interval-base 1; set net:reconnect-interval-multiplier 1; set sftp:connect-program '{ssh}'"
     return ["lftp", "--norc", "-c", f"{settings}; open sftp://{user.name}:@127.0.0.1; {script}"]
 
 

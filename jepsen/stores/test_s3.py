@@ -101,6 +101,7 @@ def test_a_small_download_is_one_request_and_a_large_one_is_whole(s3, user_on):
 
 def test_a_client_with_many_reads_under_way_fetches_each_range_once(s3, user_on):
     user = user_on(s3)
+    user.client().leave()  # the first login reads the start of a file
     s3.put(user.place, "f", bytes(40 * MIB))
     user.cluster.sftp(user.name, "get f /dev/null")
     ranges = [headers["range"] for line, headers in user.proxy.seen if line.startswith("GET") and line.endswith("/f")]

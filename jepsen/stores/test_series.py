@@ -23,6 +23,7 @@ def asked(user, pattern):
 
 
 def with_files(user):
+    user.store.put(user.place, "read at the first login", b"x")
     for name in NAMES:
         user.store.put(user.place, "in/" + name, name.encode())
     return user
@@ -120,12 +121,12 @@ def assert_refused_at_open(sftp, name):
     pytest.raises(OSError, sftp.open, name, "w").match("folder|directory")
 
 
-def test_a_small_upload_in_a_series_is_one_request(s3, user_on):
+def test_a_small_upload_in_a_series_looks_only_at_its_folder(s3, user_on):
     user = user_on(s3, permissions={"/": ["upload"]}, quota_files=7)  # the grant for the sixth file covers the seventh
     sftp = fill(user.client())
     user.proxy.seen.clear()
     sftp.write("in/new", b"x")
-    assert asked(user, "") == [f"PUT /bucket/{user.place}/in/new"]
+    assert asked(user, "") == [f"HEAD /bucket/{user.place}/in", f"PUT /bucket/{user.place}/in/new"]
     pytest.raises(OSError, sftp.open, "in/more", "w").match("quota")
     user.assert_exact()
 

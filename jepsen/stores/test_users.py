@@ -2,8 +2,8 @@
 import base64
 import hashlib
 import json
-import re
 import os
+import re
 
 import nacl.secret
 import pytest

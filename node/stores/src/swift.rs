@@ -72,9 +72,7 @@ impl Store for Swift {
         let has_archive =
             ["x-versions-location", "x-history-location"].iter().any(|name| !head.header(name).is_empty());
         if has_archive || head.header("x-versions-enabled").eq_ignore_ascii_case("true") {
-            return Err(VfsError::StorageRefused(format!(
-                "the container {container} has versioning, so it can only be read"
-            )));
+            return Err(VfsError::Unsupported("changes in a Swift container with versioning"));
         }
         Ok(())
     }
