@@ -18,7 +18,7 @@ enum Look {
 const NAMES: [(Look, &str); 7] = [
     (Look::Shell, "shell loginshell"),
     (Look::Ageing, "passwordexpir"),
-    (Look::Expiry, "expir expire expiry exp valid until end ends enddate deadline ablauf gueltig gültig caduc"),
+    (Look::Expiry, "expir expire expiry exp valid until end ends enddate deadline bis ablauf gueltig gültig caduc"),
     (Look::Limit, "limit quota diskquota max maxlogin maxsize maxconn maximum bandwidth rate loadrate speed hours"),
     (Look::Addresses, "ip ips cidr whitelist allowlist blacklist"),
     (Look::Permission, "perm permission rights readonly write ro rw acl can"),
@@ -30,8 +30,10 @@ const NAMES: [(Look, &str); 7] = [
 ];
 /// Words of columns that record what has happened.
 const RECORDS: [&str; 9] = ["last", "first", "used", "count", "created", "updated", "modified", "accessed", "joined"];
-const STATES: [&str; 14] =
-    ["x", "j", "ja", "nein", "oui", "non", "si", "aktiv", "gesperrt", "open", "closed", "expired", "deleted", "banned"];
+const STATES: [&str; 17] = [
+    "0.0", "1.0", "-1", "x", "j", "ja", "nein", "oui", "non", "si", "aktiv", "gesperrt", "open", "closed", "expired",
+    "deleted", "banned",
+];
 /// A longer text is no flag, date or number.
 const MAX_VALUE_BYTES: usize = 40;
 
@@ -100,12 +102,15 @@ impl UnusedColumn {
             Look::Shell => ("shells that may close accounts", "shell"),
             Look::Ageing => ("password ageing", "password_expires"),
             Look::Expiry => ("an expiry", "expiration_date"),
-            Look::Limit => ("a limit", "quota_size|quota_files|max_sessions|upload_bandwidth|download_bandwidth"),
-            Look::Addresses => ("a list of addresses", "allowed_ip|denied_ip"),
-            Look::Permission => ("a permission", "permissions|writable|read_only"),
-            Look::Status => ("a status", "status|disabled|deleted"),
+            Look::Limit => ("a limit", "quota_size, quota_files, max_sessions, upload_bandwidth or download_bandwidth"),
+            Look::Addresses => ("a list of addresses", "allowed_ip or denied_ip"),
+            Look::Permission => ("a permission", "permissions, writable or read_only"),
+            Look::Status => ("a status", "status, disabled or deleted"),
         };
-        Some(format!("column {0:?} looks like {what}: say --field {fields}={0:?}, or --without {0:?}", self.name))
+        Some(format!(
+            "column {0:?} looks like {what}: say --field FIELD={0:?} with {fields}, or --without {0:?}",
+            self.name
+        ))
     }
 }
 

@@ -23,7 +23,7 @@ async fn an_unused_column_that_looks_like_a_restriction_stops_the_plan() {
         ("max_file_count", "5", "5"),
         ("frei", "J", "N"),
         ("zu", "", "1"),
-        ("bis", "", "31.12.2099"),
+        ("frist", "", "31.12.2099"),
         ("platz", "5GB", ""),
         ("shell", "/bin/sh", "/bin/false"),
     ] {
