@@ -216,11 +216,11 @@ def test_a_store_that_fails_is_tried_again_and_one_that_lies_is_found_out(cluste
     user = filled(user_on(cluster.files))
 
     def garble(request):
-        request.body = bytes(len(request.body))
-        return request.forward()
+        *head, body = request.forward()
+        return *head, bytes(len(body))
 
     def faults(proxy):
-        proxy.once(r"PUT \S*/small$", garble)
+        proxy.once(r"GET \S*/small$", garble)
         for _ in range(7):
             proxy.once(r"/large\?partNumber=2", answer(500))
     assert Move(user, s3, prepare=faults).end() == "done"

@@ -130,7 +130,13 @@ pub async fn settle(world: &World) -> Result<()> {
             read(world, process, &session, node, &path).await.with_context(|| format!("{path} on node {node}"))?;
         }
         grown::look_at_all(&Writer { world, process, session: &session, node }).await?;
-        ensure!(put(world, process, &session, node, "/n0", ((process << 20) + 1, 1_000)).await, "a put on node {node}");
+        // A store may go on losing requests, and a node does not repeat a lost PUT.
+        let mut is_answered = false;
+        for _ in 0..if world.filesystem.is_some() { 5 } else { 1 } {
+            let process = world.recorder.process();
+            is_answered = is_answered || put(world, process, &session, node, "/n0", ((process << 20) + 1, 1_000)).await;
+        }
+        ensure!(is_answered, "a put on node {node}");
         session.leave().await;
     }
     Ok(())
