@@ -7,7 +7,6 @@ use flotilla_model::{Amount, MoveStage, Root};
 use flotilla_vfs::{
     Durability, FileKind, FileStat, GuardRef, InodeName, NoGuard, Owner, Staged, Storage, VfsError, VfsResult,
 };
-use futures::{StreamExt, TryStreamExt};
 
 use super::attempt::{Attempt, Trouble};
 use super::careful::Careful;
