@@ -96,10 +96,10 @@ pub enum AdminCommand {
     /// Admins: who administers, and what they may do.
     #[command(subcommand)]
     Admin(admin::AdminsCommand),
-    /// Groups of users.
+    /// Groups of users. They are stored, but have no effect on sessions.
     #[command(subcommand)]
     Group(records::GroupCommand),
-    /// Folders that groups show.
+    /// Virtual folders. They are stored, but have no effect on sessions.
     #[command(subcommand)]
     Folder(records::FolderCommand),
     /// Roles: admins of a role see and change only the users of it.
@@ -115,6 +115,9 @@ pub enum AdminCommand {
     #[command(subcommand)]
     ApiKey(api_key::ApiKeyCommand),
     /// The history: who changed what, from where; sessions, nodes, scans.
+    #[command(after_help = "Examples:
+  flotilla events --user partner --path /in --from 2027-01-31
+  flotilla events --changes --follow")]
     Events(events::EventsArgs),
     /// Backups of users, quotas and settings.
     #[command(subcommand)]

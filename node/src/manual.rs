@@ -14,6 +14,8 @@ Try it
   flotilla dev                     three nodes on loopback with a demo user; says how to connect
 
 Run it
+  flotilla init --config F         creates a cluster, with this machine as its first node
+  flotilla join - --config F       joins a cluster, with a token from standard input
   flotilla config check --config F what is wrong with a node's configuration
   flotilla serve --config F        a node
 
@@ -92,6 +94,20 @@ mod tests {
         let mut found = Vec::new();
         silent(&crate::Arguments::command(), "flotilla", &mut found);
         assert_eq!(found, Vec::<String>::new());
+    }
+
+    #[test]
+    fn every_example_in_the_help_is_a_valid_command_line() {
+        fn examples(command: &Command) -> Vec<String> {
+            let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            text.lines().skip(1).map(str::to_owned).chain(command.get_subcommands().flat_map(examples)).collect()
+        }
+        let examples = examples(&crate::Arguments::command());
+        assert!(examples.len() >= 10, "{examples:?}");
+        for example in examples {
+            let parsed = crate::Arguments::command().try_get_matches_from(example.split_whitespace());
+            assert!(parsed.is_ok(), "{example}: {parsed:?}");
+        }
     }
 
     #[test]

@@ -26,6 +26,7 @@ mod life_remove;
 mod life_restart;
 mod logs;
 mod malformed;
+mod manual;
 mod openapi;
 mod order;
 mod protocol;

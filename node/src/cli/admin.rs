@@ -15,6 +15,7 @@ use super::user::{PasswordFrom, PasswordKind};
 pub enum AdminsCommand {
     /// Creates an admin; asks for a password on the terminal unless told otherwise.
     #[command(alias = "create")]
+    #[command(after_help = "Example:\n  flotilla admin add support --permission view_users --permission view_conns")]
     Add {
         username: String,
         #[command(flatten)]

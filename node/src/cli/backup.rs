@@ -24,6 +24,7 @@ const PART: std::time::Duration = std::time::Duration::from_secs(60);
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupCommand {
     /// Saves users, quotas, settings and sealed secrets; not the users' files.
+    #[command(after_help = "Example:\n  flotilla backup save flotilla.backup --key-file backup.key")]
     Save {
         /// A file that does not exist yet.
         file: PathBuf,

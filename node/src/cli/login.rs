@@ -16,6 +16,7 @@ use super::when;
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoginCommand {
     /// Lists logins over SFTP that were refused, with the reason, newest first. Each node remembers its last ones until it ends.
+    #[command(after_help = "Example:\n  flotilla login refused --user partner --since 2h")]
     Refused {
         /// Only this user's.
         #[arg(long)]

@@ -18,6 +18,7 @@ use super::user_fields::text_of;
 pub enum MoveCommand {
     /// Copies a user's files to an empty home, gives the user that home, and removes the old files.
     #[command(group = clap::ArgGroup::new("home").required(true))]
+    #[command(after_help = "Example:\n  flotilla move start partner --home-dir /srv/vault/partner --bandwidth 20MiB")]
     Start {
         username: String,
         /// The new home: absolute, under one of the storages.
@@ -26,7 +27,7 @@ pub enum MoveCommand {
         /// JSON file that gives the user an own storage on S3, Swift or Tahoe-LAFS as the new home.
         #[arg(long, value_name = "FILE", group = "home")]
         filesystem_file: Option<PathBuf>,
-        /// KB/s, or with a unit: 10MiB; 0 = unlimited.
+        /// KiB a second, or with a unit: 10MiB; 0 = unlimited.
         #[arg(long, value_parser = size::parse_rate, default_value_t = 0)]
         bandwidth: u64,
         /// How long the switch waits for a moment without sessions, before it cuts them. Default: 600.
@@ -51,7 +52,7 @@ pub enum MoveCommand {
     /// Lets a move go on, also one that has paused itself after an error.
     Resume {
         username: String,
-        /// KB/s, or with a unit: 10MiB; 0 = unlimited. It also changes a move that runs.
+        /// KiB a second, or with a unit: 10MiB; 0 = unlimited. It also changes a move that runs.
         #[arg(long, value_parser = size::parse_rate)]
         bandwidth: Option<u64>,
         #[command(flatten)]

@@ -18,6 +18,7 @@ pub enum QuotaCommand {
     Show { username: String },
     /// Sets limits; 0 is none. A lowered one binds when the command returns.
     #[command(group = clap::ArgGroup::new("limit").required(true).multiple(true))]
+    #[command(after_help = "Example:\n  flotilla quota set partner --size 10GiB --files 5000")]
     Set {
         username: String,
         /// Bytes, or with a unit: 10MiB.
@@ -28,6 +29,7 @@ pub enum QuotaCommand {
         files: Option<u64>,
     },
     /// Asks for a scan; it runs while the folder is in use, too.
+    #[command(after_help = "Examples:\n  flotilla quota scan partner --wait\n  flotilla quota scan --all")]
     Scan {
         #[arg(required_unless_present = "all")]
         username: Option<String>,

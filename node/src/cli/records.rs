@@ -167,27 +167,28 @@ pub struct GroupFields {
     /// For people.
     #[arg(long)]
     description: Option<String>,
+    // The help hides the following options, because the server refuses settings that have no effect.
     /// May hold %username% and %role%.
     /// Home folder of the group's users.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     home_dir: Option<String>,
     /// Sessions at one time; 0 = none.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     max_sessions: Option<u32>,
     /// Bytes, or with a unit: 10MiB; 0 = none.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = size::parse, hide = true)]
     quota_size: Option<u64>,
     /// Files and symlinks; 0 = none.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     quota_files: Option<u64>,
     /// KB/s, or with a unit: 10MiB; 0 = none.
-    #[arg(long, value_parser = size::parse_rate)]
+    #[arg(long, value_parser = size::parse_rate, hide = true)]
     upload_bandwidth: Option<u64>,
     /// KB/s, or with a unit: 10MiB; 0 = none.
-    #[arg(long, value_parser = size::parse_rate)]
+    #[arg(long, value_parser = size::parse_rate, hide = true)]
     download_bandwidth: Option<u64>,
     /// FOLDER=PATH: a folder and where it is shown; repeat for more. Replaces those there are.
-    #[arg(long = "mount", value_name = "FOLDER=PATH")]
+    #[arg(long = "mount", value_name = "FOLDER=PATH", hide = true)]
     mounts: Vec<String>,
 }
 

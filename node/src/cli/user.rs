@@ -20,6 +20,9 @@ use crate::confirm::confirm;
 pub enum UserCommand {
     /// Creates a user; asks for a password on the terminal unless told otherwise.
     #[command(alias = "create")]
+    #[command(after_help = "Examples:
+  flotilla user add partner --quota-size 10GiB --max-sessions 2
+  flotilla user add partner --key-file partner.pub --no-password --permission /=list,download")]
     Add {
         username: String,
         #[command(flatten)]
@@ -41,7 +44,10 @@ pub enum UserCommand {
     },
     /// Shows a user.
     Show { username: String },
-    /// Changes what is given. What takes something away ends the sessions concerned before it returns.
+    /// Changes the given fields. A change that takes access away ends the affected sessions before it returns.
+    #[command(after_help = "Examples:
+  flotilla user update partner --disable
+  flotilla user update partner --permission /=list --permission /in=upload")]
     Update {
         username: String,
         #[command(flatten)]
@@ -65,6 +71,7 @@ pub enum UserCommand {
         expected_revision: Option<u64>,
     },
     /// Sets or removes the password. Sessions opened with the old one end.
+    #[command(after_help = "Example:\n  flotilla user passwd partner --password-file password.txt")]
     Passwd {
         username: String,
         #[command(flatten)]

@@ -29,16 +29,16 @@ pub struct UserFields {
     /// Files and symlinks; 0 = unlimited.
     #[arg(long)]
     quota_files: Option<u64>,
-    /// PATH=PERMISSION,…: repeat for more folders; "/" must be among them.
+    /// Permissions in a folder, such as /in=list,upload. Repeat it for each folder, "/" included. Replaces all entries.
     #[arg(long = "permission", value_name = "PATH=PERMISSIONS")]
     permissions: Vec<String>,
     /// File of public keys, one a line, as authorized_keys; repeat for more. Replaces the keys there are.
     #[arg(long = "key-file", value_name = "FILE")]
     key_files: Vec<PathBuf>,
-    /// KB/s, or with a unit: 10MiB; 0 = unlimited.
+    /// Upload speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
     #[arg(long, value_parser = size::parse_rate)]
     upload_bandwidth: Option<u64>,
-    /// KB/s, or with a unit: 10MiB; 0 = unlimited.
+    /// Download speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
     #[arg(long, value_parser = size::parse_rate)]
     download_bandwidth: Option<u64>,
     /// The last day (2027-01-31, UTC) or the moment ("2027-01-31 18:00") of the account; never.

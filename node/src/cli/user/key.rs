@@ -17,6 +17,7 @@ pub enum KeyCommand {
     /// Lists a user's keys with their fingerprints.
     List { username: String },
     /// Adds the keys of a file (one a line, as authorized_keys).
+    #[command(after_help = "Example:\n  flotilla user key add partner new.pub")]
     Add { username: String, file: PathBuf },
     /// Removes a key. Sessions opened with it end.
     Remove {
