@@ -72,7 +72,7 @@ def beside_rclone(s3, user, what, folder, rounds, *options):
     tell(what + " down", "rclone", down)
 
 
-@pytest.mark.parametrize("gap, rounds", [(250, 7), (0, 3)])
+@pytest.mark.parametrize("gap, rounds", [(0, 7), (250, 3)])
 def test_small_files_beside_rclone(s3, cluster_with, gap, rounds):
     user = User(cluster_with(f"series_gap_ms = {gap}"), s3, direct=True, quota_size=1 << 40)
     beside_rclone(s3, user, f"small, series_gap_ms = {gap},", "small", rounds)
