@@ -1,4 +1,6 @@
 //! Who a node is: the files under `identity/` of its data folder, made whole by `init` or `join`, or not at all.
+//!
+//! The node's certificate is renewed there. Its key never changes.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

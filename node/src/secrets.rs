@@ -1,4 +1,7 @@
 //! The cluster key: secrets are sealed with it before they enter the log. One 0600 file per node.
+//!
+//! Removing a node creates a new key. A majority of the members gets it first, and then one command seals all secrets
+//! again.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

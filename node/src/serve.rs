@@ -1,4 +1,7 @@
 //! `flotilla serve`: wires one node together and runs it until SIGTERM.
+//!
+//! A drain hands leadership over last. A draining node is still a voter, so after an earlier handover it could be
+//! elected again while its transfers finish.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

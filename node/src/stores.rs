@@ -1,4 +1,7 @@
 //! Opens storages on S3, Swift and Tahoe-LAFS, and encrypts any. Each error begins with the key that is wrong, and a colon.
+//!
+//! A user's `filesystem` is a sealed secret beside the record, and the user's home holds a digest of its location. Only
+//! this module reads the secret. The API and the core ask through `Filesystems` and `Opener`.
 
 mod filesystem;
 mod location;

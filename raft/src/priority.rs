@@ -1,4 +1,7 @@
 //! Lets the threads of consensus go before those of transfers where the system allows it.
+//!
+//! A heartbeat must be answered within one interval, so the interval must exceed a busy machine's round trip. A leader
+//! without a quorum's answer for an election timeout takes no commands, even if no other node is elected.
 
 use rustix::process::setpriority_process;
 

@@ -1,6 +1,8 @@
 //! Who may speak as which node: the log's members with their keys, and what to think of an id that is not among them.
 //!
 //! The state decides. A file keeps the last answer, since a starting node talks before its log is applied again.
+//!
+//! An id at or below `Settings::last_node` without a row belongs to a removed node.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,9 @@
 //!
 //! All rows are read before any is judged, so their order decides nothing. They wait in a file without a name; memory holds digests,
 //! and the clear passwords, which never reach a disk.
+//!
+//! A node checks each row against the stored users. Every rule concerns a pair of users, so rows that pass both checks
+//! fit in any order.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;

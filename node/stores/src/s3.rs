@@ -1,4 +1,7 @@
 //! S3 and compatibles. A draft is a multipart upload, which any node can abort by its id.
+//!
+//! reqsign signs requests and fetches credentials. No SDK sends them, because each attempt must check the guard and
+//! some requests must never be repeated.
 
 mod client;
 mod credentials;

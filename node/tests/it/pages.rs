@@ -1,5 +1,6 @@
-//! Every page, source file and script that a comment or a page names is in the repository.
+//! Checks that pages and comments agree with the repository: paths, links, permissions and the example configuration.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::tidy::{files, root};
@@ -14,7 +15,12 @@ fn named(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A name may leave out folders, as `raft/core.rs` does for `raft/src/core.rs`.
+/// A page gives a whole path: from the repository's root, or from the page's own folder.
+fn is_whole_path(name: &str, page: &Path) -> bool {
+    root().join(name).exists() || page.with_file_name(name).exists()
+}
+
+/// A comment may leave out folders, as `raft/core.rs` does for `raft/src/core.rs`.
 fn exists(name: &str, files: &[PathBuf]) -> bool {
     files.iter().filter(|file| file.file_name() == Path::new(name).file_name()).any(|file| {
         let mut parts = file.iter();
@@ -23,7 +29,22 @@ fn exists(name: &str, files: &[PathBuf]) -> bool {
 }
 
 fn links(line: &str) -> impl Iterator<Item = &str> {
-    line.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()).filter(|link| !link.contains("://"))
+    line.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.contains("://"))
+}
+
+/// Checks a link's file, and its heading if it names one.
+fn link_works(link: &str, page: &Path) -> bool {
+    let Some((name, anchor)) = link.split_once('#') else { return page.with_file_name(link).exists() };
+    let target = if name.is_empty() { page.to_owned() } else { page.with_file_name(name) };
+    let text = std::fs::read_to_string(target).unwrap_or_default().to_lowercase();
+    text.lines().filter(|line| line.starts_with('#')).any(|heading| {
+        let words = heading.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+        words.trim().replace(' ', "-") == anchor
+    })
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap()
 }
 
 #[test]
@@ -40,11 +61,31 @@ fn every_file_that_a_page_or_a_comment_names_exists() {
         let is_comment = |line: &str| ["//", "# "].iter().any(|mark| line.trim_start().starts_with(mark));
         for line in text.lines().filter(|line| is_page || is_comment(line)) {
             seen += named(line).count();
-            let unknown = named(line).filter(|name| !exists(name, &all));
-            let broken = links(line).filter(|link| is_page && !file.with_file_name(link).exists());
+            let unknown =
+                named(line).filter(|name| if is_page { !is_whole_path(name, file) } else { !exists(name, &all) });
+            let broken = links(line).filter(|link| is_page && !link_works(link, file));
             missing.extend(unknown.chain(broken).map(|name| format!("{}: {name}", file.display())));
         }
     }
     assert!(seen > 300, "the search found too little: {seen}");
     assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn the_manual_lists_exactly_the_permissions_that_exist() {
+    let page = read("docs/users.md");
+    let listed = |heading: &str| -> BTreeSet<&str> {
+        let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
+        let first_cells = section.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
+        first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+    };
+    assert_eq!(listed("User permissions"), flotilla_model::Permission::NAMES.map(|(_, name)| name).into());
+    assert_eq!(listed("Admin permissions"), flotilla_api::access::PERMISSIONS.into());
+}
+
+#[test]
+fn the_manual_shows_the_configuration_of_the_package() {
+    let packaged = read("deploy/debian/flotilla.toml");
+    let (_introduction, settings) = packaged.split_once("\n\n").unwrap();
+    assert!(read("docs/configuration.md").contains(settings));
 }

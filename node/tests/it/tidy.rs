@@ -226,17 +226,18 @@ fn no_test_is_switched_off_and_no_module_is_called_mod() {
     }
 }
 
-/// A name in backticks with three underscores or more is a test.
+/// An identifier in backticks with three underscores or more is a test.
 #[test]
 fn every_test_that_the_proofs_name_exists() {
     let proofs = std::fs::read_to_string(root().join("TESTING.md")).unwrap();
     let sources: String = all_sources().iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
     let names = proofs.split('`').skip(1).step_by(2).filter(|name| name.matches('_').count() >= 3);
+    let names = names.filter(|name| name.chars().all(|c| c == '_' || c.is_ascii_lowercase() || c.is_ascii_digit()));
     let missing: Vec<&str> = names.filter(|name| !sources.contains(&format!("fn {name}("))).collect();
     assert!(missing.is_empty(), "TESTING.md names tests that do not exist: {missing:#?}");
 }
 
-/// The crates by the short names that `docs/evasion.md` gives them.
+/// The crates by the short names that `TESTING.md` gives them.
 const EVADED: [(&str, &str); 5] = [
     ("session", "node/session"),
     ("vfs", "node/vfs"),
@@ -248,7 +249,7 @@ const EVADED: [(&str, &str); 5] = [
 /// A name in backticks that begins with a crate is `FILE::TEST`: `*` for all tests of the file, `…` where the name goes on.
 #[test]
 fn every_test_that_stands_beside_a_way_around_a_quota_exists() {
-    let ways = std::fs::read_to_string(root().join("docs/evasion.md")).unwrap();
+    let ways = std::fs::read_to_string(root().join("TESTING.md")).unwrap();
     let mut found = 0;
     for name in ways.split('`').skip(1).step_by(2) {
         let Some((folder, (file, test))) = EVADED.iter().find_map(|(short, folder)| {

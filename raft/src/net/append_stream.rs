@@ -1,4 +1,6 @@
 //! Pipelined appends: requests go out on one stream without waiting, answers come back in their order.
+//!
+//! A stream ends when its next entry is purged, because the engine may resume an old command after a failure.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};

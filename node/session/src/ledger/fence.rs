@@ -1,4 +1,7 @@
 //! Fences dead epochs of an account before the first change after their end, and before its scans (`docs/protocol.md` 8.5).
+//!
+//! The staging folders of other ended epochs are swept too, because a power cut can bring back unlinked files. A file
+//! found there marks the account, because a scan may have counted it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

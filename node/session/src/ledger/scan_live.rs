@@ -1,5 +1,8 @@
-//! Scans an account while it is used (`docs/protocol.md` 7.3): the nodes confirm, the tree is walked, the nodes report. What was renamed under the walk makes
-//! it begin again; apply counts the tries.
+//! Scans an account that is in use (`docs/protocol.md` 7.3): the nodes confirm, one walks the tree, and the nodes
+//! report. A rename during the walk restarts the scan. Apply counts the attempts.
+//!
+//! The walk's total plus the usage settled after the barrier is an upper bound. If that sum may count a file twice, it
+//! only bounds the old count, and the account stays marked until a quiet scan.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! The owner of one open session: proposes the open until its outcome is known, also after the client has gone, and owes the log
 //! its close (`docs/protocol.md` 2.4).
+//!
+//! A client may leave without reading its last answers. The owner closes the gate when the requests on open files are
+//! done, or after 5 s. Any other cut, or a lost lease, stops them at once.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

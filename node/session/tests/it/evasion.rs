@@ -1,4 +1,4 @@
-//! Rows of the evasion table that no other test tells (`docs/evasion.md` lists all of them).
+//! Rows of the evasion table that no other test tells (`TESTING.md` lists all of them).
 
 use std::future::poll_fn;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Ways around the quota, each closed (`docs/evasion.md`; P2).
+//! Ways around the quota, each closed (`TESTING.md`; P2).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -2,6 +2,9 @@
 //!
 //! draft-ietf-secsh-filexfer-02 section 6.1 lets a server answer in any order, but OpenSSH's never did, and clients came to rely on it:
 //! paramiko's `put` takes the next answer for that to its oldest WRITE and waits for ever on any other.
+//!
+//! The oldest request gets memory for its answer even when later answers hold the whole budget. The channel would
+//! deadlock otherwise.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,7 @@
 //! A change of a user by an admin with a role. The role is the border between tenants: what lies beyond it is neither changed nor
 //! reached through a home folder.
+//!
+//! Apply makes this check, because the state could change between an earlier check and the commit.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! A run of an import: begun, staged, shown at one index, its changes made, finished; or undone.
+//!
+//! New users are staged in the real table, and `State::user` hides them until one entry shows them all. Each step is
+//! conditional, so a restarted import sends all steps again. A user's `Origin` retains the former record, so an undo
+//! needs no file. It also has a keyed digest of the source's password, so an upgraded hash is no change.
 
 mod change;
 mod judge;

@@ -1,4 +1,8 @@
-//! Which feature level a caller's command needs: a member that knows less could not read it, or would decide otherwise.
+//! Gives the feature level that a command needs. An older member could not read the command, or would apply it
+//! differently.
+//!
+//! Each change to apply begins at a new level. Nodes register as `VERSION+level.N`, and a logged command raises the
+//! level once all members know it. So two versions decide alike, and old entries keep their meaning.
 
 use super::{Command, IMPORTS, UserChange, is_argon2id};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
