@@ -63,7 +63,7 @@ async fn the_grpc_program_creates_a_user_with_a_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_hook_script_refuses_only_a_csv_file_without_its_header() {
+async fn the_hook_script_refuses_a_file_without_the_header_under_any_name() {
     let folder = tempfile::tempdir().unwrap();
     let hook = folder.path().join("hook");
     std::fs::write(&hook, code("docs/actions.md", "sh")).unwrap();
@@ -71,7 +71,7 @@ async fn the_hook_script_refuses_only_a_csv_file_without_its_header() {
     let config = |_, _| format!("[actions]\nexecute_on = ['upload']\nexecute_sync = ['upload']\nhook = {hook:?}\n");
     let lab = Lab::plan_configured(1, config).unwrap().start().await.unwrap();
     let key = lab.folder().join("demo.key");
-    for (name, content, accepted) in [("a.csv", "item,count\n", true), ("b.csv", "x\n", false), ("c.txt", "x\n", true)]
+    for (name, content, accepted) in [("a.csv", "item,count\n", true), ("b.csv", "x\n", false), ("c.tmp", "x\n", false)]
     {
         let file = folder.path().join(name);
         std::fs::write(&file, content).unwrap();
