@@ -1,4 +1,4 @@
-//! Addresses that cannot be listened on are named by their key before anything is started.
+//! Checks the listen addresses before startup, so that a bind error can name its configuration key.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 
 use crate::config::Config;
 
-/// All that a node listens on, with their keys.
+/// Returns all listen addresses of a node, with their configuration keys.
 pub fn listeners(config: &Config) -> Vec<(String, SocketAddr)> {
     let one = |key: &str, address: SocketAddr| (key.to_owned(), address);
     let sftp = config.sftp.listen.iter().enumerate();
@@ -17,7 +17,7 @@ pub fn listeners(config: &Config) -> Vec<(String, SocketAddr)> {
     first.into_iter().chain(health).chain(sftp).collect()
 }
 
-/// Binds each configured address once and gives it back.
+/// Binds each configured address and releases it again.
 pub fn check(config: &Config) -> Result<()> {
     // Held until all are bound, so that one address given twice is found too.
     let mut held = Vec::new();
@@ -30,7 +30,7 @@ pub fn check(config: &Config) -> Result<()> {
     Ok(())
 }
 
-/// The others dial a node that joins where it says, and have no other way to tell it where they are.
+/// Checks that `peers.listen` is an address of this machine. A joining node depends on its peers dialing that address.
 pub fn check_own(config: &Config) -> Result<()> {
     let address = config.peers.listen;
     match TcpListener::bind((address.ip(), 0)) {
@@ -44,7 +44,7 @@ pub fn check_own(config: &Config) -> Result<()> {
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "another program, or another key of this file, has it: stop that, or change the key"
+            "another program or another key in this file uses this address: stop the program, or change the key"
         }
         io::ErrorKind::AddrNotAvailable => "no interface of this machine has that address",
         io::ErrorKind::PermissionDenied => "ports below 1024 need CAP_NET_BIND_SERVICE",

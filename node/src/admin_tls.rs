@@ -1,4 +1,4 @@
-//! What the admin listener shows: certificates of the operator's own, or this node's certificate of the cluster's CA.
+//! TLS for the admin listener, with the operator's certificate or the node's certificate from the cluster's CA.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,7 +10,7 @@ use flotilla_api::{Material, Tls};
 use crate::config::{AdminTlsSection, Config, secret_file};
 use crate::identity::Identity;
 
-/// Reads the files that `[admin.tls]` stands for; `None` without that section.
+/// Reads the certificates and the key for `[admin.tls]`. Returns `None` without that section.
 pub fn load(config: &Config) -> Result<Option<Material>> {
     let Some(tls) = &config.admin.tls else { return Ok(None) };
     let (chain_pem, key_pem) = match (&tls.certificate_file, &tls.key_file) {
@@ -26,8 +26,8 @@ pub fn load(config: &Config) -> Result<Option<Material>> {
     Ok(Some(Material { chain_pem, key_pem, client_ca_pem: client_ca, require_client: tls.require_client_certificate }))
 }
 
-/// As `load`, for who can still go on with what holds: a certificate of the operator's that callers refuse is refused here. The
-/// node's own is renewed by itself.
+/// Like [`load`], but fails if the operator's certificate is outside its validity period. Use it where the running
+/// configuration can stay in effect. The node's certificate is not checked, because it renews automatically.
 pub fn load_valid(config: &Config) -> Result<Option<Material>> {
     let material = load(config)?;
     if let (Some(material), Some(file)) = (&material, own_file(config)) {
@@ -40,7 +40,8 @@ fn own_file(config: &Config) -> Option<&Path> {
     config.admin.tls.as_ref()?.certificate_file.as_deref()
 }
 
-/// The listener's TLS; `None` without the section. A node whose certificate has expired serves SFTP all the same.
+/// Builds the listener's TLS state, if configured. An expired certificate is only logged, so the node still serves
+/// SFTP.
 pub fn start(config: &Config) -> Result<Option<Arc<Tls>>> {
     let material = load(config)?;
     if let Err(error) = load_valid(config) {
@@ -49,7 +50,7 @@ pub fn start(config: &Config) -> Result<Option<Arc<Tls>>> {
     material.map(|material| Tls::new(&material)).transpose().context("admin.tls")
 }
 
-/// Addresses and names at which callers find this node: its own certificate must name them while the admin listener shows it.
+/// Returns the addresses and DNS names that the node's certificate must cover while the admin listener uses it.
 pub fn names(config: &Config) -> Vec<String> {
     let Some(tls @ AdminTlsSection { certificate_file: None, .. }) = &config.admin.tls else { return Vec::new() };
     let peers = config.peers.address();
@@ -62,7 +63,7 @@ pub fn names(config: &Config) -> Vec<String> {
     names
 }
 
-/// An address, or a DNS name without a last dot, as certificates have them.
+/// Checks that `text` can appear in a certificate: an IP address, or a DNS name without a trailing dot.
 pub fn is_name(text: &str) -> bool {
     !text.ends_with('.') && rustls::pki_types::ServerName::try_from(text).is_ok()
 }

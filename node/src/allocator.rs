@@ -1,17 +1,17 @@
-//! The allocator: what a flood of requests took goes back to the system. The C library's keeps it for good.
+//! The global allocator. mimalloc returns memory to the system after a burst of requests, which libc's does not.
 
 use std::time::Duration;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The allocator keeps freed memory for a second, so that running transfers take the same again, and gives it back when somebody asks
-/// for more. After a flood nobody may.
+/// The interval between dummy allocations. mimalloc retains freed memory for a second, for reuse by running transfers.
+/// It releases the memory only on a later allocation, which an idle node may never make.
 const ASK: Duration = Duration::from_secs(1);
-/// More than a block that a thread has at hand.
+/// The size of a dummy allocation. It exceeds any block that a thread has cached.
 const FRESH: usize = 1 << 20;
 
-/// Asks for memory from time to time, as long as the process lives.
+/// Starts a thread that allocates periodically, so that freed memory is released.
 pub fn give_back() -> std::io::Result<()> {
     let ask = || {
         loop {

@@ -1,4 +1,4 @@
-//! Backups of the replicated state: a file format of their own, readable without a cluster.
+//! Backups of the replicated state, in a file format that is readable without a cluster.
 
 pub mod file;
 pub mod restore;
@@ -13,7 +13,7 @@ use flotilla_model::snapshot::Restore;
 use self::file::{FileReader, hex};
 use crate::cli::progress::Bar;
 
-/// Reads all of a backup, checks it, and that it is the state that its manifest names.
+/// Reads a whole backup and verifies its state against the manifest.
 pub fn read_state(reader: &mut FileReader) -> Result<State> {
     let mut restore = Restore::default();
     let (mut bar, size) = (Bar::new("backup"), reader.size());
@@ -23,12 +23,12 @@ pub fn read_state(reader: &mut FileReader) -> Result<State> {
     }
     let state = restore.finish()?;
     let manifest = &reader.manifest;
-    let cluster_id = state.settings().context("it is of a cluster that was never set up")?.cluster_id.clone();
+    let cluster_id = state.settings().context("the saved cluster was never set up")?.cluster_id.clone();
     ensure!(
         manifest.cluster_id == cluster_id
             && manifest.log_index == state.applied_index()
             && manifest.state_hash == hex(&state.hash()),
-        "damaged: its content is not what its manifest names"
+        "damaged: its content does not match its manifest"
     );
     Ok(state)
 }

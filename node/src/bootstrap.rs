@@ -1,4 +1,4 @@
-//! What the first node says to a new cluster: host keys, the first admin token, under `dev` also the demo user. Once.
+//! One-time setup of a new cluster by its first node: host keys, the first admin token, and the demo user of `dev`.
 
 #[cfg(test)]
 mod tests;
@@ -13,23 +13,23 @@ use flotilla_model::command::{CreateUser, MakeJoinToken, PutSecret, PutToken};
 use flotilla_model::{Command, CommandId, Refusal, Root, StorageName, UserSpec, Username};
 use serde::{Deserialize, Serialize};
 
-/// The sealed host keys' name in the log. Present means: the cluster has been set up.
+/// The name of the secret that holds the host keys. Its presence marks the cluster as set up.
 pub const HOST_KEYS: &str = "ssh-host-keys";
-/// The sealed key of the cluster's CA.
+/// The name of the secret that holds the key of the cluster's CA.
 pub const CA_KEY: &str = "ca-key";
 
-/// `dev` starts its nodes within a minute.
+/// The lifetime of the initial join tokens. `dev` starts its nodes within a minute.
 const JOIN_TOKEN_MS: u64 = 10 * 60 * 1_000;
 
-/// The name of a cluster's first admin token; `token reset` makes that one anew if it is told no other.
+/// The name of a cluster's first admin token, and the default of `token reset`.
 pub const FIRST_TOKEN: &str = "admin";
 
-/// How long the first node tries one command before it gives up and says why.
+/// The timeout for one command or read barrier.
 const LIMIT: Duration = Duration::from_secs(60);
-/// A cluster that does not answer is asked again after this.
+/// The delay before a failed read barrier is retried.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A file in the first node's identity, made by `init` and `dev`.
+/// The initial contents of a cluster. `init` and `dev` write this file into the first node's identity folder.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
@@ -37,14 +37,14 @@ pub struct Bootstrap {
     /// SHA-256 of the admin token's text, hexadecimal.
     pub token_sha256: String,
     pub demo: Option<Demo>,
-    /// SHA-256 of join tokens' secrets, hexadecimal: `dev` lets its other nodes in by them.
+    /// The hexadecimal SHA-256 hashes of the join tokens that `dev` uses for its other nodes.
     #[serde(default)]
     pub join_tokens: Vec<String>,
-    /// Name and sealed bytes, hexadecimal, in the order in which they are put.
+    /// The name and the hexadecimal sealed bytes of each secret, in submission order.
     pub secrets: Vec<(String, String)>,
 }
 
-/// The demonstration's user.
+/// The demo user of `flotilla dev`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Demo {
@@ -63,7 +63,7 @@ impl Bootstrap {
         }
     }
 
-    /// Applies what the file says, if there is one, and removes it: once done, a start waits for nobody.
+    /// Applies the bootstrap file, if it exists. Then removes it, so that later starts do not wait for a quorum here.
     pub async fn once(file: &Path, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let Some(bootstrap) = Bootstrap::load(file)? else { return Ok(()) };
         bootstrap.apply(cluster).await?;
@@ -74,8 +74,9 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// Sets a new cluster up, unless that was done. The host keys come last: they mark the work as done. Waits without a limit
-    /// for a quorum: without one a founder that starts again cannot tell a new cluster from its own.
+    /// Sets up the cluster unless that was done. The host keys are submitted last, because they mark completion.
+    ///
+    /// Waits indefinitely for a quorum. Without one, a restarted founder cannot know whether setup has finished.
     async fn apply(&self, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let mut applied = cluster.applied();
         loop {
@@ -140,12 +141,12 @@ async fn submit(cluster: &Arc<dyn Cluster>, command: Command) -> Result<()> {
     }
 }
 
-/// New host keys, as they lie in the log before they are sealed.
+/// Generates host keys, encoded for the log but not yet sealed.
 pub fn new_host_keys() -> Result<Vec<u8>> {
     Ok(flotilla_ssh::generate_host_keys()?.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect())
 }
 
-/// The host keys as they lie in the log: OpenSSH private keys, one behind the other.
+/// Parses unsealed host keys, which are concatenated OpenSSH private keys.
 pub fn parse_host_keys(bytes: &[u8]) -> Result<flotilla_ssh::HostKeys> {
     let text = std::str::from_utf8(bytes).context("host keys are not text")?;
     let pems = text.split_inclusive("-----END OPENSSH PRIVATE KEY-----\n").filter(|pem| !pem.trim().is_empty());

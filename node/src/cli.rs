@@ -1,6 +1,6 @@
-//! The administration's verbs on the command line: a client of the gRPC interface, nothing more.
+//! The admin commands of the command line, as a client of the gRPC interface.
 //!
-//! Data goes to stdout, talk to stderr. Exit codes: 0, 1 failure, 2 usage, 3 not found, 4 conflict, 5 no quorum.
+//! Data goes to stdout, messages to stderr. Exit codes: 0, 1 failure, 2 usage, 3 not found, 4 conflict, 5 no quorum.
 
 mod admin;
 mod api_key;
@@ -40,94 +40,95 @@ use self::failure::Failure;
 pub(crate) use self::output::Output;
 
 const CONNECTION: &str = "Connection";
-const EVERY: &str = "Options of every command";
+const EVERY: &str = "Global options";
 
-/// Options of every verb of administration.
+/// Options shared by all admin commands.
 #[derive(Args, Clone, Debug)]
 pub struct Globals {
-    /// Admin addresses of nodes, separated by commas: the first that can be reached is used. unix:DATA/admin.sock is a node's own
-    /// data folder, where no token is needed. Default: the node of this machine, through its socket where it can be opened.
+    /// Admin addresses of nodes, separated by commas. The first reachable one is used. unix:DATA/admin.sock is the
+    /// socket in a node's data folder, which needs no token. Default: the local node, through its socket if possible.
     #[arg(long, global = true, env = "FLOTILLA_ENDPOINT", help_heading = CONNECTION)]
     pub endpoint: Option<String>,
-    /// File that holds the admin token; without it the variable FLOTILLA_TOKEN.
+    /// File that holds the admin token. Default: the token in the environment variable FLOTILLA_TOKEN.
     #[arg(long, global = true, help_heading = CONNECTION)]
     pub token_file: Option<PathBuf>,
-    /// PEM certificates of the CAs that https endpoints are believed by: the cluster's CA, or your own.
+    /// PEM file of the CAs to trust for https endpoints: the cluster's CA, or your own.
     #[arg(long, global = true, env = "FLOTILLA_CA_FILE", help_heading = CONNECTION)]
     pub ca_file: Option<PathBuf>,
-    /// PEM chain of a client certificate that speaks for an admin.
+    /// PEM chain of a client certificate that authenticates an admin.
     #[arg(long, global = true, env = "FLOTILLA_CERT", requires = "key", help_heading = CONNECTION)]
     pub cert: Option<PathBuf>,
     /// PEM key of the client certificate.
     #[arg(long, global = true, env = "FLOTILLA_KEY", help_heading = CONNECTION)]
     pub key: Option<PathBuf>,
-    /// How data is shown: tables for people, the rest for programs.
+    /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t, help_heading = EVERY)]
     pub output: output::Format,
-    /// UUIDv7 of a change whose outcome was not known: the same id answers the same and does nothing twice.
+    /// Request id (UUIDv7) for retrying a change whose outcome is unknown. A retry with the same id returns the same
+    /// result and is not applied twice.
     #[arg(long, global = true, help_heading = EVERY)]
     pub request_id: Option<String>,
 }
 
-/// The nouns.
+/// The admin commands.
 #[derive(Subcommand, Clone, Debug)]
 pub enum AdminCommand {
-    /// Users: who may log in, and what they may do.
+    /// Manages users, their credentials and their permissions.
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Users of another server, with their passwords: from SQL tables, dumps and password files.
+    /// Imports users and passwords from another server's SQL tables, dumps or password files.
     #[command(subcommand)]
     Import(Box<import::ImportCommand>),
-    /// Sessions of all nodes.
+    /// Lists and ends sessions on all nodes.
     #[command(subcommand)]
     Session(session::SessionCommand),
-    /// Logins that were refused, and addresses that are held off.
+    /// Shows refused logins, and manages banned addresses.
     #[command(subcommand)]
     Login(login::LoginCommand),
-    /// Quotas: limits, usage, scans.
+    /// Manages quota limits, usage and scans.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
     /// Moves a user's files to another storage.
     #[command(subcommand)]
     Move(moves::MoveCommand),
-    /// The cluster and its nodes.
+    /// Manages the cluster and its nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Admins: who administers, and what they may do.
+    /// Manages admins and their permissions.
     #[command(subcommand)]
     Admin(admin::AdminsCommand),
-    /// Groups of users. They are stored, but have no effect on sessions.
+    /// Manages groups of users. They are stored, but have no effect on sessions.
     #[command(subcommand)]
     Group(records::GroupCommand),
-    /// Virtual folders. They are stored, but have no effect on sessions.
+    /// Manages virtual folders. They are stored, but have no effect on sessions.
     #[command(subcommand)]
     Folder(records::FolderCommand),
-    /// Roles: admins of a role see and change only the users of it.
+    /// Manages roles. An admin with a role can see and change only users with that role.
     #[command(subcommand)]
     Role(records::RoleCommand),
-    /// The SSH host keys that all nodes show.
+    /// Manages the SSH host keys that all nodes share.
     #[command(subcommand)]
     HostKey(host_key::HostKeyCommand),
-    /// Tokens for administration.
+    /// Manages admin tokens.
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// API keys for programs that act for an admin.
+    /// Manages API keys for programs that act as an admin.
     #[command(subcommand)]
     ApiKey(api_key::ApiKeyCommand),
-    /// The history: who changed what, from where; sessions, nodes, scans.
+    /// Shows the history of admin changes, sessions, nodes and scans.
     #[command(after_help = "Examples:
   flotilla events --user partner --path /in --from 2027-01-31
   flotilla events --changes --follow")]
     Events(events::EventsArgs),
-    /// Backups of users, quotas and settings.
+    /// Saves, inspects and restores backups of users, quotas and settings.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Asks a node for a read that needs a quorum.
+    /// Checks that a node responds and can reach a quorum.
     Ping,
 }
 
 impl AdminCommand {
-    /// It prints a secret of which the cluster gets the hash.
+    /// Returns whether the command generates a secret and sends its hash to the cluster.
     fn makes_secret(&self) -> bool {
         matches!(
             self,
@@ -138,7 +139,7 @@ impl AdminCommand {
     }
 }
 
-/// Runs a verb, prints what it gives, says how it ended.
+/// Runs a command, prints its output or error, and returns the exit code.
 pub async fn run(command: AdminCommand, globals: Globals) -> ExitCode {
     let format = globals.output;
     match execute(command, globals).await {
@@ -154,19 +155,21 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, Fail
     let format = globals.output;
     if globals.request_id.is_some() && command.makes_secret() {
         return Err(Failure::usage(
-            "--request-id: not with a verb that makes a secret. If a first call came through, the cluster has that call's \
-             secret and would not take this one's: delete what it may have made and make it anew, without --request-id",
+            "--request-id: not allowed with a command that generates a secret. If the first call succeeded, the \
+             cluster keeps the first secret. Delete anything that call created, and run the command again without \
+             --request-id",
         ));
     }
     if globals.key.is_some() && globals.cert.is_none() {
         return Err(Failure::usage(
-            "--key is the key of an admin's client certificate and needs --cert; the public keys of a user are --key-file FILE",
+            "--key is the key of an admin's client certificate and needs --cert; for a user's public keys, use \
+             --key-file FILE",
         ));
     }
     if let AdminCommand::Cluster(cluster::ClusterCommand::Recover { config, others_are_lost }) = &command {
         return cluster::recover(config, *others_are_lost).await;
     }
-    // Some of its verbs need no cluster.
+    // Some backup commands need no cluster.
     if let AdminCommand::Backup(command) = command {
         return backup::run(command, &globals).await;
     }

@@ -1,5 +1,6 @@
-//! Configuration: defaults < file < `conf.d/*.toml` beside it < `FLOTILLA_SECTION__KEY` < flags. Unknown keys are refused.
-//! Secrets are only ever named by keys that end with `_file`.
+//! A node's configuration. Later layers win: defaults, the file, `conf.d/*.toml`, `FLOTILLA_SECTION__KEY`, flags.
+//!
+//! Unknown keys are refused. Secrets are never values: keys that end in `_file` point to them.
 
 mod actions;
 mod check;
@@ -37,10 +38,10 @@ pub use self::sftp::SftpSection;
 pub use self::show::flat;
 pub use self::storage::{StorageSection, StoresSection};
 
-/// Where the package and `init` put a machine's configuration.
+/// The default configuration path, used by the package and by `init`.
 pub const INSTALLED: &str = "/etc/flotilla/flotilla.toml";
 
-/// Everything a node reads at start.
+/// The configuration of a node.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
@@ -51,7 +52,7 @@ pub struct Config {
     pub sftp: SftpSection,
     #[serde(default)]
     pub actions: ActionsSection,
-    /// With this section the node serves `flotilla subsystem`, for users whom this machine's sshd lets in.
+    /// Enables `flotilla subsystem` for users authenticated by this machine's sshd.
     pub subsystem: Option<SubsystemSection>,
     #[serde(default)]
     pub admin: AdminSection,
@@ -65,7 +66,7 @@ pub struct Config {
     pub stores: StoresSection,
     #[serde(default)]
     pub quota: quota::QuotaSection,
-    /// At least one; a user without `home_dir` lives under the first.
+    /// The storages, at least one. A user without `home_dir` gets a home in the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,
 }
@@ -73,28 +74,29 @@ pub struct Config {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeSection {
-    /// If given, the data folder must be that node's. Node ids come from the log and are never reused.
+    /// If set, the data folder must belong to this node id. The cluster assigns ids and never reuses them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
     #[serde(default)]
     pub name: String,
-    /// Identity, Raft log, snapshots: what `init` or `join` made. One process per folder, on a local file system.
+    /// The folder for the identity, the Raft log and snapshots, created by `init` or `join`. It must be on a local file
+    /// system, and only one process may use it.
     pub data: PathBuf,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PeersSection {
-    /// If given, the data folder must be of that cluster.
+    /// If set, the data folder must belong to this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     pub listen: SocketAddr,
     /// `host:port` at which the other nodes reach this one; `listen` if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advertise: Option<String>,
-    /// This node's certificate is made anew when a third of this is left.
+    /// The lifetime of this node's certificate. It is renewed when a third remains.
     pub certificate_hours: u64,
-    /// Node id to `host:port`, for nodes that this one reaches elsewhere than where they say.
+    /// Overrides the advertised addresses of other nodes. Maps a node id to `host:port`.
     pub routes: BTreeMap<String, String>,
 }
 
@@ -111,7 +113,7 @@ impl Default for PeersSection {
 }
 
 impl PeersSection {
-    /// Where the other nodes reach this one.
+    /// Returns the advertised peer address.
     pub fn address(&self) -> String {
         self.advertise.clone().unwrap_or_else(|| self.listen.to_string())
     }
@@ -122,25 +124,26 @@ impl PeersSection {
 pub struct AdminSection {
     /// REST, gRPC, metrics and health on one listener. Anything but loopback needs `[admin.tls]`.
     pub listen: SocketAddr,
-    /// Characters that a new password of a user or an admin must have. Hashes and imports are not checked.
+    /// The minimum number of characters in a new user or admin password. Hashes and imports are not checked.
     pub min_password_length: usize,
-    /// TLS for the listener. An empty section serves this node's certificate of the cluster's CA.
+    /// TLS for the listener. An empty section uses this node's certificate from the cluster's CA.
     pub tls: Option<AdminTlsSection>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AdminTlsSection {
-    /// PEM chain of a certificate of your own, the node's own first. Goes with `key_file`.
+    /// PEM chain of your own certificate, leaf first. Requires `key_file`.
     pub certificate_file: Option<PathBuf>,
     /// PEM private key of that certificate, readable by its owner only.
     pub key_file: Option<PathBuf>,
-    /// Further addresses and DNS names for the node's own certificate, beside those of `admin.listen` and `peers.advertise`.
+    /// Addresses and DNS names for the node's certificate, in addition to those of `admin.listen` and
+    /// `peers.advertise`.
     pub names: Vec<String>,
-    /// PEM certificates of the CAs whose client certificates are believed: the subject's common name is the name of the
-    /// admin, or else of the token, whose permissions the caller has. Absent: callers show tokens only.
+    /// PEM file of the CAs trusted for client certificates. The subject's common name selects the admin, or else the
+    /// token, whose permissions the caller gets. If unset, client certificates are not accepted.
     pub client_ca_file: Option<PathBuf>,
-    /// Refuse connections without a client certificate, too.
+    /// Refuses connections without a client certificate.
     pub require_client_certificate: bool,
 }
 
@@ -154,13 +157,14 @@ pub struct HealthSection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RaftSection {
-    /// The engine that keeps the log: `sled` or `redb`. A data folder stays with the one that began it.
+    /// The storage engine of the log: `sled` or `redb`. It cannot be changed for an existing data folder.
     pub store: StoreChoice,
-    /// A snapshot is written, and the log purged, after this many entries since the last one …
+    /// The number of new log entries after which a snapshot is written and the log is purged.
     pub snapshot_entries: u64,
-    /// … or this many bytes of them.
+    /// The size of new log entries after which a snapshot is written and the log is purged.
     pub snapshot_bytes: u64,
-    /// Entries kept behind a snapshot for followers that were away; one that missed more gets the snapshot.
+    /// The number of entries before a snapshot that are retained for lagging followers. A follower that lags further
+    /// receives the snapshot.
     pub keep_entries: u64,
 }
 
@@ -171,9 +175,9 @@ pub struct LogSection {
     pub level: String,
     /// A file to append JSON lines to; standard error if absent.
     pub file: Option<PathBuf>,
-    /// A line for each REST and gRPC request: who, from where, route, status, time taken.
+    /// Logs each REST and gRPC request with its caller, address, route, status and duration.
     pub requests: bool,
-    /// `sftpgo-0.9`: lines about files have that version's senders, such as `SFTPUpload`.
+    /// With `sftpgo-0.9`, log lines about files use that version's sender names, such as `SFTPUpload`.
     pub compat: Option<LogCompat>,
 }
 
@@ -187,7 +191,7 @@ pub enum LogCompat {
 #[serde(deny_unknown_fields, default)]
 pub struct SubsystemSection {
     pub socket: PathBuf,
-    /// Accounts with a smaller uid are the system's own, and are refused.
+    /// Accounts with a lower uid are refused as system accounts.
     pub min_uid: u32,
     /// The only folder that `flotilla subsystem -d` may name. Any user can run that command.
     pub base_home_dir: Option<PathBuf>,
@@ -222,31 +226,31 @@ impl Default for LogSection {
     }
 }
 
-/// A configuration with where each value came from.
+/// A configuration with the origin of each value.
 #[derive(Debug)]
 pub struct Loaded {
     pub config: Config,
     pub layers: Layers,
 }
 
-/// Where a configuration is read from.
+/// Options that select a configuration.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConfigArgs {
-    /// The node's configuration file; `conf.d/*.toml` beside it and FLOTILLA_SECTION__KEY are laid over it.
+    /// The node's configuration file. `conf.d/*.toml` in its folder and FLOTILLA_SECTION__KEY variables override it.
     #[arg(long)]
     pub config: PathBuf,
-    /// Sets a key over everything else, as `log.level=debug`. Can be given several times.
+    /// Overrides a key in all other sources, as in `log.level=debug`. Can be repeated.
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }
 
 impl ConfigArgs {
-    /// Without flags.
+    /// Selects `file`, with no `--set` overrides.
     pub fn of(file: &Path) -> ConfigArgs {
         ConfigArgs { config: file.to_owned(), set: Vec::new() }
     }
 
-    /// Reads all layers, in their order, and checks what can be checked without looking at other files.
+    /// Merges all layers and validates the values. Files that the configuration names are not checked.
     pub fn load(&self) -> Result<Loaded> {
         let environment = std::env::vars().filter(|(name, _)| name.starts_with("FLOTILLA_") && name.contains("__"));
         load(&self.config, environment, &self.set)

@@ -1,4 +1,4 @@
-//! `flotilla decrypt`: the way to a file's content for hooks, and for the day on which no node runs.
+//! `flotilla decrypt`: decrypts a stored file without a node, for hooks and disaster recovery.
 
 use std::fs::File;
 use std::io::{Read, stdin, stdout};

@@ -1,12 +1,12 @@
-//! The limit of open files: as high as this process may set it, and a warning where that is too low.
+//! Raises the limit of open files, and warns if it stays too low.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// A connection has its socket, one root descriptor, and now and then an open file; the node itself has some.
+/// The descriptors per connection: its socket, its root folder, and sometimes an open file.
 const PER_CONNECTION: u64 = 3;
 const OWN: u64 = 256;
 
-/// Raises the soft limit to the hard one.
+/// Raises the soft limit as far as `connections` needs, up to the hard limit.
 pub fn raise(connections: u64) {
     let limit = getrlimit(Resource::Nofile);
     let wanted = connections.saturating_mul(PER_CONNECTION).saturating_add(OWN);

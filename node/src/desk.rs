@@ -1,4 +1,4 @@
-//! Answers machines that want to join, and keeps the cluster's keys: what needs the cluster key of this node.
+//! The operations that need this node's cluster key: handling joins, and managing the cluster's keys.
 
 #[cfg(test)]
 mod tests;
@@ -22,12 +22,13 @@ use crate::bootstrap::{CA_KEY, HOST_KEYS, parse_host_keys};
 use crate::identity::Identity;
 use crate::secrets::{Keyring, new_cluster_key};
 
-/// Clocks may differ by this much: certificates and expiry dates mean the same on all nodes then.
+/// The maximum clock skew of a joining node, so that all nodes agree on certificate validity and expiry dates.
 const CLOCKS_APART_MS: u64 = 5 * 60 * 1_000;
-/// Members that do not take a new cluster key in this time fetch it later.
+/// The timeout for distributing a new cluster key. Members that miss it fetch the key later.
 const OFFER_WITHIN: Duration = Duration::from_secs(3);
 const ADMIT_WITHIN: Duration = Duration::from_secs(12);
 
+/// Admits new nodes, issues their certificates, and seals the cluster's secrets.
 pub struct NodeDesk {
     pub handle: Handle,
     pub identity: Arc<Identity>,
@@ -41,12 +42,12 @@ pub fn wall_ms() -> u64 {
 }
 
 impl NodeDesk {
-    /// The CA with its key, from the log.
+    /// Returns the cluster's CA, with its key unsealed from the replicated state.
     pub fn authority(&self) -> Result<pki::Identity> {
         let state = self.handle.state();
         let secret = state.secret(CA_KEY).context("the CA key is not in the log yet")?;
         let key = self.keyring.open(&self.identity.member.cluster_id, CA_KEY, &secret.sealed)?;
-        let key_pem = String::from_utf8(key).context("the CA key is no text")?;
+        let key_pem = String::from_utf8(key).context("the CA key is not UTF-8")?;
         Ok(pki::Identity { certificate_pem: self.identity.ca_pem.clone(), key_pem })
     }
 
@@ -55,7 +56,7 @@ impl NodeDesk {
         Ok(pki::certify(&self.authority()?, cluster_id, node.0, public_key, self.certificate_life, names)?)
     }
 
-    /// A new certificate for this node's own key and these names, kept and shown from now on.
+    /// Issues, stores and activates a new certificate for this node's key and `names`.
     pub fn renew_own(&self, names: &[String]) -> Result<()> {
         let public_key = pki::public_key(&self.identity.key_pem)?;
         let certificate = self.certify(self.handle.node(), &public_key, names)?;
@@ -86,7 +87,7 @@ impl NodeDesk {
         Ok(())
     }
 
-    /// Callers show no certificate here: a secret that the cluster does not know is refused without an entry in the log.
+    /// Checks that the join token exists. Callers are unauthenticated, so an unknown secret must not cause a log entry.
     async fn known_token(&self, request: &JoinRequest) -> Result<(), JoinAnswer> {
         let hash: [u8; 32] = Sha256::digest(&request.secret).into();
         let known = || {
@@ -144,7 +145,8 @@ impl NodeDesk {
     }
 }
 
-/// What is said of the votes once the new node has caught up: Raft's membership follows the log's nodes a little later.
+/// Returns notes about the voters once the new node has caught up. Raft's membership lags slightly behind the node
+/// table.
 fn after_join(voters: usize, nodes: usize) -> Vec<String> {
     match (voters % 2, nodes.saturating_sub(voters)) {
         (1, 1) => voter_notes(voters, 1),
@@ -196,7 +198,7 @@ impl NodeDesk {
                 let keys = flotilla_ssh::HostKeys::parse(brought.private_keys.iter().map(|key| key.expose()))?;
                 ensure!(
                     brought.allow_rsa || !keys.has_rsa(),
-                    "{RSA_RISK}. Leave the key out, or say --allow-rsa if a client needs it"
+                    "{RSA_RISK}. Leave the key out, or pass --allow-rsa if a client needs it"
                 );
                 if brought.only { keys } else { keys.beside(present) }
             }
@@ -229,7 +231,7 @@ impl NodeDesk {
     }
 }
 
-/// Algorithm, fingerprint and public half of each key.
+/// Returns the algorithm, fingerprint and public key of each host key.
 fn shown(keys: &flotilla_ssh::HostKeys) -> Vec<HostKeyView> {
     let both = keys.public_lines().into_iter().zip(keys.fingerprints());
     both.map(|(public_key, fingerprint)| {

@@ -22,32 +22,33 @@ use crate::join_token::JoinToken;
 use crate::secrets::{random_text, write_secret};
 use ports::Ports;
 
-/// Join tokens of the nodes that have not joined yet; gone when all have.
+/// The file with the other nodes' join tokens. It is removed once all have joined.
 const JOIN_TOKENS: &str = "join.tokens";
-/// Read by a shell, it makes `flotilla` speak to this cluster.
+/// The shell script that points `flotilla` at this cluster when sourced.
 const SHELL: &str = "env";
 /// How long the nodes may take to become ready.
 const START: Duration = Duration::from_secs(45);
-/// Whoever tries things out does not wait long for a stop.
+/// The drain time in seconds. It is short, so that the demo stops quickly.
 const DRAIN: u32 = 4;
-/// A node that has not ended by then is killed.
+/// How long a node may take to exit before it is killed.
 const STOP: Duration = Duration::from_secs(20);
 
 #[derive(clap::Args)]
 pub struct DevArgs {
-    /// How many nodes (an odd number up to 9).
+    /// Number of nodes, up to 9. An odd number is best.
     #[arg(long, default_value_t = 3)]
     nodes: u16,
-    /// Where everything is kept.
+    /// Folder for the cluster's data, secrets and files.
     #[arg(long, default_value = "dev-data")]
     dir: PathBuf,
-    /// Delete the folder's nodes, secrets and files first.
+    /// Deletes the folder's nodes, secrets and files first.
     #[arg(long)]
     fresh: bool,
-    /// Added to every port, to run beside another cluster. Not given: the first thousand at which all ports are free.
+    /// Offset added to every port, to run several clusters at once. Default: the first multiple of 1000 at which all
+    /// ports are free.
     #[arg(long)]
     port_offset: Option<u16>,
-    /// `close`: an upload is on disk before its CLOSE is answered; `none`: as OpenSSH does.
+    /// With `close`, an upload is synced to disk before CLOSE is acknowledged. `none` skips the sync, as OpenSSH does.
     #[arg(long, default_value = "close")]
     durability: String,
     /// Log level of the nodes (`nodeN/node.log`).
@@ -63,7 +64,7 @@ impl DevArgs {
 
 pub async fn run(mut arguments: DevArgs) -> Result<()> {
     ensure!((1..=9).contains(&arguments.nodes), "--nodes {}: between 1 and 9", arguments.nodes);
-    // What is refused leaves no folder behind.
+    // Validate first, so that an error leaves no folder.
     durability(&arguments)?;
     arguments.port_offset = Some(ports::free_offset(arguments.nodes, arguments.port_offset)?);
     let (dir, _in_use) = prepare_folder(&arguments)?;
@@ -87,7 +88,8 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
             node_config(&dir, number).display(),
         );
     }
-    // Before anybody is told that it may be stopped: a signal that nobody waits for would end this process without its nodes.
+    // Install the handlers before printing "ready". An unhandled signal would end this process without stopping its
+    // nodes.
     let mut stop = [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?];
     println!("ready");
     until_stopped(&mut stop, &mut children).await;
@@ -95,7 +97,7 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     Ok(())
 }
 
-/// The other nodes of a new cluster join as any machine would, with tokens that the first node was told of.
+/// Joins the other nodes through the normal join call, with the tokens from the first node's bootstrap file.
 async fn join_others(arguments: &DevArgs, dir: &Path, first: &mut [Child]) -> Result<()> {
     let tokens = dir.join(JOIN_TOKENS);
     let Ok(text) = std::fs::read_to_string(&tokens) else { return Ok(()) };
@@ -124,7 +126,7 @@ async fn join_others(arguments: &DevArgs, dir: &Path, first: &mut [Child]) -> Re
     Ok(std::fs::remove_file(&tokens)?)
 }
 
-/// Where the first node takes others in.
+/// Returns the first node's peer address.
 fn first_peer(arguments: &DevArgs) -> String {
     format!("127.0.0.1:{}", arguments.ports(1).peer)
 }
@@ -133,19 +135,19 @@ fn node_config(dir: &Path, node: u16) -> PathBuf {
     dir.join(format!("node{node}/flotilla.toml"))
 }
 
-/// Nobody else runs a cluster there, or deletes it, until what is returned is dropped.
+/// Locks the folder against other `flotilla dev` processes until the returned file is dropped.
 fn take_folder(dir: &Path) -> Result<File> {
     let folder = File::open(dir)?;
     match folder.try_lock() {
         Ok(()) => Ok(folder),
         Err(TryLockError::WouldBlock) => {
-            bail!("the cluster in {} is running: --dir takes another folder", dir.display())
+            bail!("the cluster in {} is running: choose another folder with --dir", dir.display())
         }
         Err(TryLockError::Error(error)) => Err(error).with_context(|| format!("locking {}", dir.display())),
     }
 }
 
-/// Makes what is missing under the folder; what is there is gone on with.
+/// Creates the cluster's folder, or reuses an existing one. Returns its path and its lock.
 fn prepare_folder(arguments: &DevArgs) -> Result<(PathBuf, File)> {
     if arguments.fresh && arguments.dir.exists() {
         ensure!(
@@ -170,7 +172,7 @@ fn prepare_folder(arguments: &DevArgs) -> Result<(PathBuf, File)> {
         make_cluster(arguments, &dir)?;
         std::fs::write(&id_file, "")?;
     }
-    // Ports, level and durability are this run's; identities are the folder's.
+    // Rewrite the configurations with this run's ports, log level and durability. The identities persist.
     let cluster_id = std::fs::read_to_string(dir.join("cluster.uuid"))?.trim().to_owned();
     for node in 1..=arguments.nodes {
         ensure!(
@@ -191,7 +193,7 @@ fn prepare_folder(arguments: &DevArgs) -> Result<(PathBuf, File)> {
     Ok((dir, in_use))
 }
 
-/// The first node's identity, the join tokens of the others, and the demonstration's secrets.
+/// Creates the first node's identity, the other nodes' join tokens, and the demo credentials.
 fn make_cluster(arguments: &DevArgs, dir: &Path) -> Result<()> {
     let cluster_id = uuid::Uuid::new_v4().to_string();
     std::fs::write(dir.join("cluster.uuid"), &cluster_id)?;
@@ -298,7 +300,7 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
             );
         }
     }
-    // Ready is said when the cluster stands the failures that its size promises.
+    // Wait for all voters, so that the cluster tolerates as many failures as its size implies.
     let token = std::fs::read_to_string(dir.join("admin.token"))?;
     let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MOST_VOTERS);
     while voters(arguments.ports(1).admin, token.trim()).await < wanted {
@@ -313,14 +315,14 @@ async fn is_ready(port: u16) -> bool {
     get(port, "/readyz", "").await.is_ok_and(|answer| answer.get(9..12) == Some("200"))
 }
 
-/// How many nodes have a vote, as a node says.
+/// Returns the number of voters that a node reports.
 async fn voters(port: u16, token: &str) -> usize {
     let header = format!("Authorization: Bearer {token}\r\n");
     let answer = get(port, "/api/v2/cluster", &header).await.unwrap_or_default();
     ["\"leader\"", "\"voter\""].iter().map(|role| answer.matches(&format!("\"role\":{role}")).count()).sum()
 }
 
-/// Status line, head and body.
+/// Sends an HTTP GET and returns the raw response.
 async fn get(port: u16, path: &str, header: &str) -> Result<String> {
     let ask = async {
         let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
@@ -348,7 +350,7 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
     println!("shell:    . {}   (`flotilla` and its settings, in another terminal)", quoted(&dir.join(SHELL)));
 }
 
-/// What a shell needs to call `flotilla` as the documentation writes it.
+/// Writes the shell settings that the documentation's commands assume.
 fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Result<()> {
     let programs = binary.parent().context("a program lies in a folder")?;
     let text = format!(
@@ -360,12 +362,12 @@ fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Resul
     Ok(std::fs::write(dir.join(SHELL), text)?)
 }
 
-/// As one word of a shell.
+/// Quotes a path as one shell word.
 fn quoted(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
-/// Until Ctrl-C or SIGTERM. A node that ends is reported, not restarted: killing one is part of the demonstration.
+/// Waits for Ctrl-C or SIGTERM. A node that exits is reported but not restarted, since killing one is part of the demo.
 async fn until_stopped([terminate, interrupt]: &mut [Signal; 2], children: &mut [Child]) {
     let mut reported = vec![false; children.len()];
     let mut child_ended = match signal(SignalKind::child()) {
@@ -389,7 +391,7 @@ async fn until_stopped([terminate, interrupt]: &mut [Signal; 2], children: &mut 
     }
 }
 
-/// SIGTERM to all, a bounded wait, then SIGKILL.
+/// Sends SIGTERM to all nodes, and SIGKILL after [`STOP`].
 async fn stop_all(mut children: Vec<Child>) {
     for child in &children {
         if let Some(pid) = child.id().and_then(|pid| rustix::process::Pid::from_raw(pid as i32)) {

@@ -1,4 +1,4 @@
-//! Gauges that nobody changes in passing: they are looked at again and again. What each means: `docs/metrics.md`.
+//! Gauges that are updated by polling. `docs/metrics.md` describes them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use metrics::gauge;
 use crate::config::Config;
 use crate::readiness::NodeReadiness;
 
-/// Below the shortest scrape interval in use.
+/// The polling interval, shorter than any usual scrape interval.
 const LOOK: Duration = Duration::from_secs(5);
-/// For what walks over all accounts.
+/// The polling interval for expensive gauges, such as those that visit all accounts.
 const COUNT: Duration = Duration::from_secs(30);
 
-/// Starts the looks; they end with the runtime.
+/// Starts the polling tasks. They end with the runtime.
 pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) {
     gauge!("flotilla_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let look = Arc::clone(&cluster);
@@ -30,7 +30,7 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
             .filter(|storage| storage.is_folder())
             .map(|storage| (storage.name.clone(), storage.path.clone())),
     );
-    // One look each: a share that hangs holds one thread and its own figures, nothing else.
+    // One task per folder, so that a hung share blocks only one thread and its own gauges.
     for (name, path) in folders {
         every(LOOK, move || space(&name, &path));
     }
@@ -38,7 +38,7 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
     every(COUNT, move || peer_certificate(&certificate));
 }
 
-/// On the threads for what may block, never two at a time.
+/// Runs the closure periodically on the blocking pool. Runs never overlap.
 fn every(interval: Duration, look: impl Fn() + Send + Sync + 'static) {
     let look = Arc::new(look);
     tokio::spawn(async move {
@@ -84,7 +84,7 @@ fn accounts(cluster: &dyn Cluster) {
 }
 
 fn space(name: &str, path: &Path) {
-    // A missing folder is said by `flotilla_storage_refused` and `/readyz`.
+    // `flotilla_storage_refused` and `/readyz` report a missing folder.
     let Ok(found) = rustix::fs::statvfs(path) else { return };
     let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize) as f64;
     gauge!("flotilla_folder_available_bytes", "folder" => name.to_owned()).set(bytes(found.f_bavail));

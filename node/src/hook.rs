@@ -1,4 +1,4 @@
-//! Calls the operator's hook, a program or a URL, with what SFTPGo would tell it.
+//! Calls the operator's hook, a program or a URL, with an SFTPGo-compatible payload.
 
 mod facts;
 mod places;
@@ -17,9 +17,9 @@ use facts::Facts;
 
 pub use self::places::Places;
 
-/// Calls that clients wait for, at one time. The wait for a place counts towards the timeout.
+/// The maximum number of concurrent synchronous calls. The wait for a permit counts towards the timeout.
 const AT_ONCE: usize = 128;
-/// Before further attempts of an owed action that has not reached the hook.
+/// The delays between retries of an asynchronous action that did not reach the hook.
 const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
 
 #[derive(Debug)]
@@ -31,7 +31,7 @@ struct Caller {
     places: Semaphore,
 }
 
-/// Context of an error after which the hook is known not to have acted.
+/// An error context that marks failures in which the hook certainly did not act.
 #[derive(Debug)]
 struct Unreached;
 

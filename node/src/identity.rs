@@ -1,6 +1,6 @@
-//! Who a node is: the files under `identity/` of its data folder, made whole by `init` or `join`, or not at all.
+//! A node's identity: the files under `identity/` in its data folder, created atomically by `init` or `join`.
 //!
-//! The node's certificate is renewed there. Its key never changes.
+//! The node's certificate is renewed in place. Its key never changes.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -20,15 +20,15 @@ const KEY: &str = "node.key";
 const CLUSTER_KEY: &str = "cluster.key";
 const BOOTSTRAP: &str = "bootstrap.json";
 
-/// What is not a key or a certificate.
+/// The node's membership data, stored in `member.json`.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
     pub cluster_id: String,
     pub node: u64,
-    /// The node that made the cluster.
+    /// Whether this node created the cluster.
     pub founder: bool,
-    /// The members as the answer to the join named them.
+    /// The members listed in the join response.
     pub roster: Option<Roster>,
     pub voucher: Option<Voucher>,
 }
@@ -40,11 +40,11 @@ pub struct NewIdentity {
     pub certificate_pem: String,
     pub key_pem: String,
     pub cluster_keys: String,
-    /// The founder's first words to the cluster.
+    /// The content of the bootstrap file, for the founder only.
     pub bootstrap: Option<String>,
 }
 
-/// A node's identity as it lies in its data folder.
+/// A node's identity, as read from its data folder.
 pub struct Identity {
     folder: PathBuf,
     pub member: Member,
@@ -54,13 +54,13 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads the identity; says what to do if there is none.
+    /// Reads the identity. If there is none, the error explains how to create one.
     pub fn open(data: &Path) -> Result<Identity> {
         let folder = data.join(FOLDER);
         if !folder.is_dir() {
             bail!(
-                "data folder {} belongs to no cluster yet: run `flotilla init` to make one, \
-                 or `flotilla join --join-token-file FILE` with what `flotilla cluster token` printed",
+                "data folder {} belongs to no cluster yet: run `flotilla init` to make one, or `flotilla join \
+                 --join-token-file FILE` with a token from `flotilla cluster token`",
                 data.display()
             );
         }
@@ -70,7 +70,7 @@ impl Identity {
         Ok(Identity { member, ca_pem, certificate_pem, key_pem, folder })
     }
 
-    /// Refuses a folder that holds anything a node would have left there.
+    /// Fails if the folder contains any data of a node.
     pub fn refuse_used(data: &Path) -> Result<()> {
         if let Ok(found) = Identity::open(data) {
             bail!(
@@ -91,7 +91,7 @@ impl Identity {
         Ok(())
     }
 
-    /// Writes all files aside and gives the folder its name last.
+    /// Writes all files into a temporary folder, then renames it into place.
     pub fn write(data: &Path, new: &NewIdentity) -> Result<()> {
         let aside = data.join("identity.new");
         let _ = std::fs::remove_dir_all(&aside);
@@ -121,7 +121,7 @@ impl Identity {
         self.folder.join(BOOTSTRAP)
     }
 
-    /// Keeps a renewed certificate.
+    /// Stores a renewed certificate.
     pub fn keep_certificate(&self, certificate_pem: &str) -> Result<()> {
         replace_private(&self.folder.join(CERTIFICATE), certificate_pem.as_bytes())
     }
@@ -131,12 +131,12 @@ fn read(file: &Path) -> Result<String> {
     std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))
 }
 
-/// Where the node's certificate stands.
+/// Returns the path of the node's certificate.
 pub fn certificate_file(data: &Path) -> PathBuf {
     data.join(FOLDER).join(CERTIFICATE)
 }
 
-/// Writes a 0600 file so that the old or the new content is there, whole, whatever happens.
+/// Replaces a file atomically and durably, with mode 0600.
 pub fn replace_private(file: &Path, content: &[u8]) -> Result<()> {
     let aside = file.with_extension("new");
     let write = || -> std::io::Result<()> {

@@ -1,4 +1,4 @@
-//! `flotilla init` and `flotilla join`: make a data folder that `flotilla serve` can start on.
+//! `flotilla init` and `flotilla join`, which create the data folder for `flotilla serve`.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -19,38 +19,38 @@ use crate::join_token::JoinToken;
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key, random_text};
 
-/// The key that a join has made, before it has an answer: the same key may ask again.
+/// The file that holds the node's key during a join. A retry must use the same key.
 const JOINING_KEY: &str = "joining.key";
-/// What the package brings.
+/// The example configuration that the package installs.
 const EXAMPLE: &str = "/usr/share/doc/flotilla/examples/flotilla.toml";
-/// Room that must be there before a token is used: the first log segments and snapshots.
+/// The free space required before a token is used, for the first log segments and snapshots.
 const ROOM: usize = 4 << 20;
-/// Nodes are asked in turn, again and again, for this long: an election takes a second or two.
+/// How long a join retries its contacts in turn. An election takes a second or two.
 const JOIN_WITHIN: Duration = Duration::from_secs(30);
 const JOIN_AGAIN: Duration = Duration::from_millis(500);
 
-/// What both commands need to know of this machine.
+/// Options shared by `init` and `join`.
 #[derive(clap::Args)]
 pub struct MachineArgs {
     /// The node's configuration file. If it does not exist, it is written from the options below.
     #[arg(long, default_value = INSTALLED)]
     config: PathBuf,
-    /// Data folder: identity, log, snapshots. Empty or not there yet, on a local file system.
+    /// Data folder for the identity, the log and snapshots. It must be empty or absent, and on a local file system.
     #[arg(long)]
     data: Option<PathBuf>,
-    /// The node's name; the host's if absent.
+    /// The node's name. Default: the host name.
     #[arg(long)]
     name: Option<String>,
-    /// Address for the other nodes, where this one listens for them and is reached.
+    /// Listen address for the other nodes, which must be able to reach it.
     #[arg(long)]
     peer: Option<SocketAddr>,
-    /// Address for administration.
+    /// Listen address for the admin API.
     #[arg(long)]
     admin: Option<SocketAddr>,
-    /// Address for SFTP.
+    /// Listen address for SFTP.
     #[arg(long)]
     sftp: Option<SocketAddr>,
-    /// A folder for files, NAME=PATH; repeat for more. The same on all nodes.
+    /// A folder for the users' files. Can be repeated. Must be the same on all nodes.
     #[arg(long, value_name = "NAME=PATH")]
     storage: Vec<String>,
 }
@@ -59,14 +59,15 @@ pub struct MachineArgs {
 pub struct InitArgs {
     #[command(flatten)]
     machine: MachineArgs,
-    /// New file (mode 0600) for the first admin token; `admin.token` in the data folder if absent.
+    /// New file (mode 0600) for the first admin token. Default: `admin.token` in the data folder.
     #[arg(long)]
     token_out: Option<PathBuf>,
 }
 
 #[derive(clap::Args)]
 pub struct JoinArgs {
-    /// What `flotilla cluster token` printed, or - to read it from standard input: other users of this machine see arguments.
+    /// The token from `flotilla cluster token`, or - to read it from standard input. Prefer -, because other users of
+    /// this machine can see arguments.
     #[arg(required_unless_present = "join_token_file")]
     token: Option<String>,
     /// File that holds the join token; - is standard input.
@@ -74,7 +75,7 @@ pub struct JoinArgs {
     join_token_file: Option<PathBuf>,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Peer address of the node to ask, instead of those in the token.
+    /// Peer address of the node to contact, instead of those in the token.
     #[arg(long)]
     contact: Vec<String>,
 }
@@ -89,7 +90,7 @@ impl JoinArgs {
 }
 
 impl MachineArgs {
-    /// The configuration: the file's, or what the options say. The second says whether the file is to be written.
+    /// Loads the configuration file, or builds a new one from the options. The flag is true for a new one.
     fn config(&self) -> Result<(Config, bool)> {
         let options = self.data.is_some()
             || self.name.is_some()
@@ -110,14 +111,14 @@ impl MachineArgs {
         if let Some(folder) = self.config.parent().filter(|folder| !folder.as_os_str().is_empty()) {
             std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
         }
-        // The service reads it under another name than root; secrets are never in it.
+        // The service's user must be able to read the file. It contains no secrets.
         std::fs::write(&aside, text)
             .and_then(|()| std::fs::set_permissions(&aside, std::fs::Permissions::from_mode(0o644)))
             .with_context(|| format!("writing {}; nothing else was done yet. Do it as root", aside.display()))?;
         Ok((ConfigArgs::of(&aside).load()?.config, true))
     }
 
-    /// Where a new configuration stands until the folder is made.
+    /// Returns the temporary path that a new configuration has until the data folder is ready.
     fn aside(&self) -> PathBuf {
         self.config.with_extension("toml.new")
     }
@@ -174,7 +175,7 @@ fn parse_storage(text: &str) -> Result<StorageSection> {
     Ok(StorageSection::folder(name, path))
 }
 
-/// The name in the configuration, else the host's.
+/// Returns the configured node name, or else the host name.
 pub fn node_name(config: &Config) -> String {
     if !config.node.name.is_empty() {
         return config.node.name.clone();
@@ -205,14 +206,14 @@ pub fn init(arguments: InitArgs) -> Result<()> {
         let _ = std::fs::remove_file(&token_file);
         return Err(error);
     }
-    eprintln!("cluster {cluster_id} is made; this is node 1");
+    eprintln!("cluster {cluster_id} is created; this is node 1");
     eprintln!("admin token: {}", token_file.display());
     eprintln!("start it:    {}", how_to_start(&arguments.machine.config));
     eprintln!("then, for each further node: flotilla cluster token, and there flotilla join - (it reads the token)");
     Ok(())
 }
 
-/// How this machine runs a node with this configuration.
+/// Returns the command that starts a node with this configuration on this machine.
 pub fn how_to_start(config: &Path) -> String {
     if config == Path::new(INSTALLED) && Path::new("/run/systemd/system").exists() {
         return "systemctl enable --now flotilla (returns when the node serves; `systemctl status flotilla` says what it waits for)"
@@ -221,7 +222,7 @@ pub fn how_to_start(config: &Path) -> String {
     format!("flotilla serve --config {}", config.display())
 }
 
-/// What a new cluster is told first.
+/// The initial credentials of a new cluster.
 pub struct First {
     pub token_name: String,
     pub token: String,
@@ -230,7 +231,7 @@ pub struct First {
     pub join_tokens: Vec<[u8; 32]>,
 }
 
-/// Makes a cluster in an empty data folder: CA, cluster key, host keys. Returns the CA's certificate.
+/// Creates a cluster's CA, cluster key and host keys in an empty data folder. Returns the CA's certificate.
 pub fn found(config: &Config, cluster_id: &str, first: First) -> Result<String> {
     let authority = pki::make_ca(cluster_id)?;
     let identity = pki::make_node(&authority, cluster_id, 1)?;
@@ -277,7 +278,7 @@ pub async fn join(arguments: JoinArgs) -> Result<()> {
     Ok(())
 }
 
-/// Asks the cluster to let this machine in and writes what it answers. Repeated after a failure it goes on.
+/// Joins the cluster and writes the node's identity. It can be retried after a failure.
 pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]) -> Result<Welcome> {
     let data = &config.node.data;
     Identity::refuse_used(data)?;
@@ -315,13 +316,13 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
         bootstrap: None,
     };
     let again =
-        "the cluster has let this machine in; make the same call again, the token answers this machine once more";
+        "the cluster has admitted this machine; run the same command again, the token stays valid for this machine";
     Identity::write(data, &new).context(again)?;
     let _ = std::fs::remove_file(data.join(JOINING_KEY));
     Ok(welcome)
 }
 
-/// Asks one node after another until one decides.
+/// Sends the request to each contact in turn, until one admits the node or refuses it definitively.
 async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Result<Welcome> {
     ensure!(!contacts.is_empty(), "the token names no address: give one with --contact HOST:PORT");
     let end = tokio::time::Instant::now() + JOIN_WITHIN;
@@ -347,7 +348,8 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
             // An answer may have been lost after the cluster had decided.
             let advice = match other_clusters == contacts.len() {
                 true => "nothing was changed there",
-                false => "make the same call again: its token is this machine's, whatever became of this try",
+                false => "run the same command again: this machine can reuse the token, whatever the outcome of this \
+                     attempt",
             };
             bail!("no node let this machine in; {advice}. {}", all.join("; "));
         }
@@ -355,7 +357,8 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
     }
 }
 
-/// Made before anything is asked, and kept: the token answers the same key again.
+/// Loads or creates the node's key. It is stored before the first request, since a used token accepts only the same
+/// key.
 fn joining_key(data: &Path) -> Result<String> {
     let file = data.join(JOINING_KEY);
     if let Ok(kept) = std::fs::read_to_string(&file)
@@ -368,7 +371,7 @@ fn joining_key(data: &Path) -> Result<String> {
     Ok(made)
 }
 
-/// A full disk must be noticed before a token is used up.
+/// Checks for free disk space, so that a full disk does not waste a token.
 fn check_room(data: &Path) -> Result<()> {
     let file = data.join("room.tmp");
     let written = std::fs::File::create(&file).and_then(|mut out| {

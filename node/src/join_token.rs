@@ -1,4 +1,4 @@
-//! A join token's text: whom to ask, which CA to believe, and the secret. The cluster knows the secret's hash only.
+//! The join token, which encodes contact addresses, the CA's fingerprint and a secret.
 
 use std::io::{BufRead, IsTerminal, Read};
 use std::path::Path;
@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 const PREFIX: &str = "flotilla-join-";
 const VERSION: u8 = 1;
-/// Bytes of a file that are read: a token has some hundred.
+/// The read limit for a token file. A token has a few hundred bytes.
 const LONGEST: u64 = 64 * 1024;
 
 #[derive(Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl JoinToken {
         JoinToken { cluster_id, ca_fingerprint, secret: rand::random(), addresses }
     }
 
-    /// What the cluster knows of it.
+    /// Returns the secret's hash, which is all that the cluster stores.
     pub fn hash(&self) -> [u8; 32] {
         Sha256::digest(self.secret).into()
     }
@@ -42,7 +42,7 @@ impl JoinToken {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&sum[..4], &body].concat()))
     }
 
-    /// Reads it from a file, or from standard input if that is `-`.
+    /// Reads a token from a file, or from standard input for `-`.
     pub fn read(file: &Path) -> Result<JoinToken> {
         let of_file = || format!("join token in {}", file.display());
         let bytes = bytes(file).with_context(of_file)?;
@@ -76,7 +76,7 @@ fn bytes(file: &Path) -> std::io::Result<Vec<u8>> {
         return Ok(bytes);
     }
     let input = std::io::stdin().lock();
-    // Who pastes it ends the line, not the input.
+    // On a terminal, a pasted token ends with a newline rather than EOF.
     let by_hand = input.is_terminal();
     let mut input = input.take(LONGEST);
     if by_hand {

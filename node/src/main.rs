@@ -35,7 +35,7 @@ use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-/// What still runs when all work is done is given up after this.
+/// How long the runtime's shutdown waits for blocking tasks.
 const HUNG: Duration = Duration::from_secs(2);
 
 /// SFTP that survives its servers.
@@ -52,13 +52,13 @@ struct Arguments {
 enum Command {
     /// Runs a cluster on loopback with a demo user, to try things out.
     Dev(dev::DevArgs),
-    /// Makes a new cluster: this machine's data folder, the CA, the keys, the first admin token.
+    /// Creates a cluster with this machine as its first node: data folder, CA, keys and first admin token.
     Init(init::InitArgs),
-    /// Makes this machine a node of a cluster, with a token of `flotilla cluster token`.
+    /// Adds this machine to a cluster, with a token from `flotilla cluster token`.
     Join(init::JoinArgs),
     /// Runs a node.
     Serve(serve::ServeArgs),
-    /// Serves SFTP on standard input and output through this machine's node: for `Subsystem sftp` in sshd_config.
+    /// Serves SFTP on standard input and output through the local node, for `Subsystem sftp` in sshd_config.
     #[command(visible_alias = "startsubsys")]
     Subsystem(subsystem::command::SubsystemArgs),
     /// Checks, shows or describes a node's configuration.
@@ -78,7 +78,7 @@ enum Command {
 
 fn main() -> ExitCode {
     if std::env::args_os().len() == 1 {
-        // A reader that went away is no failure.
+        // Ignore a broken pipe.
         let _ = std::io::Write::write_all(&mut std::io::stdout(), manual::FIRST_SCREEN.as_bytes());
         return ExitCode::SUCCESS;
     }
@@ -90,7 +90,7 @@ fn main() -> ExitCode {
         eprintln!("FLOTILLA_PLANTED_BUG={name}: one of {:?}", flotilla_model::planted::NAMES);
         return ExitCode::from(2);
     }
-    // The storage knows no bug's name.
+    // `flotilla_vfs` has its own switch, since it does not know the planted bugs by name.
     #[cfg(feature = "planted-bugs")]
     if flotilla_model::planted::is("credit-before-sync") {
         flotilla_vfs::CREDITS_BEFORE_SYNC.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -115,7 +115,7 @@ fn main() -> ExitCode {
         }
         Command::Openapi => {
             let text = format!("{:#}\n", flotilla_api::openapi());
-            // A reader that went away is no failure.
+            // Ignore a broken pipe.
             let _ = std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes());
             ExitCode::SUCCESS
         }
@@ -133,7 +133,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("flotilla").build()?)
 }
 
-/// A call to a storage that hangs does not keep a drained node's process alive.
+/// Runs the future, then shuts the runtime down with a timeout, so that a hung storage call cannot block the exit.
 fn to_the_end<T>(runtime: tokio::runtime::Runtime, run: impl Future<Output = T>) -> T {
     let ended = runtime.block_on(run);
     runtime.shutdown_timeout(HUNG);

@@ -1,4 +1,4 @@
-//! What helps at the command line: a first screen, completions, man pages. All made from the commands themselves.
+//! The overview screen, and the shell completions and man pages generated from the command definitions.
 
 use std::path::Path;
 
@@ -6,42 +6,42 @@ use anyhow::{Context, Result};
 use clap::Command;
 use clap_complete::Shell;
 
-/// For `flotilla` alone.
+/// The overview that `flotilla` prints when run without arguments.
 pub const FIRST_SCREEN: &str = "\
 Flotilla: SFTP that survives its servers.
 
 Try it
-  flotilla dev                     three nodes on loopback with a demo user; says how to connect
+  flotilla dev                     runs three local nodes with a demo user, and shows how to connect
 
 Run it
   flotilla init --config F         creates a cluster, with this machine as its first node
   flotilla join - --config F       joins a cluster, with a token from standard input
-  flotilla config check --config F what is wrong with a node's configuration
-  flotilla serve --config F        a node
+  flotilla config check --config F validates a node's configuration
+  flotilla serve --config F        runs a node
 
 Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
-  flotilla cluster status          nodes, who leads, how far each is
-  flotilla user add NAME           users; also group, folder, role
-  flotilla import --help           users of another server, with their passwords
-  flotilla session list            who is connected, on which node
-  flotilla quota show NAME         limits and what is used
-  flotilla move --help             a user's files to another storage
-  flotilla admin add NAME          admins; also token, api-key
-  flotilla events --follow         who changes what, as it happens
-  flotilla token reset --data D    a lost admin token, made anew on a node
+  flotilla cluster status          shows the nodes, the leader and their log positions
+  flotilla user add NAME           creates a user; see also group, folder, role
+  flotilla import --help           imports another server's users, with their passwords
+  flotilla session list            lists the sessions on all nodes
+  flotilla quota show NAME         shows a user's limits and usage
+  flotilla move --help             moves a user's files to another storage
+  flotilla admin add NAME          creates an admin; see also token, api-key
+  flotilla events --follow         prints events as they happen
+  flotilla token reset --data D    replaces a lost admin token; run it on a node
 
-  flotilla --help                  everything
-  flotilla completions bash        completions for your shell; `flotilla man DIR` writes man pages
+  flotilla --help                  lists all commands
+  flotilla completions bash        prints shell completions; `flotilla man DIR` writes man pages
 ";
 
-/// Writes a shell's completions to stdout. A reader that went away is no failure.
+/// Writes a shell's completions to stdout. Ignores a broken pipe.
 pub fn completions(mut command: Command, shell: Shell) {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "flotilla", &mut script);
     let _ = std::io::Write::write_all(&mut std::io::stdout(), &script);
 }
 
-/// One page for the program and for every command, `flotilla-user-add.1`; replaces those that are there.
+/// Writes or replaces a man page for the program and each command, such as `flotilla-user-add.1`. Returns their number.
 pub fn pages(command: Command, folder: &Path) -> Result<usize> {
     std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
     let mut command = command.disable_help_subcommand(true);

@@ -1,5 +1,6 @@
-//! What systemd is told: READY when the node serves, at all times what it does or waits for, RELOADING, STOPPING with the time that it takes,
-//! and the watchdog's beats. Without NOTIFY_SOCKET only the log hears of it.
+//! Notifications to systemd: readiness, status, reloading, stopping and watchdog pings.
+//!
+//! Without `NOTIFY_SOCKET`, readiness changes are only logged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,15 +11,15 @@ use tokio::time::Instant;
 
 use crate::readiness::NodeReadiness;
 
-/// How soon READY follows the node's readiness.
+/// The interval for polling the node's readiness.
 const LOOK: Duration = Duration::from_millis(100);
-/// What lasts for so long is worth a line in the log.
+/// A status is logged once it has lasted this long.
 const LASTING: Duration = Duration::from_secs(3);
 
-/// READY was told. The process has one socket to tell it to.
+/// Whether READY was sent. It is global because a process has one notification socket.
 static SERVED: AtomicBool = AtomicBool::new(false);
 
-/// Says when the node serves, and why it does not, until it is aborted.
+/// Reports the node's readiness to systemd and the log, until the task is aborted.
 pub async fn follow(readiness: Arc<NodeReadiness>) {
     let mut ticks = tokio::time::interval(LOOK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -45,9 +46,9 @@ pub async fn follow(readiness: Arc<NodeReadiness>) {
     }
 }
 
-/// Must be followed by `reloaded`.
+/// Reports the start of a reload. Must be followed by [`reloaded`].
 pub fn reloading() {
-    // To whoever waits for a start the end of a reload would be the end of the start.
+    // During startup, systemd would take the READY that ends a reload as the end of the startup.
     if !SERVED.load(Ordering::Acquire) {
         return;
     }
@@ -63,7 +64,7 @@ pub fn reloaded() {
     }
 }
 
-/// The node drains and ends within this time, whatever the unit's own limit for a stop is.
+/// Reports that the node is draining, and extends the unit's stop timeout to `within`.
 pub fn stopping(within: Duration) {
     let within = u32::try_from(within.as_micros()).unwrap_or(u32::MAX);
     let status = NotifyState::Status("draining: transfers that run may end");
@@ -74,7 +75,7 @@ pub fn beat() {
     tell(&[NotifyState::Watchdog]);
 }
 
-/// An operator sees a missing READY soon enough; the node serves without it.
+/// Sends a notification. A failure is only logged, because the node can serve without systemd.
 fn tell(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "systemd could not be told");

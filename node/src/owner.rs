@@ -1,4 +1,4 @@
-//! What root does to a data folder is done as the user whose it is: the service could not read root's files.
+//! Lets root act on a data folder as the folder's owner, because the service could not read files owned by root.
 
 use std::path::Path;
 
@@ -6,13 +6,13 @@ use anyhow::Result;
 
 use crate::config::service_user;
 
-/// Does the work; for root on a thread that has become the owner of the folder, or of the first one above it that is there.
+/// Runs `work`. For root, it runs as the owner of the folder, or of its nearest existing ancestor.
 pub fn act<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let there = data.ancestors().find(|folder| folder.exists()).unwrap_or(data);
     service_user::look(there, work)?
 }
 
-/// The same for what awaits: on a runtime of its own, whose threads are the owner's, too.
+/// Like [`act`], for a future. It runs on a new runtime whose threads also belong to the owner.
 pub fn act_awaiting<T: Send>(data: &Path, work: impl Future<Output = Result<T>> + Send) -> Result<T> {
     std::thread::scope(|threads| {
         let acting = threads.spawn(|| act(data, || crate::runtime()?.block_on(work)));

@@ -1,4 +1,4 @@
-//! What `/readyz` says: whether a balancer may send logins here.
+//! The readiness check for `/readyz`, which decides whether a balancer may send logins to this node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,22 +8,23 @@ use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_session::Core;
 
-/// A lease with less left is about to end: renewals come every third of its time.
+/// The lease time that a ready node must have left. With less, renewals are overdue.
 const LEAST_MS: u64 = TTL_MS / 3;
-/// Followers further behind than this lag.
+/// The maximum number of unapplied log entries on a ready node.
 const LAG_ENTRIES: u64 = 5_000;
 
-/// Asks each part of the node. Cheap: called by every health check.
+/// Checks the readiness of the node's components. It must be cheap, because every health check calls it.
 pub struct NodeReadiness {
     pub cluster: Arc<dyn Cluster>,
     pub core: Arc<Core>,
     pub draining: Arc<AtomicBool>,
-    /// The SFTP listener takes connections.
+    /// Whether the SFTP listener accepts connections.
     pub serving: Arc<AtomicBool>,
 }
 
 impl NodeReadiness {
-    /// The same in a line without figures, which changes only when something happens. `None`: it is ready.
+    /// Returns a one-line reason why the node is not ready, or `None` if it is. The line has no counters, so it changes
+    /// only with the situation.
     pub fn waits_for(&self) -> Option<String> {
         if self.reasons().is_empty() {
             return None;
@@ -37,7 +38,7 @@ impl NodeReadiness {
         } else if !status.trouble.is_empty() {
             status.trouble
         } else if !status.caught_up {
-            // Which of them it is cannot be told: the leader that the log names may be gone.
+            // The two cases look the same, because the last known leader may be gone.
             vec!["waiting for a quorum of the cluster's nodes, or catching up with it".to_owned()]
         } else if status.leader.is_none() || !has_lease {
             vec!["waiting for a quorum of the cluster's nodes".to_owned()]

@@ -1,4 +1,4 @@
-//! SIGHUP: reads the configuration again, applies what can be applied to a running node and names what cannot.
+//! Reloads the configuration on SIGHUP. Applies the reloadable keys, and logs those that need a restart.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +9,7 @@ use crate::config::{Config, ConfigArgs, flat};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
-/// Keys that a running node takes over; everything under them, too. The rest needs a restart.
+/// The keys that can change without a restart, apart from those under [`TLS`].
 pub const RELOADABLE: [&str; 7] = [
     "log.level",
     "log.file",
@@ -19,13 +19,14 @@ pub const RELOADABLE: [&str; 7] = [
     "sftp.idle_timeout",
     "sftp.max_connections",
 ];
-/// Their values are taken over while TLS was on at the start; the files are read again even if their names stay.
+/// The prefix of the keys that are reloadable if TLS was on at startup. Their files are reread even if the paths are
+/// unchanged.
 const TLS: &str = "admin.tls.";
 
-/// The configuration that holds now.
+/// The configuration currently in effect.
 pub struct Running {
     config: Mutex<Config>,
-    /// Held by who applies a part of the configuration, files read and all: a reload comes before or after.
+    /// Serializes reloads and certificate renewals, including their file reads.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -42,7 +43,7 @@ impl Running {
         *self.config.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = config;
     }
 
-    /// Does what reads files, on a thread that may wait for them, while nobody else applies anything.
+    /// Runs `work` on the blocking pool, excluding reloads and other calls of this method.
     pub async fn apply<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
         let turn = Arc::clone(&self.turn).lock_owned().await;
         let done = tokio::task::spawn_blocking(move || {
@@ -53,7 +54,7 @@ impl Running {
     }
 }
 
-/// What a running node's parts are told.
+/// Applies a reloaded configuration to the node's components.
 pub struct Reloader {
     pub arguments: ConfigArgs,
     pub running: Arc<Running>,
@@ -62,7 +63,7 @@ pub struct Reloader {
     pub tls: Option<Arc<flotilla_api::Tls>>,
 }
 
-/// What a reload did.
+/// The keys that differ after a reload.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     applied: Vec<String>,
@@ -70,7 +71,7 @@ struct Changes {
 }
 
 impl Reloader {
-    /// Until the process ends. An error leaves everything as it was.
+    /// Reloads on every SIGHUP. A failed reload changes nothing.
     pub async fn run(self, mut hangup: Signal) {
         let this = Arc::new(self);
         while hangup.recv().await.is_some() {
@@ -114,7 +115,7 @@ impl Reloader {
         Ok(changes)
     }
 
-    /// The running configuration with the reloadable keys of the new one.
+    /// Returns the running configuration with the reloadable keys taken from `next`.
     fn merged(&self, running: &Config, next: &Config) -> Config {
         let mut config = running.clone();
         config.log = next.log.clone();

@@ -15,33 +15,34 @@ use rand::RngExt;
 use crate::config::secret_file;
 use crate::identity::replace_private;
 
-/// 32 bytes that open what the log holds sealed.
+/// A 32-byte key that seals the secrets in the log.
 struct ClusterKey(LessSafeKey);
 
-/// The cluster keys of a node, oldest first. The last one seals; any may open, since one is replaced while others read.
+/// A node's cluster keys, oldest first. The newest seals. All are tried for opening, since reads continue during a
+/// rotation.
 pub struct Keyring {
     file: PathBuf,
     keys: RwLock<Vec<(String, ClusterKey)>>,
 }
 
-/// Keys that are kept. One comes with each removed node; the oldest go when nothing can be sealed with them any more.
+/// The number of keys retained. Each node removal adds one, and the oldest are long out of use when they are dropped.
 const KEPT: usize = 256;
 
-/// A new cluster key as text.
+/// Generates a cluster key, in hexadecimal.
 pub fn new_cluster_key() -> String {
     let bytes: [u8; 32] = rand::rng().random();
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl Keyring {
-    /// Reads the key file: 64 hexadecimal digits a line, mode 0600.
+    /// Reads the key file, which has mode 0600 and 64 hexadecimal digits per line.
     pub fn load(file: &Path) -> Result<Keyring> {
         let text = secret_file::read("cluster key", file)?;
         let keys = parse_keys(&text).with_context(|| format!("cluster key {}", file.display()))?;
         Ok(Keyring { file: file.to_owned(), keys: RwLock::new(keys) })
     }
 
-    /// A keyring that is not in a file: for what is sealed before there is a node.
+    /// Creates a keyring without a file, for sealing secrets before the node exists.
     pub fn of(text: &str) -> Result<Keyring> {
         Ok(Keyring { file: PathBuf::new(), keys: RwLock::new(parse_keys(text)?) })
     }
@@ -50,12 +51,12 @@ impl Keyring {
         self.keys.read().expect("no panic while keys are locked")
     }
 
-    /// All keys, a line each.
+    /// Returns all keys, one per line.
     pub fn text(&self) -> String {
         self.keys().iter().map(|(text, _)| format!("{text}\n")).collect()
     }
 
-    /// Adds a key, which seals from now on, and keeps it in the file. One that is known already changes nothing.
+    /// Adds a key, persists it, and seals with it from now on. Does nothing if the key is known.
     pub fn add(&self, text: &str) -> Result<()> {
         let mut keys = self.keys.write().expect("no panic while keys are locked");
         let mut all: Vec<String> = keys.iter().map(|(text, _)| text.clone()).collect();
@@ -70,7 +71,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Nonce, then ciphertext with its tag. The secret's name and the cluster are authenticated with it.
+    /// Encrypts a secret, and returns the nonce, the ciphertext and the tag. The name and the cluster id are
+    /// authenticated.
     pub fn seal(&self, cluster_id: &str, name: &str, plain: &[u8]) -> Result<Vec<u8>> {
         let keys = self.keys();
         let (_, key) = keys.last().context("there is no cluster key")?;
@@ -149,7 +151,7 @@ pub fn write_secret(file: &Path, content: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// A random text of letters and digits, for passwords and tokens: 5.95 bits a character.
+/// Returns random letters and digits for a password or token, with 5.95 bits per character.
 pub fn random_text(length: usize) -> String {
     const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let mut rng = rand::rng();

@@ -1,7 +1,7 @@
-//! Opens storages on S3, Swift and Tahoe-LAFS, and encrypts any. Each error begins with the key that is wrong, and a colon.
+//! Opens storages on S3, Swift and Tahoe-LAFS, and adds encryption to any storage. Errors have the form `key: reason`.
 //!
-//! A user's `filesystem` is a sealed secret beside the record, and the user's home holds a digest of its location. Only
-//! this module reads the secret. The API and the core ask through `Filesystems` and `Opener`.
+//! A user's `filesystem` is a sealed secret, stored separately from the user record. The user's home holds a digest of
+//! its location. Only this module reads the secret. The API and the core use it through `Filesystems` and `Opener`.
 
 mod filesystem;
 mod location;
@@ -20,15 +20,16 @@ use crate::config::{StorageSection, StoresSection, secret_file};
 pub use location::Location;
 pub use of_users::UsersStores;
 
+/// Opens storages that share the node's memory budget and HTTP clients.
 pub struct Stores {
     section: StoresSection,
     memory: Arc<Memory>,
-    /// Made at the first use: a node without stores needs no CA certificates.
+    /// The HTTP clients. They are created on first use, so that a node without stores needs no CA certificates.
     clients: OnceLock<std::io::Result<Clients>>,
 }
 
 struct Clients {
-    /// For what the node's configuration names.
+    /// The client for stores in the node's configuration. It may connect to any address.
     anywhere: Http,
     of_users: Http,
 }
@@ -55,7 +56,8 @@ impl Stores {
             .map_err(|error| format!("endpoint: it needs the system's CA certificates: {error}"))
     }
 
-    /// One that cannot be used is refused, as one that vanishes later is, and tried again: a share may come later than its nodes.
+    /// Opens the folder storages. An unavailable folder is marked as refused and retried, since a share may be mounted
+    /// after the node starts.
     pub fn folders(&self, sections: &[StorageSection], umask: Option<u32>) -> Result<Vec<Arc<dyn Storage>>, String> {
         let folder = |section: &StorageSection| {
             let open = |counted| {
@@ -67,7 +69,7 @@ impl Stores {
         each(sections, StorageSection::is_folder, folder)
     }
 
-    /// Those that are no folders. Nothing is sent yet.
+    /// Opens the configured object stores, without sending any request.
     pub fn configured(&self, sections: &[StorageSection]) -> Result<Vec<Arc<dyn Storage>>, String> {
         if let Some(through) = &self.section.pass_through {
             let swift =
@@ -128,7 +130,7 @@ fn each<T>(
     meant.map(|(number, section)| make(section).map_err(within(&format!("storage[{number}]")))).collect()
 }
 
-/// Without what editors put around it.
+/// Reads a secret file, stripping a byte order mark and surrounding whitespace.
 fn secret_in(file: &Path) -> Result<String, String> {
     let text = secret_file::read("it", file).map_err(|error| format!("{error:#}"))?;
     Ok(text.trim_start_matches('\u{feff}').trim().to_owned())

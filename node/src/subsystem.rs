@@ -1,6 +1,6 @@
-//! SFTP behind a real sshd. The command that sshd starts only carries bytes, and the local node does the rest.
+//! SFTP behind an external sshd. The command that sshd starts relays bytes to the local node, which serves the session.
 //!
-//! The command sends one line of JSON. The node answers with an empty line, or with the reason of a refusal. Then comes SFTP.
+//! The command sends one line of JSON. The node replies with an empty line, or with a refusal reason. SFTP follows.
 
 pub mod command;
 pub mod listener;
@@ -8,7 +8,7 @@ pub mod listener;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// The command runs as the user, so the node learns who that is from the kernel and not from this.
+/// The command's first message. It is untrusted, so the node takes the user's identity from the kernel.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Hello {
     remote: Option<SocketAddr>,

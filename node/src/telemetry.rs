@@ -23,26 +23,26 @@ use self::line::JsonLine;
 pub use self::recorder::init_metrics;
 use crate::config::LogSection;
 
-/// The log of a running process: its level and file can be changed.
+/// A handle for changing the log's level and file at runtime.
 pub struct Logs {
     filter: Handle<EnvFilter, Registry>,
     output: Output,
 }
 
-/// A file that can be exchanged, standard error without one. A line is one write, which appends whole.
+/// The log's destination: a replaceable file, or else standard error. Each line is appended with a single write.
 #[derive(Clone, Default)]
 struct Output {
     file: Arc<ArcSwapOption<File>>,
-    /// Standard error is systemd's journal.
+    /// Whether standard error is connected to systemd's journal.
     is_journal: bool,
-    /// Of the line that is written: the journal takes it off, and finds lines by it (`journalctl -p warning`).
+    /// The priority prefix of the current line. The journal strips it and filters by it (`journalctl -p warning`).
     priority: &'static str,
 }
 
 impl Output {
     fn open(path: Option<&Path>) -> Result<Option<Arc<File>>> {
         let Some(path) = path else { return Ok(None) };
-        // It names users, addresses and files.
+        // Not world-readable, because the log names users, addresses and files.
         let file = OpenOptions::new().create(true).append(true).mode(0o640).open(path);
         Ok(Some(Arc::new(file.with_context(|| format!("log.file = {}", path.display()))?)))
     }
@@ -67,7 +67,7 @@ impl MakeWriter<'_> for Output {
     }
 }
 
-/// systemd names the device and inode of the stream that it gave; somebody may have given another one since.
+/// Checks that standard error has the device and inode in `JOURNAL_STREAM`, since it may have been redirected.
 fn is_journal() -> bool {
     let stderr = io::stderr().as_fd().try_clone_to_owned().map(File::from).and_then(|stream| stream.metadata());
     let named = std::env::var("JOURNAL_STREAM");
@@ -89,8 +89,8 @@ impl Write for Output {
     }
 }
 
-/// What JSON leaves as it is and a terminal does not show, or takes for an order: escaped, the line is the same to every parser, for
-/// all of it stands within strings.
+/// Escapes the invisible and control characters that JSON leaves unescaped. They occur only inside strings, so the line
+/// parses to the same value.
 fn escaped(line: &[u8]) -> Cow<'_, [u8]> {
     let hidden = |c: char| !matches!(c, '\0'..='~') && flotilla_auth::text::is_hidden(c);
     match std::str::from_utf8(line) {
@@ -108,14 +108,14 @@ fn escaped(line: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Checked and opened, not in use yet.
+/// A validated filter and an opened log file, ready for [`Logs::replace`].
 pub struct NextLog {
     filter: EnvFilter,
     file: Option<Arc<File>>,
 }
 
 impl Logs {
-    /// Installs the log writer. Fields are flattened into the line, those of its spans too: no nesting, no colour.
+    /// Installs the log writer. Event and span fields are flattened into one JSON object per line.
     pub fn init(log: &LogSection) -> Result<Logs> {
         let output = Output { is_journal: is_journal(), ..Output::default() };
         output.file.store(Output::open(log.file.as_deref())?);
@@ -130,7 +130,7 @@ impl Logs {
         Ok(Logs { filter: handle, output })
     }
 
-    /// Another level; and the file is opened again, so that a rotated one is let go. Nothing changes before `replace`.
+    /// Parses the level and reopens the file, which allows log rotation. Nothing changes before [`Logs::replace`].
     pub fn prepare(&self, log: &LogSection) -> Result<NextLog> {
         Ok(NextLog { filter: filter(log)?, file: Output::open(log.file.as_deref())? })
     }
@@ -142,7 +142,8 @@ impl Logs {
     }
 }
 
-/// A plain level is about our own lines: the engine warns at every heartbeat of a peer that is away, which `peer_away` says once.
+/// Builds the log filter. A plain level less verbose than `debug` limits openraft to errors. openraft warns on every
+/// heartbeat to an unreachable peer, which `peer_away` logs once.
 fn filter(log: &LogSection) -> Result<EnvFilter> {
     let plain = !log.level.contains(['=', ',']) && log.level != "debug" && log.level != "trace";
     let engine = if plain { ",openraft=error" } else { "" };

@@ -1,4 +1,4 @@
-//! What a node does about itself while it runs: tells the cluster its addresses, renews its certificate in time.
+//! A node's periodic maintenance: publishing its addresses and renewing its certificate.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -16,7 +16,7 @@ use crate::reload::Running;
 const LOOK: Duration = Duration::from_secs(30);
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// Name and addresses as the configuration says; the id is still to be filled in.
+/// Builds a [`PutNode`] from the configured name and addresses. The caller sets the node id.
 pub fn addresses(config: &Config) -> PutNode {
     let sftp = config.sftp.listen.first().map(|listen| listen.address.to_string()).unwrap_or_default();
     PutNode {
@@ -29,7 +29,7 @@ pub fn addresses(config: &Config) -> PutNode {
     }
 }
 
-/// Until it is aborted.
+/// Runs the maintenance loop until the task is aborted.
 pub async fn run(desk: Arc<NodeDesk>, running: Arc<Running>, tls: Option<Arc<flotilla_api::Tls>>) {
     let mut every = tokio::time::interval(LOOK.min(desk.certificate_life / 6));
     loop {
@@ -54,7 +54,8 @@ pub async fn run(desk: Arc<NodeDesk>, running: Arc<Running>, tls: Option<Arc<flo
     }
 }
 
-/// Changed addresses go into the log; the leader makes Raft use them. Not only once this node has caught up: nobody reaches it before.
+/// Submits changed addresses, which the leader then passes to Raft. Does not wait for this node to catch up, because
+/// its peers need the new address to reach it.
 async fn announce(desk: &NodeDesk, config: &Config) -> Result<()> {
     let node = desk.handle.node();
     let state = desk.handle.state();
@@ -69,7 +70,7 @@ async fn announce(desk: &NodeDesk, config: &Config) -> Result<()> {
     submitted.reply.map_err(anyhow::Error::from).map(|_| ())
 }
 
-/// The admin listener may show the same certificate: what holds now, not what held at the start.
+/// Reloads the admin listener's certificate from the current configuration, since it may be the renewed one.
 fn show_admin(config: &Config, tls: Option<&flotilla_api::Tls>) -> Result<()> {
     if let (Some(tls), Some(material)) = (tls, crate::admin_tls::load(config)?) {
         tls.replace(&material)?;
@@ -77,7 +78,8 @@ fn show_admin(config: &Config, tls: Option<&flotilla_api::Tls>) -> Result<()> {
     Ok(())
 }
 
-/// Whether the certificate was renewed: when a third of its life is left, or when it lacks a name at which callers find the node.
+/// Renews the certificate if at most a third of its lifetime remains, or if it lacks a required name. Returns whether
+/// it did.
 fn renew(desk: &NodeDesk, config: &Config) -> Result<bool> {
     let shown = desk.handle.certificate();
     let left = pki::valid_until(&shown)?.duration_since(SystemTime::now()).unwrap_or_default();

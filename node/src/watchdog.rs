@@ -1,4 +1,4 @@
-//! The watchdog: a thread of its own that tells systemd "alive" only while consensus and the side of the files make progress.
+//! A thread that pings systemd's watchdog only while both consensus and the file-serving runtime respond.
 
 use std::future::Future;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::notify;
 
-/// Starts the thread, if systemd asks for beats. `stop` ends it: a stopping node has another time limit.
+/// Starts the thread if systemd's watchdog is enabled. `stop` ends it, because shutdown has its own timeout.
 pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: CancellationToken) -> std::io::Result<()> {
     let Some(patience) = sd_notify::watchdog_enabled() else { return Ok(()) };
     let every = patience / 3;
@@ -34,7 +34,7 @@ pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: Cancellation
     Ok(())
 }
 
-/// Whether both sides answered within `limit`; says which did not.
+/// Returns whether both probes succeeded within `limit`, and logs each one that did not.
 async fn progress(limit: Duration, consensus: impl Future<Output = bool>, files: impl Future<Output = bool>) -> bool {
     let answered = async |side: &str, answer: &mut (dyn Future<Output = bool> + Unpin)| {
         let answered = tokio::time::timeout(limit, answer).await.unwrap_or(false);

@@ -1,8 +1,8 @@
-//! The backup file: a magic line, the manifest as JSON, the state's chunks, an end that counts and sums them.
+//! The backup file format: a magic line, a JSON manifest, the state's chunks, and a trailer with counts and a checksum.
 //!
-//! Frames are `kind, length (u32 LE), bytes`. The manifest is always readable; with a key the other frames are sealed one by one
-//! (ChaCha20-Poly1305, the frame's number as nonce, manifest and kind authenticated), so that none can be left out, moved or taken
-//! from another file.
+//! Frames are `kind, length (u32 LE), bytes`. The manifest is never encrypted. With a key, each other frame is sealed
+//! with ChaCha20-Poly1305. The nonce is the frame's number, and the manifest and the kind are authenticated. So no
+//! frame can be dropped, reordered or taken from another file.
 
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::Path;
@@ -17,26 +17,27 @@ const MAGIC: &[u8] = b"flotilla-backup 1\n";
 const MANIFEST: u8 = 1;
 const CHUNK: u8 = 2;
 const END: u8 = 3;
-/// Chunks have at most 1 MiB; a larger length is damage, not a reason to reserve memory.
+/// The maximum frame length. Chunks have at most 1 MiB, so a longer frame is corrupt and gets no allocation.
 const LARGEST_FRAME: u32 = 4 << 20;
 
-/// What a backup is of. Readable without a key. A field that is not known is damage: another version has another magic line.
+/// A backup's metadata, readable without a key. An unknown field means corruption, because a new format version would
+/// have a new magic line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     pub cluster_id: String,
-    /// The state is that after this log index.
+    /// The index of the last log entry applied to the saved state.
     pub log_index: u64,
-    /// Hexadecimal, of the state at that index.
+    /// The hash of the saved state, in hexadecimal.
     pub state_hash: String,
-    /// Milliseconds since 1970.
+    /// The time of the backup, in milliseconds since 1970.
     pub saved_at: u64,
-    /// Of the node that made the cut.
+    /// The program version of the node that took the snapshot.
     pub version: String,
     pub users: u64,
-    /// Names of the secrets in it. They are sealed with the cluster key, which is no part of a backup.
+    /// The names of the saved secrets. They are sealed with the cluster key, which is not in the backup.
     pub secrets: Vec<String>,
-    /// Hexadecimal; present: the rest is encrypted, under a key derived from the backup key and this.
+    /// The hexadecimal salt for deriving the file's key from the backup key. `None` if the file is not encrypted.
     pub salt: Option<String>,
 }
 
@@ -45,7 +46,7 @@ pub struct Manifest {
 struct End {
     chunks: u64,
     bytes: u64,
-    /// Hexadecimal SHA-256 of the chunks, one behind the other.
+    /// The hexadecimal SHA-256 of the concatenated chunks.
     sha256: String,
 }
 
@@ -59,7 +60,7 @@ pub struct Writer<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Sets the manifest's salt if there is a key.
+    /// Writes the magic line and the manifest. With a key, the manifest gets a new salt.
     pub fn new(out: W, mut manifest: Manifest, key: Option<&BackupKey>) -> Result<Self> {
         let mut out = out;
         manifest.salt = key.map(|_| super::seal::new_salt());
@@ -77,7 +78,8 @@ impl<W: Write> Writer<W> {
         self.frame(CHUNK, chunk.to_vec())
     }
 
-    /// Without it the file is refused as cut off. Returns chunks and bytes.
+    /// Writes the trailer, without which the file counts as truncated. Returns the output and the chunk and byte
+    /// counts.
     pub fn finish(mut self) -> Result<(W, u64, u64)> {
         let end = End { chunks: self.chunks, bytes: self.bytes, sha256: hex(&self.sum.clone().finalize()) };
         self.frame(END, serde_json::to_vec(&end)?)?;
@@ -93,7 +95,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Opens a new file that only its owner reads; refuses one that exists.
+/// Creates a file with mode 0600. Fails if it exists.
 pub fn create(file: &Path) -> Result<BufWriter<std::fs::File>> {
     use std::os::unix::fs::OpenOptionsExt;
     let opened = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
@@ -118,43 +120,43 @@ pub fn open(file: &Path, key: Option<&BackupKey>) -> Result<FileReader> {
 }
 
 impl FileReader {
-    /// Bytes of the file; 0 where nobody knows.
+    /// Returns the file's size in bytes, or 0 if it is unknown.
     pub fn size(&self) -> u64 {
         self.input.get_ref().metadata().map_or(0, |about| about.len())
     }
 }
 
 impl<R: Read> Reader<R> {
-    /// Bytes of content that were read.
+    /// Returns the number of content bytes read so far.
     pub fn read(&self) -> u64 {
         self.bytes
     }
 
-    /// Reads the manifest; an encrypted backup without a key can only tell that.
+    /// Reads the manifest. Without a key, nothing more can be read from an encrypted backup.
     pub fn new(mut input: R, key: Option<&BackupKey>) -> Result<Self> {
         let mut magic = [0; MAGIC.len()];
         let read = input.read_exact(&mut magic);
-        ensure!(read.is_ok() && magic == MAGIC, "not a Flotilla backup, or one of a newer program");
+        ensure!(read.is_ok() && magic == MAGIC, "not a Flotilla backup, or written by a newer version");
         let (kind, json) = read_frame(&mut input)?;
         ensure!(kind == MANIFEST, "damaged: the manifest does not come first");
         let manifest: Manifest = serde_json::from_slice(&json).context("damaged: the manifest cannot be read")?;
         let sealer = match (&manifest.salt, key) {
             (Some(salt), Some(key)) => Some(Sealer::new(key, salt, &json)?),
             (None, Some(_)) => bail!(
-                "it is not encrypted, so nothing shows that it was made with the key in --key-file: \
-                 was it exchanged? If it is the right one, leave out --key-file"
+                "it is not encrypted, so it cannot be authenticated with --key-file and may have been replaced. If \
+                 it is the right file, omit --key-file"
             ),
             (_, None) => None,
         };
         Ok(Reader { input, manifest, sealer, sum: Sha256::new(), chunks: 0, bytes: 0 })
     }
 
-    /// Whether the content can be read with what was given.
+    /// Returns false if the backup is encrypted and no key was given.
     pub fn is_readable(&self) -> bool {
         self.manifest.salt.is_none() || self.sealer.is_some()
     }
 
-    /// The next chunk; `None` after the end, when counts and sum were right and nothing follows.
+    /// Returns the next chunk. Returns `None` after verifying the trailer and the end of the file.
     pub fn chunk(&mut self) -> Result<Option<Vec<u8>>> {
         ensure!(self.is_readable(), "it is encrypted: give its key with --key-file");
         let (kind, mut bytes) = read_frame(&mut self.input)?;
@@ -171,7 +173,7 @@ impl<R: Read> Reader<R> {
                 let end: End = serde_json::from_slice(&bytes).context("damaged: the end cannot be read")?;
                 let found = End { chunks: self.chunks, bytes: self.bytes, sha256: hex(&self.sum.clone().finalize()) };
                 ensure!(end == found, "damaged: the checksum over its content is wrong");
-                ensure!(self.input.read(&mut [0])? == 0, "damaged: something follows its end");
+                ensure!(self.input.read(&mut [0])? == 0, "damaged: unexpected data after its end");
                 Ok(None)
             }
             _ => bail!("damaged: a frame of kind {kind}"),

@@ -1,4 +1,4 @@
-//! `flotilla backup restore`: begins a new cluster of one node with what a backup holds.
+//! `flotilla backup restore`: creates a one-node cluster from a backup.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,19 +25,20 @@ const FIRST: NodeId = NodeId(1);
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct RestoreArgs {
-    /// The backup.
+    /// The backup file.
     file: PathBuf,
-    /// The key that it was encrypted under.
+    /// File with the key that encrypted the backup.
     #[arg(long)]
     key_file: Option<PathBuf>,
-    /// The saved cluster's cluster key: opens its host keys, so that clients see the same ones. Without it new ones are made.
+    /// File with the cluster key of the saved cluster. It decrypts the SSH host keys and the users' store settings.
+    /// Without it, new host keys are generated.
     #[arg(long)]
     old_cluster_key_file: Option<PathBuf>,
     #[command(flatten)]
     config: ConfigArgs,
 }
 
-/// Makes the data folder that the configuration names, and what else the new cluster's first node needs. Returns what to know.
+/// Creates the data folder and the identity of the new cluster's first node. Returns notes for the operator.
 pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     let config = arguments.config.load()?.config;
     let key = arguments.key_file.as_deref().map(BackupKey::load).transpose()?;
@@ -46,8 +47,8 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     let cluster_id = config.peers.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
     ensure!(
         cluster_id != reader.manifest.cluster_id,
-        "peers.cluster_id is the saved cluster's: leave it out or give the new one an id of its own, so that the old \
-         one's nodes are refused"
+        "peers.cluster_id is the saved cluster's: omit it or choose a new id, so that the old cluster's nodes are \
+         refused"
     );
     let data = &config.node.data;
     owner::act(data, || Identity::refuse_used(data))?;
@@ -57,7 +58,7 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     let ring = Keyring::of(&cluster_keys)?;
     let (mut secrets, notes) = reseal(arguments, &state, &reader.manifest.cluster_id, &cluster_id, &ring)?;
     secrets.insert(CA_KEY.to_owned(), ring.seal(&cluster_id, CA_KEY, authority.key_pem.as_bytes())?);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock stands before 1970")?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is set before 1970")?;
     let wall = WallTime(now.as_millis() as u64);
     let first = PutNode { node: FIRST, public_key: pki::public_key(&own.key_pem)?, ..upkeep::addresses(&config) };
     let mut raft = flotilla_raft::Config::new(FIRST, &cluster_id, config.node.data.clone(), config.peers.listen);
@@ -85,8 +86,8 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         crate::init::how_to_start(&arguments.config.config)
     );
     let storages =
-        "limited accounts take no uploads before their scan, which runs by itself; a storage that carries the old \
-                    cluster's marker (.flotilla/marker) is refused until you remove that file"
+        "limited accounts accept no uploads until their automatic scan has finished; a storage that carries the old \
+         cluster's marker (.flotilla/marker) is refused until you remove that file"
             .to_owned();
     Ok([vec![first], notes, vec![storages]].concat())
 }
@@ -94,7 +95,7 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
 /// Sealed secrets by name.
 type Sealed = BTreeMap<String, Vec<u8>>;
 
-/// The secrets, sealed for the new cluster, and what an operator should know of them.
+/// Seals the saved secrets for the new cluster. Also returns notes for the operator.
 fn reseal(
     arguments: &RestoreArgs,
     state: &State,

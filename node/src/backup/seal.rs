@@ -1,4 +1,4 @@
-//! Encryption of a backup under a key that stays with the operator: HKDF-SHA256, then ChaCha20-Poly1305 frame by frame.
+//! Encrypts a backup with the operator's key: HKDF-SHA256, then ChaCha20-Poly1305 for each frame.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use rand::RngExt;
 use crate::config::secret_file;
 use crate::secrets::parse_hex;
 
-/// 32 bytes; in a file as 64 hexadecimal digits, mode 0600.
+/// A 32-byte backup key. Its file holds 64 hexadecimal digits and has mode 0600.
 pub struct BackupKey([u8; 32]);
 
 impl BackupKey {
@@ -31,7 +31,7 @@ impl BackupKey {
     }
 }
 
-/// Makes a key of its own for each backup.
+/// Returns a random salt, so that each backup is encrypted with a different key.
 pub fn new_salt() -> String {
     super::file::hex(&rand::rng().random::<[u8; 32]>())
 }
@@ -63,12 +63,13 @@ impl Sealer {
         let (nonce, aad) = self.next(kind);
         match self.key.open_in_place(nonce, aad, bytes).map(|plain| plain.len()) {
             Ok(length) => bytes.truncate(length),
-            Err(_) => bail!("it does not open: another key was given, or it is damaged"),
+            Err(_) => bail!("it cannot be decrypted: another key was given, or it is damaged"),
         }
         Ok(())
     }
 
-    /// A file's key is used for this file alone, so the frame's number is a nonce.
+    /// Returns the next frame's nonce and associated data. The frame number is a safe nonce, as no two files share a
+    /// key.
     fn next(&mut self, kind: u8) -> (Nonce, Aad<Vec<u8>>) {
         let mut nonce = [0; 12];
         nonce[4..].copy_from_slice(&self.frame.to_be_bytes());

@@ -1,4 +1,4 @@
-//! The file format: what is written reads back, and every kind of damage is noticed.
+//! Tests of the backup file format: round trips, and detection of corruption.
 
 use std::io::Cursor;
 
@@ -75,7 +75,7 @@ fn every_flipped_bit_and_every_cut_is_noticed() {
             damaged[at] ^= 1;
             let found = Reader::new(Cursor::new(&damaged), key).map(|reader| reader.manifest);
             let chunks = read(&damaged, key);
-            // In a file without a key nothing guards the manifest but the state that it names (`read_state`).
+            // Without a key, only `read_state` verifies the manifest.
             let unguarded = key.is_none() && found.is_ok_and(|found| found != manifest());
             assert!(chunks.is_err() || unguarded, "byte {at} of {}: {good:?}", bytes.len());
         }
@@ -96,7 +96,7 @@ fn sealed_frames_cannot_change_places_or_files() {
     assert!(read(&mixed, Some(&key)).is_err());
 }
 
-/// Bytes of the last frame, head included.
+/// Returns the length of the last frame, including its header.
 fn end_length(bytes: &[u8]) -> usize {
     let mut rest = &bytes[b"flotilla-backup 1\n".len()..];
     loop {

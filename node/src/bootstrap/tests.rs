@@ -1,4 +1,4 @@
-//! What the founder does when the others do not answer: an in-memory cluster whose quorum can be taken away.
+//! Tests of cluster setup on an in-memory cluster, with and without a quorum.
 
 use async_trait::async_trait;
 use flotilla_cluster::{
@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::*;
 
-/// Without a quorum: nothing is submitted, no read is answered; what others write is still applied here.
+/// A cluster without a quorum. Submissions and read barriers fail, but other nodes' entries are still applied.
 struct Alone(Arc<LocalCluster>);
 
 #[async_trait]

@@ -13,7 +13,7 @@ use super::user::{PasswordFrom, PasswordKind};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum AdminsCommand {
-    /// Creates an admin; asks for a password on the terminal unless told otherwise.
+    /// Creates an admin. Prompts for a password by default.
     #[command(alias = "create")]
     #[command(after_help = "Example:\n  flotilla admin add support --permission view_users --permission view_conns")]
     Add {
@@ -22,10 +22,10 @@ pub enum AdminsCommand {
         fields: AdminFields,
         #[command(flatten)]
         password: PasswordFrom,
-        /// What the given text is.
+        /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
-        /// The admin cannot log in yet.
+        /// Creates the admin in the disabled state.
         #[arg(long)]
         disabled: bool,
     },
@@ -33,18 +33,18 @@ pub enum AdminsCommand {
     List,
     /// Shows an admin.
     Show { username: String },
-    /// Changes what is given. It acts on the admin's next call, on every node.
+    /// Changes the given fields. The change applies to the admin's next call, on every node.
     Update {
         username: String,
         #[command(flatten)]
         fields: AdminFields,
-        /// The admin may log in again.
+        /// Allows the admin to log in again.
         #[arg(long, conflicts_with = "disable")]
         enable: bool,
-        /// Ends the tokens of the admin's logins.
+        /// Disables the admin and revokes their login tokens.
         #[arg(long)]
         disable: bool,
-        /// Only if the record still has this revision.
+        /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
     },
@@ -52,16 +52,16 @@ pub enum AdminsCommand {
     #[command(alias = "delete")]
     Remove {
         username: String,
-        /// Only if the record still has this revision.
+        /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
     },
-    /// Sets the password. Tokens of logins with the old one end; API keys go on and are named.
+    /// Sets the password and revokes the admin's login tokens. Lists their API keys, which stay valid.
     Passwd {
         username: String,
         #[command(flatten)]
         password: PasswordFrom,
-        /// What the given text is.
+        /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
     },
@@ -69,31 +69,31 @@ pub enum AdminsCommand {
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct AdminFields {
-    /// Admin permission, for example view_users; repeat for more, "*" is all.
+    /// Admin permission, such as view_users, or "*" for all. Can be repeated.
     #[arg(long = "permission")]
     permissions: Vec<String>,
-    /// For people; nothing is sent there.
+    /// Email address, for reference only. No mail is sent.
     #[arg(long)]
     email: Option<String>,
-    /// For people.
+    /// Free-text description.
     #[arg(long)]
     description: Option<String>,
-    /// For programs: free text that they keep with the admin.
+    /// Free text for use by other programs.
     #[arg(long)]
     additional_info: Option<String>,
-    /// Only users of this role are seen and changed; empty: no role.
+    /// Restricts the admin to users with this role. "" removes the role.
     #[arg(long)]
     role: Option<String>,
-    /// Address or network that the admin may come from; repeat for more. Replaces those there are; "" is any.
+    /// Address or network that the admin may connect from. Can be repeated. Replaces the current list. "" allows all.
     #[arg(long = "allowed-ip", alias = "allow")]
     allow_list: Vec<String>,
-    /// Whether an API key that names no admin may act for this one.
+    /// Whether an API key that is not bound to an admin may act as this admin.
     #[arg(long)]
     allow_api_key_auth: Option<bool>,
 }
 
 impl AdminFields {
-    /// Sets what is given and names it in the mask.
+    /// Sets the given fields and adds them to the update mask.
     fn apply(self, admin: &mut v1::Admin, mask: &mut Vec<String>) {
         let mut named = |name: &str| mask.push(name.to_owned());
         if !self.permissions.is_empty() {
@@ -196,7 +196,7 @@ async fn update(
     Ok(with_admin(Output::changed(what, answer.result), answer.admin))
 }
 
-/// Who knew the old password may have made API keys with it.
+/// Changes the password and lists the admin's API keys, since anyone with the old password could have created some.
 async fn passwd(client: &Client, username: &str, password: String, kind: PasswordKind) -> Result<Output, Failure> {
     let admin = v1::Admin { username: username.to_owned(), password_kind: kind.wire(), ..Default::default() };
     let (mask, what) = (vec!["password".to_owned()], format!("password of admin {username} is changed"));
@@ -206,8 +206,8 @@ async fn passwd(client: &Client, username: &str, password: String, kind: Passwor
         Ok(keys) if keys.is_empty() => {}
         Ok(keys) => output
             .notes
-            .push(format!("API keys of {username} go on: {} (flotilla api-key remove ID ends one)", keys.join(", "))),
-        Err(_) => output.notes.push(format!("API keys of {username} go on: flotilla api-key list names them")),
+            .push(format!("API keys of {username} stay valid: {} (revoke one with flotilla api-key remove ID)", keys.join(", "))),
+        Err(_) => output.notes.push(format!("API keys of {username} stay valid: see flotilla api-key list")),
     }
     Ok(output)
 }
@@ -233,7 +233,7 @@ fn with_admin(output: Output, admin: Option<v1::Admin>) -> Output {
     }
 }
 
-/// With the names of REST.
+/// Converts an admin to JSON, with the REST API's field names.
 fn shown(admin: &v1::Admin) -> Value {
     json!({
         "username": admin.username,

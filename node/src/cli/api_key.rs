@@ -13,21 +13,22 @@ use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ApiKeyCommand {
-    /// Makes a key and prints it once: send it as `X-SFTPGO-API-KEY`.
+    /// Creates a key and prints it once. Clients send it in the header `X-SFTPGO-API-KEY`.
     #[command(alias = "create")]
     Add {
         /// The key's id.
         id: String,
-        /// Whom it acts for. Without it: the admin named behind the key (ID.KEY.ADMIN), if that one allows it.
+        /// The admin that the key acts as. Without this option, callers append an admin's name (ID.KEY.ADMIN), and that
+        /// admin must allow API key authentication.
         #[arg(long)]
         admin: Option<String>,
-        /// For people.
+        /// Display name.
         #[arg(long, default_value = "")]
         name: String,
-        /// For people.
+        /// Free-text description.
         #[arg(long, default_value = "")]
         description: String,
-        /// The last day (2027-01-31, UTC) or the moment ("2027-01-31 18:00") on which it is taken.
+        /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
         #[arg(long, default_value = "never", value_parser = when::parse, value_name = "DATE")]
         expires_at: u64,
     },
@@ -52,7 +53,7 @@ pub(super) async fn run(client: &Client, command: ApiKeyCommand) -> Result<Outpu
             let again = format!("flotilla api-key remove {id}, then run it again");
             let answer = client.tokens().create_api_key(request).await;
             let answer = answer.map_err(|status| Failure::of_secret(status, &again))?.into_inner();
-            let output = Output::changed(&format!("API key {id} is made"), answer.result);
+            let output = Output::changed(&format!("API key {id} is created"), answer.result);
             Ok(output.with(Data::Line(format!("{id}.{text}"))))
         }
         ApiKeyCommand::List => {

@@ -1,4 +1,4 @@
-//! `flotilla backup`: save a consistent cut of the replicated state, look into it, begin a new cluster with it.
+//! `flotilla backup`: saves, inspects and restores a consistent snapshot of the replicated state.
 
 use std::path::{Path, PathBuf};
 
@@ -18,28 +18,29 @@ use crate::backup::read_state;
 use crate::backup::restore::{self, RestoreArgs};
 use crate::backup::seal::BackupKey;
 
-/// The longest wait for the next part.
+/// The timeout for each message of the backup stream.
 const PART: std::time::Duration = std::time::Duration::from_secs(60);
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupCommand {
-    /// Saves users, quotas, settings and sealed secrets; not the users' files.
+    /// Saves users, quotas, settings and encrypted secrets. The users' files are not included.
     #[command(after_help = "Example:\n  flotilla backup save flotilla.backup --key-file backup.key")]
     Save {
-        /// A file that does not exist yet.
+        /// The file to create. It must not exist.
         file: PathBuf,
-        /// Encrypts under the 64 hexadecimal digits in this file (mode 0600; `openssl rand -hex 32` makes them).
+        /// Encrypts the backup with the key in this file (mode 0600): 64 hexadecimal digits, as from
+        /// `openssl rand -hex 32`.
         #[arg(long)]
         key_file: Option<PathBuf>,
     },
-    /// Checks a backup and says what is in it. Needs no cluster.
+    /// Verifies a backup and summarizes its contents. Needs no cluster.
     Inspect {
         file: PathBuf,
-        /// The key that it was encrypted under; without it only the manifest can be read.
+        /// File with the key of an encrypted backup. Without it, only the manifest can be read.
         #[arg(long)]
         key_file: Option<PathBuf>,
     },
-    /// Begins a new cluster of one node with what a backup holds.
+    /// Creates a new one-node cluster from a backup.
     Restore(RestoreArgs),
 }
 
@@ -58,7 +59,7 @@ fn failed(error: anyhow::Error) -> Failure {
     Failure::other(format!("{error:#}"))
 }
 
-/// A file that could not be written whole is removed again.
+/// Saves a backup to `file`. Removes the file on failure.
 async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result<Output, Failure> {
     let key = key_file.as_deref().map(BackupKey::load).transpose().map_err(failed)?;
     let out = file::create(file).map_err(failed)?;
@@ -69,7 +70,8 @@ async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result
                 "log_index": manifest.log_index, "users": manifest.users, "encrypted": key.is_some(),
             });
             Ok(Output::one(about)
-                .noting("the cluster key is no part of it: keep a copy of a node's identity/cluster.key elsewhere, a new one after each `cluster remove`"))
+                .noting("the cluster key is not in the backup: keep a copy of a node's identity/cluster.key elsewhere, \
+                     and copy it again after each `cluster remove`"))
         }
         Err(failure) => {
             let _ = std::fs::remove_file(file);
@@ -116,7 +118,7 @@ async fn next(parts: &mut tonic::Streaming<v1::SaveBackupResponse>) -> Result<Op
 }
 
 fn cut_off() -> Failure {
-    Failure::other("the node ended the backup before its end: try again, perhaps through another node")
+    Failure::other("the node sent an incomplete backup: try again, perhaps through another node")
 }
 
 fn to_manifest(from: &v1::BackupManifest) -> Manifest {
@@ -150,7 +152,7 @@ fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
     Ok(Output::one(about))
 }
 
-/// Counts of what a restore would bring.
+/// Counts the records and the used bytes in the saved state.
 fn content(state: &State) -> serde_json::Map<String, Value> {
     let used: u64 = state.accounts().map(|account| account.taken().at_least_zero().bytes.unsigned_abs()).sum();
     let counts = [

@@ -15,58 +15,59 @@ use crate::join_token::JoinToken;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
-    /// Shows the nodes, who leads, and how far each is. Works without a quorum, and says so.
+    /// Shows the nodes, the leader, and each node's position in the log. Works without a quorum, and reports its loss.
     Status {
-        /// Shows it again every second, until Ctrl-C.
+        /// Refreshes every second, until Ctrl-C.
         #[arg(long)]
         watch: bool,
     },
-    /// Makes a join token: it lets one machine in, once, and pins the cluster's CA.
+    /// Creates a single-use join token for a new node. The token pins the cluster's CA.
     Token {
-        /// How long it may be used, in seconds (at most a day).
+        /// Lifetime of the token in seconds, at most one day.
         #[arg(long, default_value_t = 3_600)]
         life: u32,
     },
-    /// Writes a storage's marker again after a job has removed it. The storage must be mounted on the node that answers.
+    /// Recreates a storage's deleted marker file. The storage must be mounted on the node that handles the call.
     RestoreMarker {
         /// The storage's name in the configuration.
         storage: String,
-        /// Write it although no home in the storage has a readable file.
+        /// Writes the marker even if no home in the storage has a readable file.
         #[arg(long)]
         force: bool,
     },
-    /// Moves leadership, to a node or to the one that is furthest.
+    /// Transfers leadership to the given node, or else to the most up-to-date one.
     Transfer { node: Option<u64> },
-    /// Has a node drain and end: not ready, no new sessions, transfers finish up to a limit.
+    /// Drains a node and stops it. The node reports not ready, refuses new sessions, and gives transfers a limited time
+    /// to finish.
     Drain {
         node: u64,
-        /// Waits until its process has ended.
+        /// Waits until the node's process has exited.
         #[arg(long)]
         wait: bool,
-        /// How long `--wait` waits, in seconds: longer than the node's `sftp.drain_seconds`.
+        /// Timeout for `--wait`, in seconds. It should exceed the node's `sftp.drain_seconds`.
         #[arg(long, default_value_t = 90, requires = "wait")]
         within: u64,
     },
-    /// Waits until a node that joined has caught up and its part in votes is settled.
+    /// Waits until a new node has caught up and has its final role as voter or learner.
     Wait {
         node: u64,
-        /// Seconds to wait at most.
+        /// Timeout in seconds.
         #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86_400))]
         timeout: u64,
     },
-    /// Makes this machine's node a cluster of one, when a quorum is lost FOR GOOD. Its process must have ended.
+    /// Turns the local node into a one-node cluster after a PERMANENT loss of quorum. Stop the node first.
     ///
-    /// What only the lost nodes had is lost. If one of them is only away and comes back, the two would differ for ever:
-    /// wipe their data folders. Refused while enough nodes answer to make a quorum.
+    /// Changes that reached only the lost nodes are lost. Wipe those nodes' data folders: if one came back, its state
+    /// would diverge permanently. The command is refused while enough nodes respond to form a quorum.
     Recover {
         /// The node's configuration file.
         #[arg(long)]
         config: std::path::PathBuf,
-        /// Say that the other nodes are lost and their data folders will be wiped.
+        /// Confirms that the other nodes are lost and that their data folders will be wiped.
         #[arg(long)]
         others_are_lost: bool,
     },
-    /// Puts a node out for good. It is refused at once; its number is never used again.
+    /// Removes a node permanently. The cluster refuses it at once, and never reuses its id.
     Remove { node: u64 },
 }
 
@@ -113,14 +114,15 @@ async fn status(client: &Client) -> Result<Output, Failure> {
     Ok(output)
 }
 
-/// What people call the nodes: numbers change when one is replaced. Nobody who may not see the cluster's status is told.
+/// Returns the node names by id, since an id changes when its node is replaced. The map is empty if the caller may not
+/// read the cluster's status.
 pub(super) async fn names(client: &Client) -> BTreeMap<u64, String> {
     let told = client.cluster().get_status(v1::GetStatusRequest {}).await;
     let nodes = told.map(|status| status.into_inner().nodes).unwrap_or_default();
     nodes.into_iter().map(|node| (node.id, node.name)).collect()
 }
 
-/// A node that cannot be reached for a moment is said and asked again.
+/// Prints the status every second until Ctrl-C. Errors are printed and do not end the loop.
 async fn watch(client: &Client, format: Format) -> Result<Output, Failure> {
     loop {
         match status(client).await {
@@ -139,7 +141,7 @@ async fn watch(client: &Client, format: Format) -> Result<Output, Failure> {
     }
 }
 
-/// The secret is made here and printed once: the cluster gets its hash.
+/// Generates a join token and prints it once. The cluster receives only its hash.
 async fn token(client: &Client, life: u32) -> Result<Output, Failure> {
     let mut token = JoinToken::new(String::new(), [0; 32], Vec::new());
     let request = v1::CreateJoinTokenRequest {
@@ -148,14 +150,14 @@ async fn token(client: &Client, life: u32) -> Result<Output, Failure> {
         request_id: client.request_id.clone(),
     };
     let answer = client.membership().create_join_token(request).await;
-    let again = "run it again; a token that nobody has ends by itself";
+    let again = "run it again; an unused token expires automatically";
     let answer = answer.map_err(|status| Failure::of_secret(status, again))?.into_inner();
     token.cluster_id = answer.cluster_id;
     token.addresses = answer.addresses;
     token.ca_fingerprint = answer
         .ca_fingerprint
         .try_into()
-        .map_err(|_| Failure::other("the node named no fingerprint of its CA: is it of another version?"))?;
+        .map_err(|_| Failure::other("the node sent no CA fingerprint: does it run another version?"))?;
     let mut output = Output::changed(&format!("the join token is valid for {life} s and one machine"), answer.result);
     output.notes.push("on that machine: flotilla join --join-token-file FILE, or flotilla join - and paste it (see flotilla join --help)"
             .to_owned());
@@ -197,7 +199,7 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
     match (ended, last) {
         (Ok(()), _) => Ok(Output::done(format!("node {node} has drained and ended"))),
         (Err(_), None) => Err(Failure::other(format!(
-            "node {node} drains and is still there after {within} s: its transfers may run for its sftp.drain_seconds"
+            "node {node} is still draining after {within} s: its transfers may run for its sftp.drain_seconds"
         ))),
         (Err(_), Some(status)) => Err(Failure::other(format!(
             "node {node} drains; whether it has ended is not known after {within} s: {}",
@@ -206,7 +208,7 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
     }
 }
 
-/// The process that was asked is gone: its address or socket takes no connection. Any other failure says nothing of it.
+/// Returns whether the connection was refused or the socket is missing. No other error proves that the process exited.
 pub(super) fn nobody_listens(status: &tonic::Status) -> bool {
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {
@@ -248,13 +250,13 @@ async fn remove(client: &Client, node: u64) -> Result<Output, Failure> {
     Ok(output)
 }
 
-/// On this machine's data folder: asks no node for permission, since none can give it.
+/// Runs `cluster recover` directly on the local data folder, since no quorum exists to authorize it.
 pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> Result<Output, Failure> {
     if !others_are_lost {
         return Err(Failure::usage(
-            "this makes the node a cluster of its own and drops all others FOR GOOD: what only they had is lost. \
-             If a quorum can be started again, start it instead. Otherwise wipe the data folders of the lost nodes and \
-             repeat with --others-are-lost",
+            "this makes the node a one-node cluster and drops all others FOR GOOD: changes that reached only them \
+             are lost. If a quorum can be started again, start it instead. Otherwise wipe the data folders of the \
+             lost nodes and repeat with --others-are-lost",
         ));
     }
     let recovered = crate::serve::recover(config).map_err(|error| Failure::other(format!("{error:#}")))?;
@@ -267,7 +269,7 @@ pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> 
     let start = crate::init::how_to_start(config);
     output.notes.push(format!("start it: {start}. Then wipe the others' data folders and let them join anew"));
     output.notes.push(
-        "storages: files that the lost nodes had accepted and this node's log does not know of are counted by a scan"
+        "storages: a scan will count the files that the lost nodes accepted but this node's log lacks"
             .to_owned(),
     );
     Ok(output)

@@ -1,4 +1,4 @@
-//! A channel to one of the nodes, with the token on every call.
+//! Connects to a node's gRPC interface and adds the token to every call.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use super::failure::{Failure, root_cause};
 use super::tls;
 use crate::config::{ConfigArgs, INSTALLED};
 
-/// Begins the address of a node's local socket.
+/// The prefix of an endpoint that is a Unix socket.
 pub(super) const LOCAL: &str = "unix:";
-/// The node of this machine, where its socket cannot be opened.
+/// The default endpoint if the local node's socket is not used.
 const HERE: &str = "http://127.0.0.1:8080";
 const CONNECT: Duration = Duration::from_secs(3);
-/// The node itself gives up after two waits for a quorum of 10 s.
+/// The timeout of a call. The node gives up earlier, after waiting twice for 10 s for a quorum.
 const CALL: Duration = Duration::from_secs(30);
 
-/// Absent where a client certificate speaks for the caller.
+/// Adds the bearer token to requests. It holds `None` if a client certificate or the local socket authenticates.
 #[derive(Clone)]
 pub(super) struct Bearer(Option<MetadataValue<Ascii>>);
 
@@ -43,11 +43,11 @@ impl Interceptor for Bearer {
 
 pub(super) type Authenticated = InterceptedService<Channel, Bearer>;
 
-/// Connected to a node; makes the clients of its services.
+/// A connection to a node, from which the gRPC service clients are created.
 pub(super) struct Client {
     channel: Channel,
     bearer: Bearer,
-    /// Of the one change that a verb makes.
+    /// The request id of the command's single change.
     pub(super) request_id: String,
 }
 
@@ -100,7 +100,7 @@ impl Client {
         v1::events_client::EventsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
 
-    /// The answer to a change, or how to ask again.
+    /// Unwraps the response to a change. If the outcome is unknown, the error explains how to retry.
     pub(super) fn changed<T>(&self, answer: Result<tonic::Response<T>, Status>) -> Result<T, Failure> {
         answer.map(tonic::Response::into_inner).map_err(|status| Failure::of_change(status, &self.request_id))
     }
@@ -119,7 +119,7 @@ impl Client {
     }
 }
 
-/// Through its data folder, if the caller named nobody to speak for and may open it: on a node its owner needs no token.
+/// Returns the local node's endpoint. Prefers its socket, which needs no token, unless the caller gave credentials.
 fn own_node(globals: &Globals) -> String {
     let speaks_for_somebody =
         globals.token_file.is_some() || globals.cert.is_some() || std::env::var_os("FLOTILLA_TOKEN").is_some();
@@ -153,7 +153,7 @@ async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
         connected.map_err(|error| Failure::other(format!("{address}: cannot be reached: {}", root_cause(&error))))?;
     if !secure {
         let said = tokio::time::timeout(CONNECT, first_answer(channel.clone())).await;
-        let said = said.map_err(|_| Failure::other(format!("{address}: takes the connection and gives no answer")))?;
+        let said = said.map_err(|_| Failure::other(format!("{address}: accepts the connection but does not respond")))?;
         said.map_err(|error| {
             let cause = root_cause(&*error);
             Failure::other(format!(
@@ -164,14 +164,14 @@ async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
     Ok(channel)
 }
 
-/// A port that speaks TLS takes a connection, too. Any answer is one.
+/// Checks that the port answers plain HTTP, with any status. Connecting proves little, since a TLS port accepts too.
 async fn first_answer(mut channel: Channel) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let request = http::Request::get("/livez").body(tonic::body::Body::empty())?;
     channel.ready().await?.call(request).await?;
     Ok(())
 }
 
-/// Through a node's data folder.
+/// Connects to the Unix socket in a node's data folder.
 async fn local_channel(path: &str) -> Result<Channel, Failure> {
     let path = path.to_owned();
     let cannot = format!("{path}: cannot be reached");
@@ -181,10 +181,10 @@ async fn local_channel(path: &str) -> Result<Channel, Failure> {
     });
     let endpoint = Endpoint::from_static("http://localhost").connect_timeout(CONNECT).timeout(CALL);
     let connected = endpoint.connect_with_connector(dial).await;
-    connected.map_err(|error| Failure::other(format!("{cannot}: {}; does the node run?", root_cause(&error))))
+    connected.map_err(|error| Failure::other(format!("{cannot}: {}; is the node running?", root_cause(&error))))
 }
 
-/// TCP, then TLS.
+/// Opens a TCP connection and performs the TLS handshake.
 async fn dial(uri: http::Uri, config: Arc<rustls::ClientConfig>) -> std::io::Result<TokioIo<TlsStream<TcpStream>>> {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = rustls::pki_types::ServerName::try_from(host.clone()).map_err(std::io::Error::other)?;
@@ -197,7 +197,7 @@ async fn dial(uri: http::Uri, config: Arc<rustls::ClientConfig>) -> std::io::Res
     connected.map_err(|_| std::io::Error::other("no answer in time"))?.map(TokioIo::new)
 }
 
-/// From the file or the environment, never from an argument: arguments are seen by every user of the machine.
+/// Reads the token from a file or the environment. It is never an argument, because all local users can see those.
 fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, Failure> {
     if globals.token_file.is_none() && endpoint.starts_with(LOCAL) {
         return Ok(Bearer(None));
@@ -213,15 +213,16 @@ fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, Failure> {
             Err(_) if globals.cert.is_some() => return Ok(Bearer(None)),
             Err(_) => {
                 return Err(Failure::usage(
-                    "an admin token is needed: --token-file FILE or the variable FLOTILLA_TOKEN; or --cert and --key where \
-                     nodes take them. On a node that runs, root and the service's user need none",
+                    "an admin token is needed: --token-file FILE or the variable FLOTILLA_TOKEN; or --cert and \
+                     --key if the nodes accept client certificates. On a running node, root and the service's user \
+                     need none",
                 ));
             }
         },
     };
     let mut value: MetadataValue<Ascii> = format!("Bearer {}", token.trim())
         .parse()
-        .map_err(|_| Failure::usage("the admin token holds characters that no token has"))?;
+        .map_err(|_| Failure::usage("the admin token contains invalid characters"))?;
     value.set_sensitive(true);
     Ok(Bearer(Some(value)))
 }

@@ -1,4 +1,4 @@
-//! `flotilla events`: the history, and what comes.
+//! `flotilla events`: lists or follows the event history.
 
 use std::io::Write;
 
@@ -12,16 +12,16 @@ use super::output::{Data, Format, Output};
 
 #[derive(Args, Clone, Debug)]
 pub struct EventsArgs {
-    /// Events with a greater number; without it the last 100, with --follow only those that come.
+    /// Shows the events after this event number. Default: the last 100, or only new events with --follow.
     #[arg(long)]
     since: Option<u64>,
-    /// Only what administrators changed. It is kept for 400 days, however many logins there are.
+    /// Only changes by admins. These are retained for 400 days, regardless of the number of logins.
     #[arg(long, conflicts_with = "resume")]
     changes: bool,
-    /// Behind the event of this resume token, on any node.
+    /// Continues after the event with this resume token. The token works on any node.
     #[arg(long, conflicts_with = "since")]
     resume: Option<String>,
-    /// Goes on with those that come, one line each (JSON with -o json), until it is interrupted.
+    /// Prints new events until interrupted, one per line (as JSON with -o json).
     #[arg(long, short)]
     follow: bool,
     /// Only events of this user.
@@ -48,7 +48,7 @@ impl EventsArgs {
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "changes"];
 const LAST: u64 = 100;
-/// In the place of a resume token: the changes alone.
+/// A special resume token that selects only admin changes.
 const CHANGES: &str = "changes";
 
 pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, Failure> {
@@ -82,7 +82,7 @@ pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) 
     }
 }
 
-/// A reader that went away (`| head`) ends it.
+/// Prints events as they arrive, until the stream ends or stdout is closed (`| head`).
 async fn follow(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, Failure> {
     let (mut since, resume_token) = (arguments.since, resume_token(&arguments));
     if arguments.changes && since.is_none() {

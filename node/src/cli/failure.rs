@@ -1,13 +1,14 @@
-//! How a verb failed, and the exit code that says so to scripts.
+//! Errors of the admin commands, and their exit codes.
 
 use std::process::ExitCode;
 
 use tonic::{Code, Status};
 
+/// An error message with an exit code.
 #[derive(Debug)]
 pub(super) struct Failure {
     code: u8,
-    /// The change may have happened.
+    /// Whether the outcome is unknown, so that the change may have been applied.
     pub(super) unknown: bool,
     text: String,
 }
@@ -33,14 +34,14 @@ impl Failure {
     pub(super) fn conflict(text: impl Into<String>) -> Failure {
         Failure { code: CONFLICT, unknown: false, text: text.into() }
     }
-    /// With what to do about it.
+    /// Appends advice to the message.
     pub(super) fn and(self, advice: &str) -> Failure {
         Failure { text: format!("{}; {advice}", self.text), ..self }
     }
     pub(super) fn other(text: impl Into<String>) -> Failure {
         Failure { code: 1, unknown: false, text: text.into() }
     }
-    /// What each address said; the code is the last one's.
+    /// Joins the messages of several errors, and uses the last one's exit code.
     pub(super) fn of_all(mut failures: Vec<Failure>) -> Option<Failure> {
         let last = failures.pop()?;
         let texts: Vec<&str> = failures.iter().chain([&last]).map(|failure| failure.text.as_str()).collect();
@@ -53,12 +54,13 @@ impl Failure {
     pub(super) fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code)
     }
-    /// Says how to ask again for a change whose outcome is not known.
+    /// Converts the error of a change. If the outcome is unknown, explains how to retry with the same request id.
     pub(super) fn of_change(status: Status, request_id: &str) -> Failure {
-        let again = format!("run it again with --request-id {request_id}, which does nothing twice");
+        let again = format!("run it again with --request-id {request_id}, which never applies it twice");
         Failure::of_secret(status, &again)
     }
-    /// The same of a change that makes a secret: what was made is lost, and the same request would not make it again.
+    /// Converts the error of a change that generates a secret, which cannot be retried by request id. If the outcome is
+    /// unknown, appends the advice in `again`.
     pub(super) fn of_secret(status: Status, again: &str) -> Failure {
         let unknown = status.code() == Code::DeadlineExceeded || is_transport(&status);
         let mut failure = Failure::from(status);
@@ -70,18 +72,18 @@ impl Failure {
     }
 }
 
-/// The answer was lost on the way: tonic makes such statuses itself, out of a transport error.
+/// Returns whether tonic created the status locally from a transport error.
 pub(super) fn is_transport(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
 }
 
-/// Whether the same call may go better later, or at another node.
+/// Returns whether a retry may succeed, later or on another node.
 pub(super) fn may_pass(status: &Status) -> bool {
     is_transport(status) || matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
 }
 
 impl From<anyhow::Error> for Failure {
-    /// It may quote a file, whose text must not steer the terminal.
+    /// Replaces hidden characters, because the message may quote a file that contains terminal escapes.
     fn from(error: anyhow::Error) -> Failure {
         Failure::other(format!("{error:#}").replace(|c| c != '\n' && flotilla_auth::text::is_hidden(c), "\u{fffd}"))
     }

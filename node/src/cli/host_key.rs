@@ -17,19 +17,20 @@ pub enum HostKeyCommand {
     List,
     /// Replaces all host keys by new ones. Clients that know the old ones will warn until their known_hosts is changed.
     Rotate {
-        /// Say that clients may warn.
+        /// Confirms that clients may warn about the changed keys.
         #[arg(long)]
         yes: bool,
     },
-    /// Takes over the host keys of another server, so that its clients see no warning. Each replaces the present key of its type.
+    /// Imports another server's host keys, so that its clients see no warning. Each replaces the current key of its
+    /// type.
     Import {
         /// Private keys, such as /etc/ssh/ssh_host_ed25519_key.
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// Drop the present keys of other types.
+        /// Drops the current keys of other types.
         #[arg(long)]
         only: bool,
-        /// Take an RSA key although the time of its signatures may leak it (RUSTSEC-2023-0071).
+        /// Accepts an RSA key, although signature timing may leak it (RUSTSEC-2023-0071).
         #[arg(long)]
         allow_rsa: bool,
     },

@@ -1,4 +1,4 @@
-//! `flotilla import …`: plan from a source, apply the plan, undo it.
+//! `flotilla import …`: plans, applies and undoes imports of users.
 
 mod apply;
 mod closed;
@@ -34,7 +34,7 @@ pub enum ImportCommand {
     Sftpgo(FromFile),
     /// Plans an import from passwd and shadow, ProFTPD's AuthUserFile or pureftpd.passwd.
     Passwd {
-        /// The file with the hashes.
+        /// The shadow file with the password hashes.
         #[arg(long, value_name = "FILE")]
         shadow: Option<PathBuf>,
         /// System accounts below this uid are skipped.
@@ -58,23 +58,23 @@ pub enum ImportCommand {
         #[arg(long, value_delimiter = ',')]
         verdict: Vec<Verdict>,
     },
-    /// Carries a plan out: all new users appear at one moment. After a break it goes on where it was.
+    /// Applies a plan. All new users become visible at once. Run it again to resume after an interruption.
     Apply {
         /// The plan file.
         plan: PathBuf,
-        /// Go on without the rows that are refused.
+        /// Applies the plan without its refused rows.
         #[arg(long)]
         skip_refused: bool,
     },
-    /// Undoes a source's last run, finished or not. Files stay, and so do users that were edited by hand since.
+    /// Undoes a source's last run, even an unfinished one. Keeps all files, and users that were edited manually since.
     Undo {
-        /// As `import list` names it.
+        /// The source's name, as shown by `import list`.
         source: String,
-        /// Undo all its runs.
+        /// Undoes all runs of the source.
         #[arg(long)]
         all: bool,
     },
-    /// Lists the sources with their last runs, and which of those are open.
+    /// Lists the sources and the state of their last runs.
     List,
 }
 
@@ -140,7 +140,7 @@ async fn from_source(
     Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", path.display())))
 }
 
-/// A file's name as a source's.
+/// Derives a source name from a file name.
 fn name_of(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let plain = stem.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");

@@ -1,4 +1,4 @@
-//! `flotilla login …`: who was not let in, and why.
+//! `flotilla login …`: refused logins and banned addresses.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -15,25 +15,25 @@ use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoginCommand {
-    /// Lists logins over SFTP that were refused, with the reason, newest first. Each node remembers its last ones until it ends.
+    /// Lists refused SFTP logins with their reasons, newest first. Each node retains its latest ones until it restarts.
     #[command(after_help = "Example:\n  flotilla login refused --user partner --since 2h")]
     Refused {
-        /// Only this user's.
+        /// Only logins of this user.
         #[arg(long)]
         user: Option<String>,
         /// Only from this address or range (ADDRESS/BITS).
         #[arg(long)]
         address: Option<String>,
-        /// Only since then: 30m, 2h, 7d, or a date as 2027-01-31 or "2027-01-31 18:00" (UTC).
+        /// Only logins since this time: 30m, 2h, 7d, 2027-01-31 or "2027-01-31 18:00" (UTC).
         #[arg(long, value_parser = since)]
         since: Option<u64>,
-        /// Rows at most, up to 1000.
+        /// Maximum number of rows, up to 1000.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
     },
-    /// Lists addresses that a node holds off for a while, until when and why.
+    /// Lists temporarily banned addresses, with the end and the reason of each ban.
     Held,
-    /// Lets an address that is held off in again, at all nodes.
+    /// Lifts the ban on an address, on all nodes.
     Release {
         /// An address or a range (ADDRESS/BITS). An IPv6 address stands for its /64.
         address: String,
@@ -68,15 +68,15 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
             let told = client.logins().list_held_addresses(v1::ListHeldAddressesRequest {}).await?.into_inner();
             let names = cluster::names(client).await;
             let output = Output::many(HELD, told.addresses.iter().map(|address| held(address, &names)).collect());
-            Ok(silent(output, &told.unanswered_nodes, "the addresses that it holds off are missing"))
+            Ok(silent(output, &told.unanswered_nodes, "its banned addresses are missing"))
         }
         LoginCommand::Release { address } => {
             let request = v1::ReleaseAddressRequest { address: address.clone(), request_id: client.request_id.clone() };
             let result = client.changed(client.logins().release_address(request).await)?.result.unwrap_or_default();
             let silent_nodes = result.unconfirmed_nodes.clone();
             let result = v1::ChangeResult { unconfirmed_nodes: Vec::new(), ..result };
-            let output = Output::changed(&format!("{address} is held off no longer"), Some(result));
-            Ok(silent(output, &silent_nodes, "it may go on holding the address off"))
+            let output = Output::changed(&format!("{address} is no longer banned"), Some(result));
+            Ok(silent(output, &silent_nodes, "it may still ban the address"))
         }
     }
 }
@@ -111,7 +111,7 @@ fn held(held: &v1::HeldAddress, names: &BTreeMap<u64, String>) -> Value {
     })
 }
 
-/// A time before now, or a date; a day begins at midnight.
+/// Parses an age such as `2h`, or a date, into milliseconds since 1970. A bare date means the start of that day.
 fn since(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if let Some(ago) = ago_ms(text) {

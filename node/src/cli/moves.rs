@@ -21,25 +21,25 @@ pub enum MoveCommand {
     #[command(after_help = "Example:\n  flotilla move start partner --home-dir /srv/vault/partner --bandwidth 20MiB")]
     Start {
         username: String,
-        /// The new home: absolute, under one of the storages.
+        /// The new home, as an absolute path inside one of the storages.
         #[arg(long, group = "home")]
         home_dir: Option<String>,
-        /// JSON file that gives the user an own storage on S3, Swift or Tahoe-LAFS as the new home.
+        /// JSON file that describes the new home as the user's own store on S3, Swift or Tahoe-LAFS.
         #[arg(long, value_name = "FILE", group = "home")]
         filesystem_file: Option<PathBuf>,
-        /// KiB a second, or with a unit: 10MiB; 0 = unlimited.
+        /// Copy speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited.
         #[arg(long, value_parser = size::parse_rate, default_value_t = 0)]
         bandwidth: u64,
-        /// How long the switch waits for a moment without sessions, before it cuts them. Default: 600.
+        /// Seconds to wait for the user's sessions to end before the switch to the new home cuts them. Default: 600.
         #[arg(long)]
         grace_seconds: Option<u32>,
-        /// The old files stay.
+        /// Keeps the old files.
         #[arg(long)]
         keep_files: bool,
         #[command(flatten)]
         wait: Wait,
     },
-    /// Lists the moves that are open, and the last ones that have ended.
+    /// Lists unfinished and recently ended moves.
     List,
     /// Shows a user's last move.
     Show {
@@ -47,21 +47,21 @@ pub enum MoveCommand {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Stops a move until it is resumed. What is copied stays.
+    /// Pauses a move. The files copied so far are kept.
     Pause { username: String },
-    /// Lets a move go on, also one that has paused itself after an error.
+    /// Resumes a move that was paused by an admin or by an error.
     Resume {
         username: String,
-        /// KiB a second, or with a unit: 10MiB; 0 = unlimited. It also changes a move that runs.
+        /// New speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited. Also applies to a running move.
         #[arg(long, value_parser = size::parse_rate)]
         bandwidth: Option<u64>,
         #[command(flatten)]
         wait: Wait,
     },
-    /// The user keeps the old home, and the copies are removed.
+    /// Cancels a move. The user keeps the old home, and the copies are removed.
     Cancel {
         username: String,
-        /// Nothing more is removed. After the switch this is the only way to cancel.
+        /// Removes no more files. Required after the switch to the new home.
         #[arg(long)]
         keep_files: bool,
         #[command(flatten)]
@@ -71,10 +71,10 @@ pub enum MoveCommand {
 
 #[derive(Args, Clone, Debug)]
 pub struct Wait {
-    /// Return when the move has ended, or fail when it is paused.
+    /// Waits until the move ends. Fails if it pauses.
     #[arg(long)]
     wait: bool,
-    /// Seconds to wait at most. The move goes on.
+    /// Timeout for --wait, in seconds. The move continues after a timeout.
     #[arg(long, default_value_t = 86_400, requires = "wait", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
     timeout: u64,
 }
@@ -119,7 +119,7 @@ pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output,
         }
         MoveCommand::Resume { username, bandwidth, wait } => {
             let request = v1::ResumeMoveRequest { username: username.clone(), bandwidth, request_id };
-            let output = changed(format!("the move of {username} goes on"), moves.resume_move(request).await)?;
+            let output = changed(format!("the move of {username} is resumed"), moves.resume_move(request).await)?;
             wait.follow(client, &username, output, None).await
         }
         MoveCommand::Cancel { username, keep_files, wait } => {
@@ -136,7 +136,8 @@ async fn get(client: &Client, username: &str) -> Result<v1::Move, Failure> {
 }
 
 impl Wait {
-    /// `wanted`: an end in another stage is a failure.
+    /// With `--wait`, shows progress until the move ends. Fails if it pauses, times out, or ends in a stage other than
+    /// `wanted`.
     async fn follow(
         &self,
         client: &Client,

@@ -1,4 +1,4 @@
-//! What a verb gives, as a table, JSON or YAML.
+//! Prints a command's output as a table, JSON or YAML.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -18,7 +18,7 @@ pub enum Format {
     Yaml,
 }
 
-/// Data for stdout, words for stderr.
+/// A command's result: data for stdout and notes for stderr.
 #[derive(Debug)]
 pub(crate) struct Output {
     pub(super) data: Data,
@@ -28,12 +28,12 @@ pub(crate) struct Output {
 #[derive(Debug)]
 pub(super) enum Data {
     None,
-    /// A secret or another line that stands alone.
+    /// A single line, such as a secret.
     Line(String),
     One(Value),
-    /// With a table of its own.
+    /// A value with preformatted text for the table format.
     Drawn(Value, String),
-    /// The columns of the table; JSON and YAML hold everything.
+    /// Table columns and rows. JSON and YAML include all fields, not only these columns.
     Many(&'static [&'static str], Vec<Value>),
 }
 
@@ -44,14 +44,15 @@ impl Output {
     pub(super) fn many(columns: &'static [&'static str], rows: Vec<Value>) -> Output {
         Output { data: Data::Many(columns, rows), notes: Vec::new() }
     }
-    /// A change without data of its own: what was done, at which index, and who has not confirmed it.
+    /// Reports a change with its log index, its warnings, and the nodes that have not confirmed it.
     pub(super) fn changed(what: &str, result: Option<v1::ChangeResult>) -> Output {
         let result = result.unwrap_or_default();
         let mut notes = vec![format!("{what} (log index {})", result.log_index)];
         notes.extend(result.warnings.iter().map(|warning| format!("warning: {warning}")));
         for node in &result.unconfirmed_nodes {
             notes.push(format!(
-                "node {node} has not confirmed the cut of its sessions: nothing of them is acknowledged there later than its lease, 6 s"
+                "node {node} has not confirmed the cut of its sessions: it stops acknowledging their requests \
+                 within one lease, 6 s"
             ));
         }
         Output { data: Data::None, notes }
@@ -59,7 +60,7 @@ impl Output {
     pub(crate) fn line(text: String) -> Output {
         Output { data: Data::Line(text), notes: Vec::new() }
     }
-    /// Something was done that leaves no data.
+    /// Reports success with a note and no data.
     pub(crate) fn done(what: String) -> Output {
         Output { data: Data::None, notes: Some(what).filter(|what| !what.is_empty()).into_iter().collect() }
     }
@@ -77,7 +78,7 @@ impl Output {
         Output { data, ..self }
     }
 
-    /// A reader that went away (`| head`) is no failure.
+    /// Prints the notes and the data. A broken pipe (`| head`) is not an error.
     pub(crate) fn print(self, format: Format) -> ExitCode {
         for note in &self.notes {
             eprintln!("{note}");
@@ -111,7 +112,7 @@ impl Data {
     }
 }
 
-/// One line per field; those of a part have its name before theirs.
+/// Formats one line per field. Nested fields get dotted names.
 fn fields(value: &Value) -> String {
     let mut lines = Vec::new();
     flat(String::new(), value, &mut lines);

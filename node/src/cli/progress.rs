@@ -1,5 +1,5 @@
-//! Progress on stderr: a bar on a terminal once something takes longer than a second, otherwise a line when what is waited for
-//! changes. Data stays alone on stdout.
+//! Progress output on stderr. A terminal gets a bar after one second. Otherwise a line is printed whenever the reason
+//! for waiting changes.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -9,20 +9,20 @@ use flotilla_proto::admin::v1;
 use super::failure::Failure;
 use super::told::seen;
 
-/// What is over sooner needs no bar.
+/// The delay before a bar appears.
 const QUIET: Duration = Duration::from_secs(1);
-/// Between two drawings.
+/// The minimum time between redraws.
 const DRAW: Duration = Duration::from_millis(100);
 const WIDTH: usize = 24;
 
-/// Shown while something goes on; gone when it is dropped.
+/// A progress bar, erased on drop.
 pub(crate) struct Bar {
-    /// Of what.
+    /// The name of the operation.
     what: String,
     began: Instant,
     drawn: Option<Instant>,
     terminal: bool,
-    /// The last line that was said without a terminal.
+    /// The last reason for waiting that was printed, if stderr is not a terminal.
     said: String,
 }
 
@@ -32,7 +32,7 @@ impl Bar {
         Bar { what: what.into(), began: Instant::now(), drawn: None, terminal, said: String::new() }
     }
 
-    /// `total` 0: not known.
+    /// Updates the display. A `total` of 0 means unknown.
     pub(crate) fn show(&mut self, progress: &v1::Progress) {
         if !self.terminal {
             return self.say(progress);
@@ -42,7 +42,7 @@ impl Bar {
             return;
         }
         self.drawn = Some(Instant::now());
-        // To the line's beginning; the rest of an older, longer line is erased.
+        // Return to the start of the line, and erase the rest of the previous text.
         eprint!("\r{}\x1b[K", line(&self.what, progress));
         let _ = std::io::stderr().flush();
     }
@@ -71,7 +71,7 @@ impl Drop for Bar {
     }
 }
 
-/// One line without its end.
+/// Formats the progress line, without a newline.
 fn line(what: &str, progress: &v1::Progress) -> String {
     let v1::Progress { stage, done, total, unit, waits_for, .. } = progress;
     let amount = |number: u64| if unit == "bytes" { bytes(number) } else { number.to_string() };
@@ -98,7 +98,7 @@ fn bytes(number: u64) -> String {
     if unit == 0 { format!("{number} B") } else { format!("{shown:.1} {}", UNITS[unit]) }
 }
 
-/// Shows a stream until it has ended, for at most so long. `None`: it went on.
+/// Displays a progress stream until the operation ends or `wait` elapses.
 pub(super) async fn follow(
     what: &str,
     mut told: tonic::Streaming<v1::Progress>,
@@ -108,7 +108,7 @@ pub(super) async fn follow(
     let mut last = v1::Progress::default();
     let end = tokio::time::Instant::now() + wait;
     loop {
-        // A message comes when something changes; the time goes on without.
+        // Messages arrive only on changes, so also wake up to redraw.
         let next = tokio::time::timeout_at(end.min(tokio::time::Instant::now() + QUIET), told.message()).await;
         match next {
             Ok(message) => match message? {
@@ -125,11 +125,11 @@ pub(super) async fn follow(
 
 pub(super) enum Followed {
     Ended(v1::Progress),
-    /// On, when the time was up.
+    /// The operation was still running at the timeout.
     Goes(v1::Progress),
 }
 
-/// Shows a stream beside a work that ends by itself. A stream that cannot be had is no failure of the work.
+/// Displays a progress stream while `work` runs. Errors of the stream are ignored.
 pub(super) async fn beside<T>(
     what: &str,
     told: Result<tonic::Response<tonic::Streaming<v1::Progress>>, tonic::Status>,

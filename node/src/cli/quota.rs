@@ -16,33 +16,34 @@ use super::{size, user};
 pub enum QuotaCommand {
     /// Shows limits and usage.
     Show { username: String },
-    /// Sets limits; 0 is none. A lowered one binds when the command returns.
+    /// Sets limits; 0 = unlimited. A lowered limit is in effect when the command returns.
     #[command(group = clap::ArgGroup::new("limit").required(true).multiple(true))]
     #[command(after_help = "Example:\n  flotilla quota set partner --size 10GiB --files 5000")]
     Set {
         username: String,
-        /// Bytes, or with a unit: 10MiB.
+        /// Size limit, in bytes or with a unit: 10MiB.
         #[arg(long, value_parser = size::parse, group = "limit")]
         size: Option<u64>,
-        /// Files and symlinks.
+        /// Maximum number of files and symlinks.
         #[arg(long, group = "limit")]
         files: Option<u64>,
     },
-    /// Asks for a scan; it runs while the folder is in use, too.
+    /// Requests a scan that recounts a user's usage. The home can stay in use meanwhile.
     #[command(after_help = "Examples:\n  flotilla quota scan partner --wait\n  flotilla quota scan --all")]
     Scan {
         #[arg(required_unless_present = "all")]
         username: Option<String>,
-        /// Scan the homes of all users. `quota scans` shows how far they are.
+        /// Scans the homes of all users. `quota scans` shows the progress.
         #[arg(long, conflicts_with_all = ["username", "wait"])]
         all: bool,
-        /// Do not wait until the processes of stopped nodes are known to be gone. What such a process still writes in place is not counted.
+        /// Scans without waiting until the processes of stopped nodes are known to have exited. Later in-place writes
+        /// by such a process are not counted.
         #[arg(long)]
         force: bool,
-        /// Return when the scan is done, and show its result.
+        /// Waits for the scan and shows its result.
         #[arg(long)]
         wait: bool,
-        /// Seconds to wait at most.
+        /// Timeout for --wait, in seconds.
         #[arg(long, default_value_t = 600, requires = "wait", value_parser = clap::value_parser!(u64).range(1..=86_400))]
         timeout: u64,
     },
@@ -78,10 +79,10 @@ async fn scan(client: &Client, username: String, force: bool, wait: Option<Durat
     let answer = client.quotas().scan_quota(request).await;
     let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
     let asked = answer.result.as_ref().map_or(0, |result| result.log_index);
-    let mut output = Output::changed(&format!("a scan of {username} is wanted"), answer.result);
+    let mut output = Output::changed(&format!("a scan of {username} is requested"), answer.result);
     if force {
         output.notes.push(
-            "forced: it does not wait for processes of stopped nodes; what one of them still writes in place is not counted"
+            "forced: it does not wait for processes of stopped nodes; their later in-place writes are not counted"
                 .to_owned(),
         );
     }
@@ -94,7 +95,7 @@ async fn scan(client: &Client, username: String, force: bool, wait: Option<Durat
     }
     let quota = get(client, &username).await?;
     if quota.last_scan_index <= asked {
-        return Err(Failure::other(format!("no scan of {username} is wanted any more, and none was done")));
+        return Err(Failure::other(format!("no scan of {username} is pending any more, and none was done")));
     }
     output.notes.push(format!("scanned: {} bytes in {} files", quota.used_size, quota.used_files));
     Ok(output.with(Data::One(shown(&quota))))
@@ -112,7 +113,7 @@ async fn scan_all(client: &Client, force: bool) -> Result<Output, Failure> {
     for batch in names.chunks(16) {
         futures::future::try_join_all(batch.iter().map(ask)).await?;
     }
-    Ok(Output::done(format!("scans of {} users are wanted", names.len())))
+    Ok(Output::done(format!("scans of {} users are requested", names.len())))
 }
 
 async fn set(client: &Client, username: String, size: Option<u64>, files: Option<u64>) -> Result<Output, Failure> {

@@ -1,4 +1,4 @@
-//! `flotilla group …`, `flotilla folder …`, `flotilla role …`: the same five verbs on three kinds of records.
+//! `flotilla group …`, `flotilla folder …` and `flotilla role …`, which share the same five subcommands.
 
 use clap::{Args, Subcommand};
 use flotilla_proto::FieldMask;
@@ -18,31 +18,31 @@ macro_rules! noun {
     ) => {
         #[derive(Subcommand, Clone, Debug)]
         pub enum $command {
-            /// Creates it.
+            /// Creates a record.
             #[command(alias = "create")]
             Add {
                 name: String,
                 #[command(flatten)]
                 fields: $fields,
             },
-            /// Lists all in order of name.
+            /// Lists all records in order of name.
             List,
-            /// Shows one.
+            /// Shows a record.
             Show { name: String },
-            /// Changes what is given.
+            /// Changes the given fields.
             Update {
                 name: String,
                 #[command(flatten)]
                 fields: $fields,
-                /// Only if the record still has this revision.
+                /// Fails unless the record still has this revision.
                 #[arg(long)]
                 expected_revision: Option<u64>,
             },
-            /// Deletes it, if no other record names it.
+            /// Deletes a record, unless another record refers to it.
             #[command(alias = "delete")]
             Remove {
                 name: String,
-                /// Only if the record still has this revision.
+                /// Fails unless the record still has this revision.
                 #[arg(long)]
                 expected_revision: Option<u64>,
             },
@@ -128,7 +128,7 @@ noun!(
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct RoleFields {
-    /// For people.
+    /// Free-text description.
     #[arg(long)]
     description: Option<String>,
 }
@@ -145,7 +145,7 @@ pub struct FolderFields {
     /// Absolute path on the nodes. Not served in this version.
     #[arg(long)]
     mapped_path: Option<String>,
-    /// For people.
+    /// Free-text description.
     #[arg(long)]
     description: Option<String>,
 }
@@ -161,33 +161,32 @@ impl FolderFields {
     }
 }
 
-/// Settings are those of the group's members; what is not given stays.
+/// A group's fields. Omitted options keep their values.
 #[derive(Args, Clone, Debug, Default)]
 pub struct GroupFields {
-    /// For people.
+    /// Free-text description.
     #[arg(long)]
     description: Option<String>,
     // The help hides the following options, because the server refuses settings that have no effect.
-    /// May hold %username% and %role%.
-    /// Home folder of the group's users.
+    /// Home folder of the group's users. May contain %username% and %role%.
     #[arg(long, hide = true)]
     home_dir: Option<String>,
-    /// Sessions at one time; 0 = none.
+    /// Maximum number of concurrent sessions; 0 = not set.
     #[arg(long, hide = true)]
     max_sessions: Option<u32>,
-    /// Bytes, or with a unit: 10MiB; 0 = none.
+    /// Size limit, in bytes or with a unit: 10MiB; 0 = not set.
     #[arg(long, value_parser = size::parse, hide = true)]
     quota_size: Option<u64>,
-    /// Files and symlinks; 0 = none.
+    /// Maximum number of files and symlinks; 0 = not set.
     #[arg(long, hide = true)]
     quota_files: Option<u64>,
-    /// KB/s, or with a unit: 10MiB; 0 = none.
+    /// Upload speed, in KB/s or with a unit: 10MiB; 0 = not set.
     #[arg(long, value_parser = size::parse_rate, hide = true)]
     upload_bandwidth: Option<u64>,
-    /// KB/s, or with a unit: 10MiB; 0 = none.
+    /// Download speed, in KB/s or with a unit: 10MiB; 0 = not set.
     #[arg(long, value_parser = size::parse_rate, hide = true)]
     download_bandwidth: Option<u64>,
-    /// FOLDER=PATH: a folder and where it is shown; repeat for more. Replaces those there are.
+    /// Mounts a virtual folder at a path. Can be repeated. Replaces the current list.
     #[arg(long = "mount", value_name = "FOLDER=PATH", hide = true)]
     mounts: Vec<String>,
 }

@@ -1,14 +1,14 @@
-//! Passwords: from a terminal without echo, from a file or from stdin. Never from an argument.
+//! Reads passwords from a terminal without echo, from a file or from stdin, but never from an argument.
 
 use std::io::{IsTerminal, Read};
 use std::path::Path;
 
 use super::failure::Failure;
 
-/// A longer one is refused by the cluster anyway.
+/// The read limit. The cluster would refuse a longer password anyway.
 const MAX_BYTES: u64 = 4096;
 
-/// `-` is stdin. The line end is not part of it.
+/// Reads a password from a file, or from stdin for `-`. Strips trailing line endings.
 pub(super) fn from_file(path: &Path) -> Result<String, Failure> {
     let bad = |why: String| Failure::usage(format!("--password-file {}: {why}", path.display()));
     let read = |from: &mut dyn Read| {
@@ -29,7 +29,7 @@ pub(super) fn from_file(path: &Path) -> Result<String, Failure> {
     Ok(password.to_owned())
 }
 
-/// Asks twice. `None`: the answer was empty.
+/// Prompts for a password and its confirmation. Returns `None` if the input is empty.
 pub(super) fn prompt(username: &str) -> Result<Option<String>, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage("no terminal to ask for a password: give --password-file FILE (- is stdin)"));

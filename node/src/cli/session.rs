@@ -15,14 +15,14 @@ use super::output::Output;
 pub enum SessionCommand {
     /// Lists the sessions of all nodes.
     List {
-        /// Only this user's.
+        /// Only sessions of this user.
         #[arg(long)]
         user: Option<String>,
-        /// What the node knows, also without a quorum.
+        /// Reads the node's local state, which may be stale. Works without a quorum.
         #[arg(long)]
         stale: bool,
     },
-    /// Ends a session. Returns when its node has cut it, or names the node.
+    /// Ends a session. Waits for its node to confirm, and reports the node if it does not.
     Kill { id: String },
 }
 

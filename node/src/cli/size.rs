@@ -1,36 +1,36 @@
-//! Sizes and rates on the command line: bytes, or a number with a unit of 1024 or 1000.
+//! Parses and formats sizes and rates, with binary or decimal units.
 
-/// What a rate is counted in.
+/// The unit of rates, in bytes.
 const KILOBYTE: u64 = 1024;
 const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
-/// `10MiB`, `10M` (the same), `1.5 GiB`, `10MB` (10,000,000), `10485760`; `0` is no limit.
+/// Parses a size into bytes: `10MiB`, `10M` (the same), `1.5 GiB`, `10MB` (10,000,000) or `10485760`.
 pub(super) fn parse(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
-    let factor = factor(unit.trim()).ok_or_else(|| format!("{unit:?} is no unit: KiB MiB GiB TiB or KB MB GB TB"))?;
+    let factor = factor(unit.trim()).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
-    let no_size = || format!("{text:?} is no size, for example 10MiB");
+    let no_size = || format!("{text:?} is not a size such as 10MiB");
     let (whole, digits) = (whole.parse::<u64>().map_err(|_| no_size())?, part.len() as u32);
-    // Nine places are more than a byte of a TiB has.
+    // At most nine decimal places are accepted.
     let part = part.parse::<u64>().ok().filter(|_| digits < 10).ok_or_else(no_size)?;
     let part = u128::from(part) * u128::from(factor) / 10u128.pow(digits);
     let bytes = u128::from(whole) * u128::from(factor) + part;
     u64::try_from(bytes).map_err(|_| format!("{text} is more than 2^64 bytes"))
 }
 
-/// Kilobytes a second: `500` is 500 KB/s, `10MiB` or `10MiB/s` is 10240.
+/// Parses a rate into kilobytes per second: `500` is 500, and `10MiB` or `10MiB/s` is 10240.
 pub(super) fn parse_rate(text: &str) -> Result<u64, String> {
     let text = text.trim();
     match text.parse() {
         Ok(kilobytes) => Ok(kilobytes),
-        // Less than one would be 0, and that is no limit.
+        // Round up, because 0 means unlimited.
         Err(_) => parse(text.strip_suffix("/s").unwrap_or(text)).map(|bytes| bytes.div_ceil(KILOBYTE)),
     }
 }
 
-/// With the greatest unit that gives a whole number, or one place.
+/// Formats a size in the largest binary unit that fits, with one decimal place unless it is whole.
 pub(super) fn shown(bytes: u64) -> String {
     let power = bytes.checked_ilog2().unwrap_or(0) / 10;
     let Some(unit) = (power as usize).checked_sub(1).map(|unit| UNITS[unit.min(UNITS.len() - 1)]) else {

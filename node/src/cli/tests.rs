@@ -1,4 +1,4 @@
-//! The verbs against a real listener over an in-memory cluster.
+//! Tests of the admin commands against a real listener and an in-memory cluster.
 
 use std::sync::Arc;
 
@@ -229,7 +229,7 @@ async fn an_admin_is_added_shown_changed_and_removed() {
     let passwd = ["admin", "passwd", "ann", "--password-file", &short];
     let changed = node.run(&passwd).await.expect("changed");
     assert!(changed.notes.iter().any(|note| note.contains("fewer than 8 characters")), "{changed:?}");
-    assert!(changed.notes.iter().any(|note| note.contains("go on: nightly (")), "{changed:?}");
+    assert!(changed.notes.iter().any(|note| note.contains("stay valid: nightly (")), "{changed:?}");
     assert!(node.run(&["admin", "list"]).await.expect("listed").data.text(Format::Table).contains("ann"));
     assert_eq!(node.code(&["admin", "update", "ann"]).await, failure::USAGE);
     assert_eq!(node.code(&["admin", "add", "bob", "--no-password"]).await, failure::USAGE, "no permission");
@@ -286,7 +286,7 @@ async fn events_say_who_changed_what() {
 
 #[tokio::test]
 async fn a_lost_token_is_made_anew_through_the_data_folder() {
-    // Without a name it is the first token that is made anew: the one that `init` and `dev` made.
+    // Without a name, the command resets the token that `init` and `dev` create.
     for name in [&["--name", "admin"][..], &[]] {
         let node = Node::start().await;
         let data = node.folder.path().display().to_string();
@@ -329,7 +329,7 @@ async fn a_request_id_is_refused_where_a_secret_is_made() {
     for verb in verbs {
         let refused = node.run(&[verb, &["--request-id", &id]].concat()).await.expect_err("refused");
         assert_eq!(refused.code(), failure::USAGE, "{verb:?}");
-        assert!(refused.to_string().contains("anew, without --request-id"), "{refused}");
+        assert!(refused.to_string().contains("again without --request-id"), "{refused}");
     }
     node.run(&["role", "add", "east", "--request-id", &id]).await.expect("others take it");
     node.run(&["role", "add", "east", "--request-id", &id]).await.expect("and do nothing twice");
@@ -398,7 +398,7 @@ async fn each_address_that_fails_is_named() {
     assert!(said.contains("127.0.0.1:1: cannot") && said.contains("127.0.0.1:2: cannot"), "{said}");
 }
 
-/// A node behind TLS that is asked without: programs and people forget the `https://`.
+/// Connecting to a TLS listener without `https://` is a common mistake.
 #[tokio::test]
 async fn a_missing_https_is_named() {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");

@@ -1,4 +1,4 @@
-//! TLS to a node's admin listener: the CAs that the caller names, and either the address's own name or a node of the cluster.
+//! Client-side TLS for a node's admin listener.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 use super::Globals;
 use super::failure::Failure;
 
-/// Settings for https endpoints.
+/// Builds the TLS configuration for https endpoints.
 pub(super) fn client_config(globals: &Globals) -> Result<Arc<ClientConfig>, Failure> {
     let Some(ca_file) = &globals.ca_file else {
         return Err(Failure::usage(
@@ -52,8 +52,9 @@ fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// A certificate for the name that was dialled; or one that names a node of the cluster, since nodes are dialled by address.
-/// Either way it must come from one of the CAs that were given, or be one of them: `openssl req -x509` makes a CA.
+/// Accepts a certificate for the dialed name, or for any node of the cluster, since nodes are dialed by address.
+///
+/// The certificate must be issued by a given CA, or be one of them. `openssl req -x509` marks its output as a CA.
 #[derive(Debug)]
 struct Believed {
     given: Vec<CertificateDer<'static>>,
@@ -69,7 +70,8 @@ impl Believed {
     }
 }
 
-/// Judges a certificate that needs nobody's word. Its key is proved by the handshake.
+/// Checks the validity period and the name of a directly trusted certificate. The handshake proves possession of its
+/// key.
 fn verify_itself(leaf: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> Result<ServerCertVerified, Error> {
     let unreadable = Error::InvalidCertificate(CertificateError::BadEncoding);
     let (_, parsed) = x509_parser::parse_x509_certificate(leaf).map_err(|_| unreadable)?;
@@ -133,7 +135,7 @@ impl ServerCertVerifier for Believed {
     }
 }
 
-/// The name under which nodes know each other, if the certificate claims to be a node's (`flotilla://CLUSTER/nodes/N`).
+/// Returns the node's internal DNS name, if the certificate has a node URI (`flotilla://CLUSTER/nodes/N`).
 fn node_name(leaf: &CertificateDer<'_>) -> Option<ServerName<'static>> {
     let (_, parsed) = x509_parser::parse_x509_certificate(leaf).ok()?;
     let names = parsed.subject_alternative_name().ok().flatten()?;
@@ -150,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    /// As `openssl req -x509` makes it.
+    /// Creates a self-signed CA certificate, as `openssl req -x509` does.
     fn self_signed(name: &str) -> CertificateDer<'static> {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,4 +1,4 @@
-//! `flotilla token …`: the token is made here; the cluster gets its hash.
+//! `flotilla token …`. Tokens are generated locally, and the cluster receives only their hashes.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -17,14 +17,14 @@ use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum TokenCommand {
-    /// Makes a token and prints it once, or writes it to a file.
+    /// Creates a token and prints it once, or writes it to a file.
     #[command(name = "add", alias = "create")]
     Create {
         name: String,
-        /// Admin permission, for example view_users; repeat for more. Without it: all ("*").
+        /// Admin permission, such as view_users. Can be repeated. Default: all ("*").
         #[arg(long = "permission")]
         permissions: Vec<String>,
-        /// The last day (2027-01-31, UTC) or the moment ("2027-01-31 18:00") on which it is taken.
+        /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
         #[arg(long, default_value = "never", value_parser = when::parse, value_name = "DATE")]
         expires_at: u64,
         /// New file (mode 0600) for the token instead of stdout.
@@ -33,9 +33,9 @@ pub enum TokenCommand {
     },
     /// Lists names and permissions.
     List,
-    /// Makes an admin token anew on a node, through its data folder: when the token was lost. Whoever had it is shut out.
+    /// Replaces a lost admin token and revokes the old one. Run it on a node, with access to the data folder.
     Reset {
-        /// The token's name; without it that of the first token, which `init` and `dev` made.
+        /// The token's name. The default is the token that `init` and `dev` create.
         #[arg(long, default_value = crate::bootstrap::FIRST_TOKEN)]
         name: String,
         /// The node's data folder.
@@ -86,7 +86,7 @@ pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output
     }
 }
 
-/// Needs no token: who can open the node's data folder owns the node.
+/// Replaces a token through the node's Unix socket. Access to the data folder is the only authorization needed.
 pub(super) async fn reset(
     name: String,
     data: &Path,
@@ -100,7 +100,7 @@ pub(super) async fn reset(
     given(done, &name, text, out)
 }
 
-/// The old one is refused from here on, whatever becomes of the new one.
+/// Deletes the token and creates a new one with all permissions. The old one stays revoked even if creation fails.
 async fn replace(client: &Client, name: &str, text: &str) -> Result<Option<v1::ChangeResult>, Failure> {
     const AGAIN: &str = "run it again, with another --out";
     let request = v1::DeleteTokenRequest { name: name.to_owned(), ..Default::default() };
@@ -120,7 +120,7 @@ async fn create(client: &Client, token: v1::Token, out: Option<PathBuf>) -> Resu
     given(done, &name, text, out)
 }
 
-/// The file is written first: a token that the cluster knows and nobody has would be worse.
+/// Generates a token and writes it to `out`. Writing first ensures that the cluster never stores a token that was lost.
 fn new_text(out: Option<&Path>) -> Result<String, Failure> {
     let text = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
     out.map(|path| write_secret(path, &text)).transpose()?;
@@ -139,7 +139,7 @@ async fn store(
     answer.map(|answer| answer.into_inner().result).map_err(|status| Failure::of_secret(status, again))
 }
 
-/// The token's text, or a word that it is in its file.
+/// Builds the output, which includes the token unless it went to a file. Removes that file after a definite failure.
 fn given(
     done: Result<Option<v1::ChangeResult>, Failure>,
     name: &str,
@@ -149,10 +149,10 @@ fn given(
     if let (Err(failure), Some(path)) = (&done, &out)
         && !failure.unknown
     {
-        // Best effort: what is left is a text that opens nothing.
+        // Best effort: a leftover file holds no valid token.
         let _ = std::fs::remove_file(path);
     }
-    let output = Output::changed(&format!("token {name} is made"), done?);
+    let output = Output::changed(&format!("token {name} is created"), done?);
     Ok(if out.is_some() { output } else { output.with(Data::Line(text)) })
 }
 

@@ -1,11 +1,11 @@
-//! A field's value as people read it in a table: dates, sizes, words. Programs read JSON, which has the numbers.
+//! Formats values for tables as dates, sizes and words. JSON output keeps the raw numbers.
 
 use flotilla_auth::text::is_hidden;
 use serde_json::Value;
 
 use super::{size, when};
 
-/// Where 0 sets no limit.
+/// The fields in which 0 means unlimited.
 const LIMITS: [&str; 7] = [
     "max_sessions",
     "quota_size",
@@ -16,7 +16,7 @@ const LIMITS: [&str; 7] = [
     "bandwidth",
 ];
 
-/// By the last part of its name.
+/// Formats a value according to the last component of its dotted field name.
 pub(super) fn cell(name: &str, value: &Value) -> String {
     let name = name.rsplit('.').next().unwrap_or(name);
     match value {
@@ -45,7 +45,7 @@ fn of_number(name: &str, number: u64) -> String {
     }
 }
 
-/// Text as it is, but for what would move a terminal's cursor, turn the line round or hide in it.
+/// Replaces characters that are invisible, move the cursor or change the text direction.
 pub(super) fn seen(text: &str) -> String {
     text.chars().map(|c| if is_hidden(c) { '\u{fffd}' } else { c }).collect()
 }

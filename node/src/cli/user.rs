@@ -18,7 +18,7 @@ use crate::confirm::confirm;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum UserCommand {
-    /// Creates a user; asks for a password on the terminal unless told otherwise.
+    /// Creates a user. Prompts for a password by default.
     #[command(alias = "create")]
     #[command(after_help = "Examples:
   flotilla user add partner --quota-size 10GiB --max-sessions 2
@@ -29,16 +29,16 @@ pub enum UserCommand {
         fields: Box<UserFields>,
         #[command(flatten)]
         password: PasswordFrom,
-        /// What the given text is.
+        /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
-        /// The user cannot log in yet.
+        /// Creates the user in the disabled state.
         #[arg(long)]
         disabled: bool,
     },
     /// Lists users in order of name.
     List {
-        /// What the node has applied, without asking the others.
+        /// Reads the node's local state, which may be stale. Works without a quorum.
         #[arg(long)]
         stale: bool,
     },
@@ -52,13 +52,13 @@ pub enum UserCommand {
         username: String,
         #[command(flatten)]
         fields: Box<UserFields>,
-        /// The user may log in again.
+        /// Allows the user to log in again.
         #[arg(long, conflicts_with = "disable")]
         enable: bool,
-        /// The user may not log in; ends their sessions.
+        /// Disables the user and ends their sessions.
         #[arg(long)]
         disable: bool,
-        /// Only if the record still has this revision.
+        /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
     },
@@ -66,7 +66,7 @@ pub enum UserCommand {
     #[command(alias = "delete")]
     Remove {
         username: String,
-        /// Only if the record still has this revision.
+        /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
     },
@@ -76,24 +76,24 @@ pub enum UserCommand {
         username: String,
         #[command(flatten)]
         password: PasswordFrom,
-        /// What the given text is.
+        /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
     },
-    /// Public keys of a user.
+    /// Manages a user's public keys.
     #[command(subcommand)]
     Key(KeyCommand),
 }
 
-/// What the text is that is given as a password.
+/// The format of a given password.
 #[derive(ValueEnum, Clone, Copy, Debug, Default)]
 pub enum PasswordKind {
-    /// Told by its form: a known hash is kept, other hashes are refused, all else is the password
+    /// Detect the format: keep a supported hash, refuse other hashes, and treat anything else as cleartext
     #[default]
     Auto,
-    /// The password itself, whatever it looks like
+    /// Cleartext, even if it looks like a hash
     Clear,
-    /// A hash
+    /// A password hash
     Hash,
 }
 
@@ -108,14 +108,14 @@ impl PasswordKind {
     }
 }
 
-/// Where a password comes from; never from the command line itself.
+/// The source of a password, which is never passed as an argument.
 #[derive(Args, Clone, Debug, Default)]
 #[group(multiple = false)]
 pub struct PasswordFrom {
     /// File that holds the password; - is stdin.
     #[arg(long)]
     pub(super) password_file: Option<PathBuf>,
-    /// The user has none and logs in by key.
+    /// Sets no password, so logging in requires a key.
     #[arg(long)]
     pub(super) no_password: bool,
 }
@@ -196,7 +196,7 @@ async fn add(
     }
     let password = password.read(&username)?;
     if password.is_none() && user.public_keys.is_empty() {
-        return Err(Failure::usage("neither password nor key: nobody could log in"));
+        return Err(Failure::usage("a user needs a password or a public key to log in"));
     }
     let request = v1::CreateUserRequest { user: Some(user), password, request_id: client.request_id.clone() };
     let answer = client.users().create_user(request).await;
@@ -204,7 +204,8 @@ async fn add(
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
 }
 
-/// A new home takes the place of a user's own store. An admin who may not read users is warned only by the answer.
+/// Requests confirmation if the update would drop the user's own store. An admin who may not read users only gets the
+/// warning in the response.
 async fn confirm_dropped_store(client: &Client, Change { user, mask, .. }: &Change) -> Result<(), Failure> {
     let has_store = |user: &v1::User| shown(user)["filesystem"]["provider"].as_u64() > Some(0);
     let leaves_store = mask.iter().any(|field| field == "home_dir" || field == "filesystem") && !has_store(user);
@@ -218,7 +219,7 @@ async fn confirm_dropped_store(client: &Client, Change { user, mask, .. }: &Chan
     Ok(())
 }
 
-/// A change of some fields.
+/// A partial update of a user.
 pub(super) struct Change {
     pub(super) user: v1::User,
     pub(super) mask: Vec<String>,
@@ -278,7 +279,7 @@ pub(super) fn consistency(stale: bool) -> i32 {
     if stale { v1::Consistency::Stale.into() } else { v1::Consistency::Unspecified.into() }
 }
 
-/// The record, for those who read it by program; the table stays quiet.
+/// Adds the user record to JSON and YAML output. The table format omits it.
 fn with_user(output: Output, user: Option<v1::User>) -> Output {
     match user {
         Some(user) => output.with(Data::Drawn(shown(&user), String::new())),

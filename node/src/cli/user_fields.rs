@@ -1,4 +1,4 @@
-//! A user's fields as options; what is given is set, and named in the mask of an update.
+//! Command-line options for a user's fields.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -14,25 +14,25 @@ use super::{size, when};
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct UserFields {
-    /// Absolute, under one of the storages. Default: below the first storage, named like the user.
+    /// Home folder, as an absolute path inside a storage. Default: a folder named after the user in the first storage.
     #[arg(long)]
     home_dir: Option<String>,
-    /// JSON file that gives the user an own storage on S3, Swift or Tahoe-LAFS.
+    /// JSON file that describes the user's own store on S3, Swift or Tahoe-LAFS.
     #[arg(long, value_name = "FILE", conflicts_with = "home_dir")]
     filesystem_file: Option<PathBuf>,
-    /// Sessions at one time in the whole cluster; 0 = unlimited.
+    /// Maximum number of concurrent sessions in the whole cluster; 0 = unlimited.
     #[arg(long)]
     max_sessions: Option<u32>,
-    /// Bytes, or with a unit: 10MiB; 0 = unlimited.
+    /// Size quota, in bytes or with a unit: 10MiB; 0 = unlimited.
     #[arg(long, value_parser = size::parse)]
     quota_size: Option<u64>,
-    /// Files and symlinks; 0 = unlimited.
+    /// Maximum number of files and symlinks; 0 = unlimited.
     #[arg(long)]
     quota_files: Option<u64>,
     /// Permissions in a folder, such as /in=list,upload. Repeat it for each folder, "/" included. Replaces all entries.
     #[arg(long = "permission", value_name = "PATH=PERMISSIONS")]
     permissions: Vec<String>,
-    /// File of public keys, one a line, as authorized_keys; repeat for more. Replaces the keys there are.
+    /// File of public keys, one per line as in authorized_keys. Can be repeated. Replaces the current keys.
     #[arg(long = "key-file", value_name = "FILE")]
     key_files: Vec<PathBuf>,
     /// Upload speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
@@ -41,7 +41,7 @@ pub struct UserFields {
     /// Download speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
     #[arg(long, value_parser = size::parse_rate)]
     download_bandwidth: Option<u64>,
-    /// The last day (2027-01-31, UTC) or the moment ("2027-01-31 18:00") of the account; never.
+    /// The account's last valid day (2027-01-31, UTC), its time of expiry ("2027-01-31 18:00"), or "never".
     #[arg(long, value_parser = when::parse, value_name = "DATE")]
     expiration_date: Option<u64>,
     /// Owner of the user's files on the storage; 0 = the service's own user.
@@ -52,38 +52,39 @@ pub struct UserFields {
     gid: Option<u32>,
     #[command(flatten)]
     filters: FilterFields,
-    /// For people; nothing is sent there.
+    /// Email address, for reference only. No mail is sent.
     #[arg(long)]
     email: Option<String>,
-    /// For people.
+    /// Free-text description.
     #[arg(long)]
     description: Option<String>,
-    /// For programs: free text that they keep with the user.
+    /// Free text for use by other programs.
     #[arg(long)]
     additional_info: Option<String>,
 }
 
 #[derive(Args, Clone, Debug, Default)]
 struct FilterFields {
-    /// Address or network that logins may come from, 192.0.2.0/24; repeat for more. Replaces those there are; "" is any.
+    /// Address or network to allow logins from, such as 192.0.2.0/24. Can be repeated. Replaces the current list. ""
+    /// allows all.
     #[arg(long)]
     allowed_ip: Vec<String>,
-    /// Address or network that logins may not come from; repeat for more. Replaces those there are; "" is none.
+    /// Address or network to deny logins from. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_ip: Vec<String>,
-    /// password or publickey; repeat for more. Replaces those there are; "" is none.
+    /// Login method to deny: password or publickey. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_login_method: Vec<String>,
-    /// SSH, FTP or HTTP; repeat for more. Replaces those there are; "" is none.
+    /// Protocol to deny: SSH, FTP or HTTP. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_protocol: Vec<String>,
-    /// Bytes, or with a unit; 0 = no limit.
+    /// Maximum size of an uploaded file, in bytes or with a unit; 0 = unlimited.
     #[arg(long, value_parser = size::parse)]
     max_upload_file_size: Option<u64>,
 }
 
 impl UserFields {
-    /// Sets what was given and names it in the mask.
+    /// Sets the given fields and adds them to the update mask.
     pub(super) fn apply(self, user: &mut v1::User, mask: &mut Vec<String>) -> Result<(), Failure> {
         let mut set = Set { mask };
         set.field("home_dir", self.home_dir, &mut user.home_dir);
@@ -108,7 +109,7 @@ impl UserFields {
         Ok(())
     }
 
-    /// They are stored as one: who changes some must know the others.
+    /// Returns whether a filter option was given. Filters are updated as a whole, so the caller must fetch them first.
     pub(super) fn has_filters(&self) -> bool {
         self.filters.is_given()
     }
@@ -133,7 +134,7 @@ impl FilterFields {
         lists.iter().any(|list| !list.is_empty()) || self.max_upload_file_size.is_some()
     }
 
-    /// What was not given stays.
+    /// Sets the given filters and keeps the others.
     fn apply(self, filters: &mut v1::Filters) {
         let lists = [
             (self.allowed_ip, &mut filters.allowed_ip),
@@ -177,10 +178,10 @@ fn keys(files: &[PathBuf]) -> Result<Option<Vec<String>>, Failure> {
     Ok(Some(keys))
 }
 
-/// A file of keys or settings has some kilobytes.
+/// The size limit for a file of keys or settings, which normally has a few kilobytes.
 const MOST_KEYS_BYTES: u64 = 1 << 20;
 
-/// The keys of a file as lines of `authorized_keys`.
+/// Reads a file's public keys as `authorized_keys` lines.
 pub(super) fn key_lines(file: &Path) -> Result<Vec<String>, Failure> {
     key::file::read(&text_of(file)?).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
 }
@@ -190,12 +191,12 @@ pub(super) fn text_of(file: &Path) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file).and_then(|file| file.take(MOST_KEYS_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|error| bad(error.to_string()))? as u64 > MOST_KEYS_BYTES {
-        return Err(bad("longer than 1 MiB: this is no file of keys or settings".to_owned()));
+        return Err(bad("longer than 1 MiB: too large for a file of keys or settings".to_owned()));
     }
     Ok(text::decode_commented(&bytes).map_err(|error| bad(error.to_string()))?.to_string())
 }
 
-/// With the names and units of REST.
+/// Converts a user to JSON, with the REST API's names and units.
 pub(super) fn shown(user: &v1::User) -> Value {
     let permissions: serde_json::Map<String, Value> =
         user.permissions.iter().map(|(path, held)| (path.clone(), json!(held.names))).collect();

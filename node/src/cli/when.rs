@@ -1,12 +1,13 @@
-//! Points in time on the command line: dates as people write them, milliseconds since 1970 as programs do.
+//! Parses and formats command-line timestamps, which are dates or milliseconds since 1970.
 
 use flotilla_proto::Timestamp;
 
-/// Shorter numbers are dates without their hyphens, or seconds.
+/// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
 const LEAST_MS: u64 = 100_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// `2027-01-31` is the whole day, `2027-01-31 18:00` UTC, `2027-01-31T18:00:00+01:00`; `never` is 0.
+/// Parses `2027-01-31` (the end of that day), `2027-01-31 18:00` (UTC) or `2027-01-31T18:00:00+01:00` into milliseconds
+/// since 1970. `never` is 0.
 pub(super) fn parse(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("never") || text == "0" {
@@ -19,7 +20,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
     }
     let unreadable = || {
         format!(
-            "{text:?} is no date: write 2027-01-31 (the whole day, UTC), \"2027-01-31 18:00\" (UTC), \
+            "{text:?} is not a date: write 2027-01-31 (the whole day, UTC), \"2027-01-31 18:00\" (UTC), \
              2027-01-31T18:00:00+01:00, or never"
         )
     };
@@ -29,13 +30,13 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
     Ok(if time.is_empty() { ms + DAY_MS - 1 } else { ms })
 }
 
-/// As `parse`, but a bare date is the beginning of its day.
+/// Like [`parse`], but a bare date means the start of that day.
 pub(super) fn parse_beginning(text: &str) -> Result<u64, String> {
     let is_date = text.trim().len() == "2027-01-31".len();
     parse(text).map(|ms| if is_date { ms - ms % DAY_MS } else { ms })
 }
 
-/// Of ` 18:00+01:00`: ` 18:00:00+01:00`.
+/// Inserts missing seconds: ` 18:00+01:00` becomes ` 18:00:00+01:00`.
 fn with_seconds(time: &str) -> String {
     match (time.get(..6), time.get(6..)) {
         (Some(minutes), Some(rest)) if !rest.starts_with(':') => format!("{minutes}:00{rest}"),
@@ -43,7 +44,7 @@ fn with_seconds(time: &str) -> String {
     }
 }
 
-/// To the second, as the log shows times.
+/// Formats a timestamp in UTC, to the second.
 pub(super) fn shown(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
     let text = Timestamp { seconds, nanos: 0 }.to_string();

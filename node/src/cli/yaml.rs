@@ -1,4 +1,4 @@
-//! JSON values as YAML in block style. Strings are quoted as JSON does, which is YAML too, so no word is ever taken for another type.
+//! Formats JSON values as block-style YAML. Strings keep their JSON quotes, so they never parse as another type.
 
 use serde_json::Value;
 
@@ -32,7 +32,7 @@ fn write(value: &Value, depth: usize, out: &mut String) {
     }
 }
 
-/// A collection on lines of its own, anything else behind a space.
+/// Writes a non-empty collection on new lines, and any other value after a space.
 fn nested(value: &Value, depth: usize, out: &mut String) {
     let is_block = match value {
         Value::Array(items) => !items.is_empty(),
@@ -47,10 +47,10 @@ fn indent(depth: usize, out: &mut String) {
     out.extend(std::iter::repeat_n("  ", depth));
 }
 
-/// Words that older readers take for a boolean or nothing.
+/// Words that older YAML parsers read as a boolean or null.
 const RESERVED: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 
-/// Our own field names are plain words; paths and the like are quoted.
+/// Formats a key, quoting it unless it is a plain lowercase word.
 fn key(name: &str) -> String {
     let is_word = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')

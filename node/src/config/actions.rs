@@ -1,4 +1,4 @@
-//! `[actions]`: the operator's hook, in SFTPGo's words.
+//! `[actions]`: the operator's hook, with SFTPGo's key names.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,20 +14,21 @@ const KNOWN: &str =
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ActionsSection {
-    /// What the hook is called for: `upload`, `pre-upload`, `delete` and so on.
+    /// The actions that call the hook, such as `upload`, `pre-upload` and `delete`.
     pub execute_on: BTreeSet<String>,
-    /// Those of them that the client waits for. It always waits for `pre-` actions.
+    /// The actions in `execute_on` for which the client waits. It always waits for `pre-` actions.
     pub execute_sync: BTreeSet<String>,
     /// The absolute path of a program, or an HTTP or HTTPS URL.
     #[serde(serialize_with = "without_login")]
     pub hook: String,
-    /// Further headers for a URL, one `Name: value` a line.
+    /// File with extra HTTP headers for a URL hook, one `Name: value` per line.
     pub headers_file: Option<PathBuf>,
-    /// A synchronous `upload` hook runs after the file has its name. A refusal then also loses the file that it replaced.
+    /// Runs a synchronous `upload` hook after the file gets its final name. A refusal then also loses the replaced
+    /// file.
     pub publish_first: bool,
     /// Requests to a URL are signed with the secret in this file.
     pub secret_file: Option<PathBuf>,
-    /// A hook that takes longer has failed. From 1 to 300.
+    /// The timeout of a hook call, from 1 to 300 seconds.
     pub timeout_seconds: u64,
 }
 
@@ -59,7 +60,7 @@ impl ActionsSection {
 
     pub(super) fn check(&self, found: &mut Found<'_>) {
         for unknown in self.execute_on.iter().filter(|action| !KNOWN.split(' ').any(|known| known == *action)) {
-            found.note("actions.execute_on", format!("{unknown:?} is no action"), format!("choose from: {KNOWN}"));
+            found.note("actions.execute_on", format!("{unknown:?} is not an action"), format!("choose from: {KNOWN}"));
         }
         for alone in self.execute_sync.difference(&self.execute_on) {
             found.note("actions.execute_sync", format!("{alone:?} would never run"), "name it in execute_on too");

@@ -1,4 +1,4 @@
-//! What types cannot say of a configuration's values.
+//! Validates configuration values beyond their types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -7,12 +7,12 @@ use super::problem::Problem;
 use super::{AdminTlsSection, Config, Layers, ProxyProtocol};
 use crate::{addresses, admin_tls};
 
-/// Seconds; what systemd can be asked for in one message is a little more.
+/// The maximum drain time in seconds. It is slightly less than systemd grants for one timeout extension.
 const LONGEST_DRAIN: u32 = 3_600;
-/// Names under which nodes know each other.
+/// The DNS suffix reserved for the nodes' internal names.
 const OF_NODES: &str = ".flotilla.invalid";
 
-/// Collects mistakes under the place of their key.
+/// Collects problems, each with the origin of its key.
 pub(super) struct Found<'a> {
     layers: &'a Layers,
     pub problems: Vec<Problem>,
@@ -29,7 +29,7 @@ impl<'a> Found<'a> {
     }
 }
 
-/// What can be said without looking at any other file.
+/// Runs the checks that need no access to other files.
 pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = Found::new(layers);
     peers(config, &mut found);
@@ -39,7 +39,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     listeners(config, &mut found);
     for (key, value) in [("entries", config.raft.snapshot_entries), ("bytes", config.raft.snapshot_bytes)] {
         if value == 0 {
-            found.note(&format!("raft.snapshot_{key}"), "0 asks for no end of snapshots", "give at least 1");
+            found.note(&format!("raft.snapshot_{key}"), "0 would take snapshots continuously", "give at least 1");
         }
     }
     let level = &config.log.level;
@@ -51,12 +51,12 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
 
 fn peers(config: &Config, found: &mut Found<'_>) {
     if config.node.id == Some(0) {
-        found.note("node.id", "0 is no node id", "leave it out, or give the number that the data folder has");
+        found.note("node.id", "0 is not a node id", "leave it out, or give the number that the data folder has");
     }
     let peers = &config.peers;
     if peers.advertise.is_none() && peers.listen.ip().is_unspecified() {
-        let what = format!("{} is no address that other nodes can reach", peers.listen);
-        found.note("peers.listen", what, "say where they reach this one: peers.advertise = \"host:port\"");
+        let what = format!("{} is not an address that other nodes can reach", peers.listen);
+        found.note("peers.listen", what, "set peers.advertise = \"host:port\"");
     }
     if peers.certificate_hours == 0 {
         found.note("peers.certificate_hours", "0 leaves no time to use it", "give some hours; 720 is usual");
@@ -131,7 +131,7 @@ fn sftp(config: &Config, found: &mut Found<'_>) {
     for (key, mode) in [("sftp.upload_mode", config.sftp.upload_mode), ("sftp.setstat_mode", config.sftp.setstat_mode)]
     {
         if mode > 2 {
-            found.note(key, format!("{mode} is no mode"), "give 0, 1 or 2");
+            found.note(key, format!("{mode} is not a mode"), "give 0, 1 or 2");
         }
     }
     if config.sftp.umask.is_some() && config.sftp.umask().is_none() {
@@ -157,49 +157,49 @@ fn admin(config: &Config, found: &mut Found<'_>) {
     let AdminTlsSection { certificate_file, key_file, names, client_ca_file, require_client_certificate } = tls;
     match (certificate_file, key_file) {
         (Some(_), None) => {
-            found.note("admin.tls.key_file", "missing beside certificate_file", "name the certificate's key");
+            found.note("admin.tls.key_file", "required with certificate_file", "name the certificate's key");
         }
         (None, Some(_)) => {
-            found.note("admin.tls.certificate_file", "missing beside key_file", "name the key's certificate chain");
+            found.note("admin.tls.certificate_file", "required with key_file", "name the key's certificate chain");
         }
         _ => {}
     }
     for (number, name) in names.iter().enumerate() {
         if !admin_tls::is_name(name) || name.ends_with(OF_NODES) {
             let remedy = "give an IP address or a DNS name, without port";
-            found.note(&format!("admin.tls.names[{number}]"), format!("{name:?} is no name for a certificate"), remedy);
+            found.note(&format!("admin.tls.names[{number}]"), format!("{name:?} is not a valid name for a certificate"), remedy);
         }
     }
     if *require_client_certificate && client_ca_file.is_none() {
-        found.note("admin.tls.client_ca_file", "missing, so no client certificate could be believed", "name the CAs");
+        found.note("admin.tls.client_ca_file", "missing, so no client certificate can be verified", "name the CAs");
     }
 }
 
-/// Two listeners of one node on one port.
+/// Reports listeners that share an address and port.
 fn listeners(config: &Config, found: &mut Found<'_>) {
     let mut taken: BTreeMap<SocketAddr, String> = BTreeMap::new();
     for (key, address) in addresses::listeners(config).into_iter().filter(|(_, address)| address.port() != 0) {
         if let Some(other) = taken.insert(address, key.clone()) {
-            found.note(&key, format!("{address} is {other}, too"), "give each listener its own port");
+            found.note(&key, format!("{address} is also used by {other}"), "give each listener its own port");
         }
     }
 }
 
-/// What is taken as it is and yet seldom meant.
+/// Returns warnings about values that are valid but probably unintended.
 pub fn doubts(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = Found::new(layers);
     if are_all(&config.sftp.trusted_proxies) {
-        let what = "every address is believed to be a proxy: anybody can name any source address";
-        found.note("sftp.trusted_proxies", what, "name the balancers alone");
+        let what = "every address is trusted as a proxy: any client can forge its source address";
+        found.note("sftp.trusted_proxies", what, "list only the balancers");
     }
     if are_all(&config.sftp.penalties.exempt) {
-        let what = "every address is exempt: nobody who guesses passwords is slowed down";
-        found.note("sftp.penalties.exempt", what, "name the few that shall be exempt");
+        let what = "every address is exempt: password guessing is not slowed down";
+        found.note("sftp.penalties.exempt", what, "list only trusted addresses");
     }
     found.problems
 }
 
-/// Whether ranges hold all of IPv4 or of IPv6, judged by addresses from everywhere.
+/// Estimates from sample addresses whether the ranges cover all of IPv4 or all of IPv6.
 fn are_all(ranges: &[String]) -> bool {
     const FOUR: [&str; 4] = ["9.9.9.9", "100.64.0.1", "169.254.0.1", "203.0.113.1"];
     const SIX: [&str; 4] = ["64:ff9b::1", "2001:db8::1", "4000::1", "fe80::1"];

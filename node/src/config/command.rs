@@ -9,15 +9,16 @@ use crate::cli::Output;
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {
-    /// Says what is wrong with it, where, and what to do; or that nothing is. Root looks as the service's user.
+    /// Validates the configuration, and reports each problem with its location and a fix. When run as root, it checks
+    /// file access as the service's user.
     Check {
         #[command(flatten)]
         arguments: ConfigArgs,
-        /// Looks only at what a running node takes over: its storages may be away meanwhile.
+        /// Checks only the files that a reload reads, so storages may be unavailable.
         #[arg(long)]
         reload: bool,
     },
-    /// Shows what holds, and where each value comes from. Secrets stay in their files.
+    /// Shows the effective configuration and the origin of each value. Secrets are not shown.
     Show(ConfigArgs),
     /// Prints the JSON Schema of the file.
     Schema,
@@ -40,7 +41,7 @@ pub fn run(command: ConfigCommand) -> Result<Output> {
     }
 }
 
-/// As the service's user, who must be able to read the configuration, too.
+/// Runs all checks as the service's user, who must also be able to read the configuration.
 fn check(arguments: &ConfigArgs, reload: bool) -> Result<()> {
     let data = arguments.load()?.config.node.data;
     service_user::look(&data, || {

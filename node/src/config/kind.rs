@@ -1,10 +1,10 @@
-//! What is said of a value of a wrong kind, in the words of who writes the file: a program's type names say nothing there.
+//! Rewords serde's type errors for operators, who do not know Rust's type names.
 
 use std::net::IpAddr;
 
 use toml::Value;
 
-/// What is wrong, if it can be said better than by the reader of the file.
+/// Returns a clearer version of a deserialization error, if there is one.
 pub fn wrong(key: &str, value: Option<&Value>, said: &str) -> Option<String> {
     if said == "invalid socket address syntax" {
         return value.and_then(Value::as_str).map(no_listener);
@@ -25,7 +25,7 @@ pub fn wrong(key: &str, value: Option<&Value>, said: &str) -> Option<String> {
     Some(format!("{found}expected {expected}"))
 }
 
-/// With its unit, which is the end of the key's name.
+/// Describes the expected number, taking its unit from the key's suffix.
 fn number(key: &str) -> String {
     let name = key.rsplit('.').next().unwrap_or(key);
     match name.rsplit('_').next() {
@@ -35,17 +35,17 @@ fn number(key: &str) -> String {
     }
 }
 
-/// Why a text is no address to listen on.
+/// Explains why `text` is not a valid listen address.
 fn no_listener(text: &str) -> String {
     let Some((host, port)) = text.rsplit_once(':') else {
-        return format!("{text:?} is no address with a port");
+        return format!("{text:?} is not an address with a port");
     };
     if !port.parse().is_ok_and(|port: u16| port > 0) {
-        return format!("{port} is no port (1 to 65535)");
+        return format!("{port} is not a port (1 to 65535)");
     }
     match host.parse::<IpAddr>() {
         Ok(_) => format!("{text:?}: an IPv6 address needs brackets: \"[{host}]:{port}\""),
-        Err(_) => format!("{host:?} is no IP address"),
+        Err(_) => format!("{host:?} is not an IP address"),
     }
 }
 
@@ -56,11 +56,11 @@ mod tests {
     #[test]
     fn a_listener_is_told_apart_by_what_is_wrong_with_it() {
         for (text, said) in [
-            ("10.0.0.1:80800", "80800 is no port (1 to 65535)"),
-            ("10.0.0.1:sftp", "sftp is no port (1 to 65535)"),
-            ("10.0.0.300:8080", "\"10.0.0.300\" is no IP address"),
-            ("localhost:8080", "\"localhost\" is no IP address"),
-            ("10.0.0.1", "\"10.0.0.1\" is no address with a port"),
+            ("10.0.0.1:80800", "80800 is not a port (1 to 65535)"),
+            ("10.0.0.1:sftp", "sftp is not a port (1 to 65535)"),
+            ("10.0.0.300:8080", "\"10.0.0.300\" is not an IP address"),
+            ("localhost:8080", "\"localhost\" is not an IP address"),
+            ("10.0.0.1", "\"10.0.0.1\" is not an address with a port"),
             ("::1:8080", "\"::1:8080\": an IPv6 address needs brackets: \"[::1]:8080\""),
         ] {
             assert_eq!(no_listener(text), said);

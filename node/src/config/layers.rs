@@ -1,4 +1,4 @@
-//! The layers of a configuration laid over each other, with the place that each value came from.
+//! Merges the configuration layers and tracks the origin of each value.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use toml::de::{DeTable, DeValue};
 use toml::{Spanned, Table, Value};
 
-/// A configuration file is read whole.
+/// The size limit for a configuration file, which is read into memory.
 const LARGEST_FILE: u64 = 1 << 20;
 
 /// Where a value was set.
@@ -41,17 +41,17 @@ pub struct Layers {
 }
 
 impl Layers {
-    /// Lays a file over what is there.
+    /// Merges a file over the current layers.
     pub fn file(&mut self, file: &Path) -> Result<()> {
         let size = std::fs::metadata(file).with_context(|| format!("reading {}", file.display()))?.len();
-        ensure!(size <= LARGEST_FILE, "{}: {size} bytes are no configuration file", file.display());
+        ensure!(size <= LARGEST_FILE, "{}: {size} bytes is too large for a configuration file", file.display());
         let bytes = std::fs::read(file).with_context(|| format!("reading {}", file.display()))?;
         let text = flotilla_auth::text::decode(&bytes).with_context(|| format!("reading {}", file.display()))?;
         let spanned = DeTable::parse(&text).map_err(|error| {
             let line = error.span().map_or(1, |span| line_of(&text, span.start));
             anyhow::anyhow!("{}:{line}: not valid TOML: {}", file.display(), error.message())
         })?;
-        // What parsed with places parses without.
+        // Parse again without spans, to get the values.
         let table = text.parse::<Table>().with_context(|| format!("{} is not valid TOML", file.display()))?;
         let mut origins = BTreeMap::new();
         note_table(spanned.get_ref(), "", &mut origins, &|at| Origin::File(file.to_owned(), line_of(&text, at)));
@@ -76,12 +76,12 @@ impl Layers {
         self.set(&path, value, Origin::Flag(text.to_owned()))
     }
 
-    /// The place where this very key was set.
+    /// Returns the origin of exactly this key.
     pub fn set_at(&self, key: &str) -> Origin {
         self.origins.get(key).cloned().unwrap_or_default()
     }
 
-    /// What was given for a key.
+    /// Returns the value given for a key.
     pub fn value(&self, key: &str) -> Option<&Value> {
         let mut steps = steps(key);
         let Some(Step::Key(first)) = steps.next() else { return None };
@@ -91,7 +91,7 @@ impl Layers {
         })
     }
 
-    /// The place of a key, or of the nearest thing around it.
+    /// Returns the origin of a key, or of its nearest ancestor that has one.
     pub fn origin(&self, key: &str) -> Origin {
         let mut key = key;
         loop {
@@ -105,7 +105,7 @@ impl Layers {
         }
     }
 
-    /// Values are TOML where they parse as such, text otherwise.
+    /// Sets one key. The value is parsed as TOML if possible, and is a string otherwise.
     fn set(&mut self, path: &[String], value: &str, origin: Origin) -> Result<()> {
         let parsed = format!("value = {value}").parse::<Table>().ok().and_then(|mut table| table.remove("value"));
         let mut value = parsed.unwrap_or_else(|| Value::String(value.to_owned()));
@@ -120,7 +120,7 @@ impl Layers {
     }
 
     fn lay(&mut self, table: Table, origins: BTreeMap<String, Origin>) {
-        // A list or a value replaces what was there, tables are merged.
+        // Lists and scalars replace the old value. Tables are merged.
         let replaced = |old: &str| {
             origins.keys().any(|new| {
                 old.strip_prefix(new.as_str()).is_some_and(|rest| rest.starts_with('['))
@@ -134,13 +134,13 @@ impl Layers {
     }
 }
 
-/// From a table or a list to what is in it.
+/// One component of a key path: a table key or a list index.
 pub enum Step<'a> {
     Key(&'a str),
     Item(usize),
 }
 
-/// The way to a key like `sftp.listen[0].address`.
+/// Splits a key path such as `sftp.listen[0].address` into its components.
 pub fn steps(key: &str) -> impl Iterator<Item = Step<'_>> {
     let parts = key.split(['.', '[']).filter(|part| !part.is_empty());
     parts.map(|part| match part.strip_suffix(']').and_then(|number| number.parse().ok()) {
@@ -149,7 +149,7 @@ pub fn steps(key: &str) -> impl Iterator<Item = Step<'_>> {
     })
 }
 
-/// `conf.d/*.toml` beside the file, in order of name.
+/// Lists `conf.d/*.toml` in the file's folder, sorted by name.
 pub fn conf_d(file: &Path) -> Result<Vec<PathBuf>> {
     let folder = file.parent().unwrap_or(Path::new(".")).join("conf.d");
     if !folder.is_dir() {
@@ -177,7 +177,7 @@ fn merge(into: &mut Table, from: Table) {
     }
 }
 
-/// A table that was given as one value sets each of its keys.
+/// Records the origin of a value and, for a table, of all its keys.
 fn note_value(value: &Value, path: &str, origin: &Origin, origins: &mut BTreeMap<String, Origin>) {
     origins.insert(path.to_owned(), origin.clone());
     for (name, inner) in value.as_table().into_iter().flatten() {
@@ -217,7 +217,7 @@ fn note(
     }
 }
 
-/// From 1.
+/// Returns the 1-based line number of a byte offset.
 fn line_of(text: &str, at: usize) -> usize {
     text.as_bytes().iter().take(at).filter(|byte| **byte == b'\n').count() + 1
 }

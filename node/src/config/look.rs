@@ -1,4 +1,4 @@
-//! What the machine and its files say of a configuration: what would stop the service at its next start, or lock its callers out.
+//! Checks a configuration against this machine, for problems that would prevent a start or lock out callers.
 
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
@@ -16,12 +16,12 @@ use super::{Config, Layers, secret_file};
 use crate::identity::Identity;
 use crate::{addresses, admin_tls};
 
-/// A share whose server is away holds up whoever asks for it.
+/// The timeout for checking a storage. A network share blocks while its server is down.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
-/// A certificate that ends so soon is worth a word.
+/// A certificate that expires within this time causes a warning.
 const SOON: Duration = Duration::from_secs(14 * 24 * 3_600);
 
-/// What a running node takes over: a reload with one of these is refused.
+/// Checks the files that a reload reads. Any of these problems makes a reload fail.
 pub fn at_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = Found::new(layers);
     certificates(config, &mut found);
@@ -29,12 +29,12 @@ pub fn at_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     found.problems
 }
 
-/// All of it.
+/// Checks the data folder, the addresses, the storages, the certificates, the log file and the hook.
 pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = Found::new(layers);
     data(config, &mut found);
     for (key, address) in addresses::listeners(config) {
-        // Any port: those that are configured may be in use, by this very service.
+        // Use port 0, because the running service may hold the configured port.
         if let Err(error) = TcpListener::bind((address.ip(), 0)) {
             let what = format!("{}: {error}", address.ip());
             found.note(&key, what, "give an address of this machine, or 0.0.0.0 for all of them");
@@ -47,12 +47,12 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     }
     for (number, storage) in config.storage.iter().enumerate().filter(|(_, storage)| storage.is_folder()) {
         if let Some(why) = storage_is_closed(&storage.path) {
-            let remedy = "make or mount it; its owner is the service's user, who needs the same uid on all machines";
+            let remedy = "make or mount it; its owner must be the service's user, who needs the same uid on all machines";
             found.note(&format!("storage[{number}].path"), why, remedy);
         }
     }
     let is_shown = config.admin.tls.as_ref().is_some_and(|tls| tls.certificate_file.is_none());
-    // The node's own certificate was found missing already.
+    // Do not report the node's missing certificate twice.
     if !(is_shown && found.problems.iter().any(|problem| problem.key == "node.data")) {
         certificates(config, &mut found);
     }
@@ -61,7 +61,7 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     found.problems
 }
 
-/// What holds today and not for long.
+/// Returns a warning if the operator's certificate expires soon.
 pub fn ahead(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = Found::new(layers);
     let file = config.admin.tls.as_ref().and_then(|tls| tls.certificate_file.as_ref());
@@ -70,7 +70,7 @@ pub fn ahead(config: &Config, layers: &Layers) -> Vec<Problem> {
         && let Ok(left) = end.duration_since(SystemTime::now())
         && left < SOON
     {
-        let what = format!("the certificate ends in {} days", left.as_secs() / 86_400);
+        let what = format!("the certificate expires in {} days", left.as_secs() / 86_400);
         found.note("admin.tls.certificate_file", what, "put a new one there and reload");
     }
     found.problems
@@ -84,7 +84,7 @@ fn data(config: &Config, found: &mut Found<'_>) {
     };
     let keyring = identity.keyring();
     if let Some(why) = closed(data) {
-        found.note("node.data", why, "its owner is the service's user");
+        found.note("node.data", why, "its owner must be the service's user");
     }
     let Identity { certificate_pem: chain_pem, key_pem, .. } = identity;
     let pair = Material { chain_pem, key_pem, client_ca_pem: None, require_client: false };
@@ -130,7 +130,7 @@ fn hook(Config { actions, .. }: &Config, found: &mut Found<'_>) {
     }
 }
 
-/// Why sessions could not write there. The thread of a share that does not answer is left behind.
+/// Returns the reason why a storage is not writable, if any. If the share hangs, the checking thread is leaked.
 fn storage_is_closed(path: &Path) -> Option<String> {
     let (to, answer) = mpsc::channel();
     let path = path.to_owned();
@@ -143,12 +143,12 @@ fn closed_storage(path: &Path) -> Option<String> {
     if !path.is_dir() {
         return Some(format!("{} is not a folder", path.display()));
     }
-    // Made by the first node that used the storage, for its user alone.
+    // The first node to use the storage creates this folder, accessible only to its own user.
     let own = path.join(".flotilla");
     closed(path).or_else(|| own.exists().then(|| closed(&own)).flatten())
 }
 
-/// Why this thread's user cannot write to a file, or into a folder.
+/// Returns the reason why this thread's user cannot write to a file or folder, if any.
 fn closed(path: &Path) -> Option<String> {
     let found = match std::fs::metadata(path) {
         Ok(found) => found,

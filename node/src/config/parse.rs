@@ -1,5 +1,5 @@
-//! Reads the layers as a configuration, or finds all that is wrong with them: a value that cannot be read gets a stand-in, so that
-//! the next mistake shows.
+//! Deserializes the merged layers and collects all errors. Each invalid value is replaced by a placeholder, so that the
+//! next attempt finds the next error.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use super::layers::{Layers, Step, steps};
 use super::problem::{self, Problem, Problems};
 use super::{Config, check};
 
-/// More mistakes than anybody reads at once.
+/// The maximum number of deserialization attempts, which also bounds the list of errors.
 const MOST: usize = 100;
-/// Reads as a text, a path and a listener's address: all that a key without a default can be, beside a table.
+/// A placeholder that parses as a string, a path and a socket address. Every required key is one of these or a table.
 const ANYTHING: &str = "127.0.0.1:0";
 
-/// What was tried in a key's place, in this order.
+/// The placeholders for an invalid value, in the order in which they are tried.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum StandIn {
     Nothing,
@@ -30,7 +30,7 @@ pub fn parse(layers: &Layers) -> Result<Config, Problems> {
         let problem = match serde_path_to_error::deserialize(value.clone()) {
             Ok(config) => {
                 let mut problems = check::values(&config, layers);
-                // What follows from a stand-in is no mistake.
+                // Drop the problems that the placeholders cause.
                 problems.retain(|problem| !unread.iter().any(|known| problem.to_string().contains(&known.key)));
                 unread.append(&mut problems);
                 if unread.is_empty() {
@@ -63,7 +63,8 @@ fn is_within(key: &str, known: &str) -> bool {
     key.strip_prefix(known).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// What it put there, which is more than asked for where nothing is not possible; `None`: there is no such place.
+/// Puts a placeholder at `key` and returns the one used, which is `Text` if the value cannot be removed. Returns `None`
+/// if the path does not exist.
 fn put(value: &mut Value, key: &str, stand_in: StandIn) -> Option<StandIn> {
     let mut path: Vec<Step<'_>> = steps(key).collect();
     let last = path.pop()?;

@@ -1,11 +1,11 @@
-//! What is wrong with a configuration: where it stands, what it is and what to do about it.
+//! Configuration errors.
 
 use std::fmt;
 
 use super::kind;
 use super::layers::{Layers, Origin};
 
-/// One mistake.
+/// A configuration error, with its origin and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub origin: Origin,
@@ -21,7 +21,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// All mistakes that were found, one a line.
+/// A list of configuration errors, displayed one per line.
 #[derive(Debug)]
 pub struct Problems(pub Vec<Problem>);
 
@@ -37,7 +37,7 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// Reads a serde error as a mistake: an unknown key, a missing one, a value of a wrong kind.
+/// Converts a serde error about an unknown key, a missing key or a wrong type into a [`Problem`].
 pub fn of_serde(layers: &Layers, path: &str, error: &toml::de::Error) -> Problem {
     let text = error.message();
     let path = if path == "." { "" } else { path };
@@ -60,7 +60,7 @@ pub fn of_serde(layers: &Layers, path: &str, error: &toml::de::Error) -> Problem
         let section = if path.is_empty() { "the file".to_owned() } else { format!("[{path}]") };
         return problem(below(name), "missing", format!("add `{name} = …` to {section}"));
     }
-    let remedy = "see docs/configuration.md for what it takes".to_owned();
+    let remedy = "see docs/configuration.md for valid values".to_owned();
     let what = kind::wrong(path, layers.value(path), text);
     problem(if path.is_empty() { "(file)".into() } else { path.to_owned() }, what.as_deref().unwrap_or(text), remedy)
 }

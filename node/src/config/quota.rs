@@ -1,4 +1,4 @@
-//! `[quota]`: the regular scans that count the files of other programs.
+//! `[quota]`: periodic scans, which count the files that other programs write.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct QuotaSection {
     /// Each home with a quota is scanned this often, if it was used since its last scan. 0: never.
     pub scan_interval_seconds: u32,
-    /// These scans cover all homes, also those without a quota or a login.
+    /// Extends the periodic scans to all homes, including those without a quota or a login.
     pub scan_all: bool,
 }
 

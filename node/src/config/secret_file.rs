@@ -1,18 +1,18 @@
-//! Secrets are only ever named by `*_file` keys; the files are refused when others can read or change them.
+//! Reads the secrets that `*_file` keys point to. Refuses files that other users can read or write.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-/// Reads a secret that `key` names. Mode 0600 or stricter; a file of root may be readable by its group
-/// (0640, as Kubernetes mounts secrets and as the keys of other servers are commonly kept).
+/// Reads the secret file of the configuration key `key`. Its mode must be 0600 or stricter. A file owned by root may
+/// have 0640, as is usual for Kubernetes secrets and other servers' keys.
 pub fn read(key: &str, file: &Path) -> Result<String> {
     check(key, file)?;
     std::fs::read_to_string(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))
 }
 
-/// Looks at kind and mode only.
+/// Checks the file's type and mode without reading it.
 pub fn check(key: &str, file: &Path) -> Result<()> {
     let found = std::fs::metadata(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))?;
     ensure!(found.is_file(), "{key} = {}: not a file", file.display());
@@ -22,7 +22,7 @@ pub fn check(key: &str, file: &Path) -> Result<()> {
     let most = if roots { "0640" } else { "0600" };
     ensure!(
         open_to == 0,
-        "{key} = {}: mode {mode:04o} lets others at the secret: chmod {most} {}",
+        "{key} = {}: mode {mode:04o} exposes the secret to other users: chmod {most} {}",
         file.display(),
         file.display()
     );

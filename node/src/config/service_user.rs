@@ -1,4 +1,4 @@
-//! Looks at files as the service's user: what root may do says nothing of what the service may.
+//! Runs file checks as the service's user, because root would pass them all.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -8,14 +8,14 @@ use anyhow::{Context, Result};
 use rustix::fs::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
-/// Runs the look, for root on a thread that has become whoever owns the data folder.
+/// Runs the closure. For root, it runs on a thread that has switched to the data folder's owner.
 pub fn look<T: Send>(data: &Path, look: impl FnOnce() -> T + Send) -> Result<T> {
     let owner = std::fs::metadata(data).map(|found| (found.uid(), found.gid()));
     match owner {
         Ok((uid, gid)) if uid != 0 && rustix::process::geteuid().is_root() => std::thread::scope(|threads| {
             let looking = threads.spawn(move || {
                 become_user(uid, gid)
-                    .with_context(|| format!("looking as uid {uid}, which owns {}", data.display()))?;
+                    .with_context(|| format!("switching to uid {uid}, which owns {}", data.display()))?;
                 Ok(look())
             });
             looking.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -24,7 +24,7 @@ pub fn look<T: Send>(data: &Path, look: impl FnOnce() -> T + Send) -> Result<T> 
     }
 }
 
-/// On Linux a thread has ids of its own.
+/// Switches the current thread to a user. Linux keeps credentials per thread.
 fn become_user(uid: u32, gid: u32) -> Result<()> {
     let groups: Vec<Gid> = groups(uid).unwrap_or_else(|| vec![gid]).into_iter().map(Gid::from_raw).collect();
     let (uid, gid) = (Uid::from_raw(uid), groups.first().copied().unwrap_or(Gid::from_raw(gid)));
@@ -33,7 +33,7 @@ fn become_user(uid: u32, gid: u32) -> Result<()> {
     Ok(set_thread_res_uid(uid, uid, uid)?)
 }
 
-/// The user's own group first. Asked of the system, for it may keep its users elsewhere than in files.
+/// Returns the user's groups, primary first. Runs `id`, because users may come from a directory service.
 fn groups(uid: u32) -> Option<Vec<u32>> {
     let output = Command::new("id").args(["-G", &uid.to_string()]).output().ok().filter(|out| out.status.success())?;
     let groups = String::from_utf8(output.stdout).ok()?;

@@ -1,4 +1,4 @@
-//! `[sftp]`: the SSH front end's settings in the units of the file. Their defaults are the front end's.
+//! `[sftp]`: the settings of the SSH front end, which also supplies their defaults.
 
 use std::time::Duration;
 
@@ -14,44 +14,47 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct SftpSection {
     pub listen: Vec<Listen>,
-    /// Peers from which a PROXY header is believed; CIDR or addresses.
+    /// Addresses or CIDR ranges whose PROXY headers are trusted.
     pub trusted_proxies: Vec<String>,
-    /// Key exchanges and MACs. `default`: with those that only older clients need, last in order. `strict`: without.
+    /// The key exchanges and MACs to offer. `default` offers those for older clients last, and `strict` omits them.
     pub algorithms: Algorithms,
     pub login_grace_seconds: u64,
-    /// Minutes. A session ends that has asked for nothing and transferred nothing for so long. 0: never.
+    /// Minutes without a request or a transfer after which a session ends. 0: never.
     pub idle_timeout: u32,
     pub max_connections: usize,
-    /// Of connections without a login: from `startups_begin` on this percentage is dropped, rising to all at `startups_full`.
+    /// The number of unauthenticated connections at which `startups_percent` of new ones are dropped. The share rises
+    /// to 100 % at `startups_full`.
     pub startups_begin: usize,
     pub startups_percent: u32,
     pub startups_full: usize,
-    /// Connections without a login from one address (IPv6: /64). Addresses with many of them are dropped from first.
+    /// The limit of unauthenticated connections per address (IPv6: per /64). Connections from addresses with many of
+    /// them are dropped first.
     pub startups_per_source: usize,
     pub penalties: PenaltiesSection,
-    /// `close`: CLOSE is answered when the bytes are on disk. `none`: as OpenSSH does.
+    /// With `close`, an upload is synced to disk before CLOSE is acknowledged. `none` skips the sync, as OpenSSH does.
     pub durability: Durability,
-    /// SFTPGo's numbers. 0: an upload is visible from its OPEN on. 1: from its CLOSE on. 2: as 1, and an interrupted one can be resumed.
+    /// When an upload becomes visible, numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE. 2: at CLOSE, and an interrupted
+    /// upload can be resumed.
     #[schemars(range(max = 2))]
     pub upload_mode: u8,
     /// How long `upload_mode` 2 keeps an interrupted upload.
     pub keep_hours: u32,
-    /// SFTPGo's numbers. 1: changes of mode, owner and times are answered with OK and not made. 0 and 2: they are made.
+    /// How changes of mode, owner and times are handled, numbered as in SFTPGo. 0 and 2: applied. 1: silently ignored.
     #[schemars(range(max = 2))]
     pub setstat_mode: u8,
-    /// An upload makes the missing folders of its path, if the user may make folders.
+    /// Creates an upload's missing parent folders, if the user may create folders.
     pub create_missing_folders: bool,
-    /// Three or four octal digits, taken from the modes of new files and folders.
+    /// The umask for new files and folders, as three or four octal digits.
     pub umask: Option<String>,
-    /// What clients may run over SSH.
+    /// The commands that clients may run over SSH.
     pub commands: Vec<Program>,
     /// Whether uploads, downloads and commands enter the cluster's history.
     pub file_events: bool,
-    /// After SIGTERM or `cluster drain` transfers that run may go on for so long; then they are cut. At most an hour.
+    /// How long running transfers may continue after SIGTERM or `cluster drain` before they are cut. At most an hour.
     pub drain_seconds: u32,
 }
 
-/// Sources whose connections come to nothing are refused for a while, as with OpenSSH's `PerSourcePenalties`. Seconds.
+/// Temporary bans for addresses whose connections fail, like OpenSSH's `PerSourcePenalties`. Times are in seconds.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PenaltiesSection {
@@ -59,12 +62,12 @@ pub struct PenaltiesSection {
     pub no_auth_seconds: u64,
     pub grace_seconds: u64,
     pub crash_seconds: u64,
-    /// A source is refused once its penalties come to this much.
+    /// An address is banned once its penalties add up to this time.
     pub min_seconds: u64,
     pub max_seconds: u64,
-    /// Sources that are remembered; 0 turns penalties off.
+    /// The number of addresses to track. 0 disables penalties.
     pub sources: usize,
-    /// Addresses or CIDR ranges that are never refused.
+    /// Addresses or CIDR ranges that are never banned.
     pub exempt: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! A configuration as flat keys: for `config show`, and to see what a reload changes.
+//! Flattens a configuration into dotted keys, for `config show` and for comparison on reload.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use toml::{Table, Value};
 
 use super::{Config, Loaded};
 
-/// Every key with its value. Lists are one value.
+/// Returns every key with its value. A list counts as one value.
 pub fn flat(config: &Config) -> Result<BTreeMap<String, Value>> {
     let table = Table::try_from(config).context("writing the configuration")?;
     let mut keys = BTreeMap::new();
@@ -30,7 +30,7 @@ fn flatten(table: &Table, under: &str, keys: &mut BTreeMap<String, Value>) {
     }
 }
 
-/// TOML that could be pasted into a file, each line with its origin. Secrets stand in files of their own and are not shown.
+/// Formats the configuration as valid TOML, with each value's origin in a comment. Secret files are not read.
 pub fn as_toml(loaded: &Loaded) -> Result<String> {
     let keys = flat(&loaded.config)?;
     let lines: Vec<(String, String)> =
@@ -39,7 +39,7 @@ pub fn as_toml(loaded: &Loaded) -> Result<String> {
     Ok(lines.iter().map(|(line, origin)| format!("{line:width$}  # {origin}\n")).collect())
 }
 
-/// The same for programs: `[{"key","value","origin"}]`.
+/// Formats the configuration as `[{"key","value","origin"}]`.
 pub fn as_json(loaded: &Loaded) -> Result<serde_json::Value> {
     let keys = flat(&loaded.config)?;
     let row = |(key, value): (&String, &Value)| {

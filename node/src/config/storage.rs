@@ -6,25 +6,26 @@ use flotilla_stores::{S3Settings, SwiftSettings, TahoeSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A folder, or with one of `s3`, `swift` and `tahoe` a store.
+/// A storage. It is a folder, or an object store if one of `s3`, `swift` and `tahoe` is set.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StorageSection {
     pub name: String,
-    /// Each `home_dir` on this storage begins with it. That of a store need not exist on the machine.
+    /// The prefix of every `home_dir` on this storage. For an object store, the path need not exist on the machine.
     pub path: PathBuf,
     pub s3: Option<S3Settings>,
     pub swift: Option<SwiftSettings>,
     pub tahoe: Option<TahoeSettings>,
-    /// Holds S3's secret key, Swift's password or Tahoe's root capability.
+    /// File with the S3 secret key, the Swift password or the Tahoe root capability.
     pub secret_file: Option<PathBuf>,
-    /// The store's certificate or its CA, in PEM. Left out: the system's CA certificates.
+    /// PEM file with the store's certificate or its CA. Default: the system's CA certificates.
     pub ca_file: Option<PathBuf>,
-    /// All homes lie below it. On Swift it begins with a container.
+    /// The object key prefix of all homes. On Swift, it starts with the container.
     pub key_prefix: Option<String>,
-    /// MiB, 5 to 2000. Left out: 8.
+    /// The size of upload parts in MiB, from 5 to 2000. Default: 8.
     pub upload_part_size: Option<u64>,
-    /// Files are stored encrypted with the text in it. It is given before the storage's first use, and never changes.
+    /// File with the passphrase that encrypts the stored files. Set it before the storage's first use, and never change
+    /// it.
     pub passphrase_file: Option<PathBuf>,
 }
 
@@ -38,24 +39,24 @@ impl StorageSection {
     }
 }
 
-/// What holds for all stores of a node.
+/// Settings for all object stores of a node.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct StoresSection {
-    /// For parts and reading ahead.
+    /// The memory for upload parts and read-ahead, in MiB.
     pub memory_mib: u32,
-    /// Networks that users' own storages may reach, beside public addresses.
+    /// Networks that users' own stores may be in, in addition to public addresses.
     pub allowed_addresses: Vec<String>,
     /// A folder that is not empty is renamed file by file, instead of being refused.
     pub rename_folders: bool,
-    /// How long a scan waits for late requests and listings. Left out: 60, and 600 on Swift.
+    /// How long a scan waits for late requests and listings. Default: 60, or 600 on Swift.
     pub late_seconds: Option<u32>,
-    /// Transfers that begin no further apart form a series, for which the store is asked ahead. 0: none do.
-    /// A series can serve a file that another program or user has just replaced.
+    /// Transfers that start at most this far apart form a series, for which the node prefetches from the store. 0
+    /// disables series. A series can serve a file that another program or user has just replaced.
     pub series_gap_ms: u16,
     /// A store without a passphrase serves files in Flotilla's encrypted format, instead of refusing them.
     pub serve_ciphertext: bool,
-    /// With this section Swift's service checks the passwords of users whom the cluster does not know.
+    /// Lets Swift's authentication service verify the passwords of users that the cluster does not know.
     pub pass_through: Option<PassThrough>,
 }
 
@@ -73,7 +74,7 @@ impl Default for StoresSection {
     }
 }
 
-/// The limits are those of each new record. 0: none.
+/// Pass-through authentication with Swift. The limits apply to each user that it creates. 0: unlimited.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PassThrough {

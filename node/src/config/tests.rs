@@ -1,4 +1,4 @@
-//! Layers, their origins, and what is said of mistakes.
+//! Tests of configuration layers, origins and error messages.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ impl Folder {
     }
 }
 
-/// What is said of the file, without the folder's name.
+/// Returns the error from loading `text`, without the temporary folder's path.
 fn said(text: &str) -> String {
     let folder = Folder::with(text);
     folder.error().replace(&format!("{}/", folder.0.path().display()), "")
@@ -152,13 +152,13 @@ fn mistakes_of_every_kind_are_named_at_once_and_nothing_that_only_follows_from_t
     let lines: Vec<&str> = said.lines().map(|line| line.strip_prefix("flotilla.toml:").unwrap()).collect();
     let expected = [
         "1: node.data: missing: add `data = …` to [node]",
-        "19: sftp.listen[0].address: \"10.0.0.300\" is no IP address",
+        "19: sftp.listen[0].address: \"10.0.0.300\" is not an IP address",
         "19: sftp.listen[0].proxy_protocol: unknown variant `requird`",
         "19: sftp.listen[1].address: missing",
         "20: sftp.trusted_proxies: invalid type: integer `7`, expected a list",
         "21: sftp.max_connections: 0 admits nobody",
         "22: sftp.idle: unknown key",
-        "24: admin.listen: 80800 is no port (1 to 65535)",
+        "24: admin.listen: 80800 is not a port (1 to 65535)",
         "25: admin.tls: invalid type: boolean `true`, expected a table of keys",
     ];
     assert_eq!(lines.len(), expected.len(), "{said}");
@@ -179,13 +179,13 @@ fn a_name_for_the_certificate_is_an_address_or_a_dns_name_that_is_no_nodes_own()
 #[test]
 fn listeners_on_one_port_are_named() {
     let said = said(&format!("{MINIMAL}[health]\nlisten = \"127.0.0.1:8080\"\n"));
-    assert!(said.contains("health.listen: 127.0.0.1:8080 is admin.listen, too"), "{said}");
+    assert!(said.contains("health.listen: 127.0.0.1:8080 is also used by admin.listen"), "{said}");
 }
 
 #[test]
 fn key_without_its_certificate_is_named() {
     let said = said(&format!("{MINIMAL}[admin.tls]\nkey_file = \"x\"\nrequire_client_certificate = true\n"));
-    assert!(said.contains("admin.tls.certificate_file: missing beside key_file"), "{said}");
+    assert!(said.contains("admin.tls.certificate_file: required with key_file"), "{said}");
     assert!(said.contains("admin.tls.client_ca_file: missing"), "{said}");
 }
 
@@ -256,7 +256,7 @@ fn schema_knows_every_key_and_secrets_are_only_named_by_files() {
     for key in ["certificate_hours", "trusted_proxies", "proxy_protocol", "client_ca_file", "durability"] {
         assert!(keys.iter().any(|known| known == key), "{key} is missing: {keys:?}");
     }
-    // Names of objects and of keys, which every request shows.
+    // These are identifiers that every request carries, not secrets.
     keys.retain(|key| !["key_prefix", "access_key", "kms_key_id"].contains(&key.as_str()));
     keys.retain(|key| key != "min_password_length");
     for key in &keys {

@@ -1,4 +1,4 @@
-//! The desk of a real node: a cluster of one, and a second that joined and does not answer.
+//! Tests of the join handler on a real one-node cluster. The second node joins but never responds.
 
 use flotilla_raft::RaftNode;
 

@@ -1,10 +1,10 @@
-//! The ports of `flotilla dev`: fixed ones, or the same ones further up where another program has them.
+//! The ports of `flotilla dev`. They are fixed, but shift by an offset if any is in use.
 
 use std::net::TcpListener;
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// Between the offsets that are tried when none is given.
+/// The step between the offsets that are tried if none is given.
 const STEP: u16 = 1_000;
 const HIGHEST_OFFSET: u16 = 50_000;
 
@@ -20,7 +20,7 @@ impl Ports {
     }
 }
 
-/// The offset at which all ports are free: the wanted one or none; without a wish the first.
+/// Returns an offset at which all ports are free. Tries only `wanted` if given, and otherwise finds the lowest.
 pub(super) fn free_offset(nodes: u16, wanted: Option<u16>) -> Result<u16> {
     if let Some(offset) = wanted {
         ensure!(offset <= HIGHEST_OFFSET, "--port-offset {offset}: at most {HIGHEST_OFFSET}");
@@ -31,12 +31,12 @@ pub(super) fn free_offset(nodes: u16, wanted: Option<u16>) -> Result<u16> {
     }
     let Some(port) = occupied(nodes, 0) else { return Ok(0) };
     let mut others = (1..=HIGHEST_OFFSET / STEP).map(|step| step * STEP);
-    let free = others.find(|offset| occupied(nodes, *offset).is_none()).context("no thousand has all ports free")?;
-    eprintln!("{port} is occupied: all ports are {free} higher (--port-offset takes others)");
+    let free = others.find(|offset| occupied(nodes, *offset).is_none()).context("no port offset has all ports free")?;
+    eprintln!("{port} is occupied: all ports are {free} higher (choose others with --port-offset)");
     Ok(free)
 }
 
-/// The first port that another program has, by its use. Asked before anything is started.
+/// Describes the first port that is in use, if any.
 fn occupied(nodes: u16, offset: u16) -> Option<String> {
     let ports = (1..=nodes).flat_map(|node| {
         let ports = Ports::of(node, offset);

@@ -1,4 +1,4 @@
-//! What a hook is told, as JSON and as variables of the environment.
+//! The payload of a hook call, as JSON or as environment variables.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::Places;
 
-/// By their names in JSON.
+/// The payload's fields, under their JSON names.
 pub(super) struct Facts {
     texts: [(&'static str, OsString); 16],
     numbers: [(&'static str, u64); 7],
@@ -73,7 +73,7 @@ impl Facts {
     }
 }
 
-/// As `open(2)` takes them.
+/// Converts the flags to those of `open(2)`.
 fn bits(flags: OpenFlags) -> u64 {
     let mut bits = OFlags::empty();
     bits.set(if flags.read { OFlags::RDWR } else { OFlags::WRONLY }, flags.write);

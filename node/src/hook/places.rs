@@ -1,4 +1,4 @@
-//! Where a hook finds a user's file: at a path on this node, or at a key in a store.
+//! Locates a user's file for a hook, as a path on this node or a key in a store.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! A program as the hook. It gets no arguments and no shell, so a file's name stays text.
+//! Runs a program as the hook. It gets no arguments and no shell, so file names cannot inject commands.
 
 use std::process::Stdio;
 
@@ -19,7 +19,7 @@ pub(super) async fn run(program: &str, facts: &Facts) -> Result<()> {
     Ok(())
 }
 
-/// A hook that is given up goes with all that it has started.
+/// Kills the hook's whole process group if it is dropped while the hook runs.
 struct Group(Child);
 
 impl Drop for Group {

@@ -1,4 +1,4 @@
-//! A URL as the hook: a POST of JSON, signed if there is a secret.
+//! Calls a URL as the hook. The request is a JSON POST, signed if a secret is configured.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ impl Endpoint {
         let tls =
             HttpsConnectorBuilder::new().with_provider_and_native_roots(rustls::crypto::aws_lc_rs::default_provider());
         let connector = tls.context("actions.hook needs the system's CA certificates")?.https_or_http().enable_http1();
-        // On a connection that was at rest, a failure would not tell whether the hook has acted.
+        // No pooling: after an error on a reused connection, it is unknown whether the hook acted.
         let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.build());
         let secret =
             section.secret_file.as_deref().map(|file| secret_file::read("actions.secret_file", file)).transpose()?;
@@ -35,7 +35,7 @@ impl Endpoint {
         Ok(Endpoint { headers: headers(&url, section.headers_file.as_deref())?, url, client, key })
     }
 
-    /// The answer's body is not read, and a redirection is not followed.
+    /// Posts the payload. Ignores the response body and does not follow redirects.
     pub async fn post(&self, facts: &Facts) -> Result<()> {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));

@@ -1,4 +1,4 @@
-//! A user's `filesystem`, in SFTPGo's shape. Its JSON is what the log holds sealed.
+//! A user's `filesystem` in SFTPGo's format. The log stores it as sealed JSON.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::{Location, Stores, key_prefix, sftpgo_secret, within};
 
-/// SFTPGo's tuning. The node's memory budget and deadlines decide these.
+/// SFTPGo's tuning settings. They are ignored in favour of the node's memory budget and deadlines.
 const IGNORED: [&str; 5] = [
     "upload_concurrency",
     "download_concurrency",
@@ -53,7 +53,7 @@ pub struct Filesystem {
     provider: Provider,
     settings: Map<String, Value>,
     secrets: BTreeMap<String, String>,
-    /// Empty: files are stored as they are.
+    /// The encryption passphrase, or empty for no encryption.
     #[serde(default)]
     passphrase: String,
 }
@@ -68,7 +68,8 @@ struct Common {
     of_the_kind: Value,
 }
 
-/// All users of one place get the same name, so they share accounts as on a folder. It gives no secret away.
+/// Builds a root whose storage name is a hash of the location. So users of one location share accounts, as on a folder,
+/// and the name reveals no secret.
 pub fn root_at(kind: &str, place: &[&str], path: &str) -> Result<Root, String> {
     let place: Vec<&str> = place.iter().map(|part| part.trim().trim_end_matches('/')).collect();
     let name = StorageName::parse(&format!("{kind}-{}", hex::encode(&Sha256::digest(place.join("\n"))[..12])));
@@ -116,7 +117,7 @@ impl Filesystem {
         Some(self.passphrase.clone()).filter(|passphrase| !passphrase.is_empty())
     }
 
-    /// The files of a place could not be read after such a change.
+    /// Refuses a passphrase change at an unchanged location, which would make the existing files unreadable.
     pub fn check_passphrase(&self, before: &Filesystem, stores: &Stores) -> Result<(), String> {
         let place =
             |of: &Filesystem| Filesystem { passphrase: String::new(), ..of.clone() }.open(stores).map(|open| open.0);
@@ -128,7 +129,7 @@ impl Filesystem {
         ))
     }
 
-    /// The `key_prefix` is left out, because it is the path of the user's home.
+    /// Returns the store's location. It omits `key_prefix`, which is the path of the user's home.
     pub fn location(&self) -> Location {
         let text = |key: &str| self.settings.get(key).and_then(Value::as_str).map(str::to_owned);
         let (endpoint, bucket) =
@@ -161,7 +162,7 @@ impl Filesystem {
         let (settings, path) = (&common.of_the_kind, key_prefix(&common.key_prefix)?);
         let (clients, secret) = (stores.clients()?, |name: &str| self.secrets.get(name).cloned().unwrap_or_default());
         let http = clients.of_users.trusting(common.ca_file.as_deref())?;
-        // One file has two sizes, with and without the layer. So users who differ in that share no account.
+        // A file's size differs with and without encryption, so the two views must not share an account.
         let layer = if self.passphrase.is_empty() { "" } else { "-encrypted" };
         let root_at = |kind: &str, place: &[&str], path| root_at(&[kind, layer].concat(), place, path);
         Ok(match self.provider {

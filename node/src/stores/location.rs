@@ -3,14 +3,14 @@
 use super::filesystem::Provider;
 use crate::config::StorageSection;
 
-/// The default is that of a folder.
+/// The location of a store. The default value stands for a folder.
 #[derive(Clone, Debug, Default)]
 pub struct Location {
-    /// As `filesystem.provider` numbers it.
+    /// The provider number, as in `filesystem.provider`.
     pub provider: u8,
     pub endpoint: String,
     pub bucket: String,
-    /// All homes lie below it.
+    /// The object key prefix of all homes.
     pub key_prefix: String,
 }
 

@@ -1,4 +1,4 @@
-//! Users' own storages, as the API seals them and as sessions open them.
+//! Users' own stores: seals their settings for the API, and opens them for sessions.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{Location, Stores};
 use crate::secrets::Keyring;
 
 const LONGEST: usize = 16 << 10;
-/// Begins the storage name of a user whose password Swift checks.
+/// The prefix of the storage names of Swift pass-through users.
 const PASSED: &str = "passed";
 
 pub struct UsersStores {
@@ -39,7 +39,7 @@ impl UsersStores {
         serde_json::from_slice(&plain).map_err(|_| format!("secret {} is of a newer version", secret.name))
     }
 
-    /// Returns the store of a user with this secret, or of one whom Swift has let in.
+    /// Returns the location of a user's own store, or of a pass-through user's Swift store.
     pub fn location(&self, home: &Root, secret: Option<&SealedSecret>) -> Option<Location> {
         if let Some(secret) = secret {
             return Some(self.unsealed(secret).ok()?.location());
@@ -118,9 +118,9 @@ impl Opener for UsersStores {
         let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
         let swift = Swift::new(settings, password, self.stores.clients()?.anywhere.clone())?;
         let Some((url, username)) = swift.identify().await.map_err(|error| error.to_string())? else { return Ok(None) };
-        // A record's name holds no colon.
+        // A user name cannot contain a colon.
         let username = flotilla_auth::name::username(&username.replace(':', "+")).map_err(|error| error.to_string())?;
-        // By the account alone: nodes may reach it through different proxies.
+        // Identify the home by the Swift account only, because nodes may reach it through different proxies.
         let home = root_at(PASSED, &[url.rsplit('/').next().unwrap_or_default()], "")?;
         let storage =
             self.stores.storage(home.storage.as_str(), Box::new(swift), "", through.upload_part_size, None)?;

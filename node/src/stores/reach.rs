@@ -1,4 +1,4 @@
-//! Which addresses a user's own storage may reach. A record must not turn a node against its own network.
+//! Restricts the addresses of users' own stores, so that a user record cannot direct a node at its internal network.
 
 use std::net::IpAddr;
 

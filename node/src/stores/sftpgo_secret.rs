@@ -1,4 +1,4 @@
-//! A secret as SFTPGo's clients and dumps write it.
+//! Reads secrets in the format of SFTPGo's clients and dumps.
 
 use aws_lc_rs::{constant_time, hkdf};
 use base64::prelude::*;
@@ -8,7 +8,7 @@ use salsa20::cipher::{KeyIvInit, StreamCipher};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-/// `None`: the stored one is meant. Empty: there is none.
+/// Returns the plaintext, which is empty if there is no secret. Returns `None` if the stored secret should be kept.
 pub fn read(said: &Value) -> Result<Option<String>, &'static str> {
     let [status, payload, key, data] =
         ["status", "payload", "key", "additional_data"].map(|name| said[name].as_str().unwrap_or_default());
@@ -20,7 +20,7 @@ pub fn read(said: &Value) -> Result<Option<String>, &'static str> {
     }
 }
 
-/// Without a master key, a dump holds all that its NaCl box is opened with.
+/// Opens a NaCl secretbox. If SFTPGo had no master key, the dump contains all the key material.
 fn open(payload: &str, seed: &str, data: &[u8]) -> Option<String> {
     let (sealed, seed, mut key) = (BASE64_STANDARD.decode(payload).ok()?, hex::decode(seed).ok()?, [0; 32]);
     let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, &seed).extract(&Sha256::digest([&seed, data, &seed].concat()));

@@ -19,19 +19,21 @@ const INIT_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct SubsystemArgs {
-    /// The folder whose flotilla.toml names `subsystem.socket`. Where the user cannot read it, the default socket is used.
+    /// The folder of the flotilla.toml that sets `subsystem.socket`. If the user cannot read it, the default socket is
+    /// used.
     #[arg(short, long, default_value = "/etc/flotilla")]
     config_dir: PathBuf,
-    /// Writes its messages to the journal too. sshd shows nobody a subsystem's standard error.
+    /// Also logs to the journal, because sshd discards a subsystem's standard error.
     #[arg(short = 'j', long)]
     log_to_journald: bool,
-    /// A user with a record gets that record's home. Without this, a record with another home than the system's is refused.
+    /// Uses the home in the user's Flotilla record. Without this option, a user is refused if that home differs from
+    /// the system's.
     #[arg(short, long)]
     preserve_home: bool,
-    /// Homes are DIR/USERNAME, not the system's. It must be the node's `subsystem.base_home_dir`.
+    /// Uses DIR/USERNAME instead of the system home. DIR must equal the node's `subsystem.base_home_dir`.
     #[arg(short = 'd', long, value_name = "DIR")]
     base_home_dir: Option<PathBuf>,
-    /// Also tells when a session begins and ends.
+    /// Also logs the start and the end of each session.
     #[arg(short = 'v', long)]
     log_verbose: bool,
 }
@@ -40,9 +42,11 @@ pub fn run(arguments: &SubsystemArgs) -> Result<()> {
     relay(arguments).inspect_err(|error| arguments.journal(3, &format!("{error:#}")))
 }
 
-/// Under `ForceCommand`, sshd also starts this program for shells and commands, and their clients wait for output.
-/// For SFTP, the original command is the `Subsystem` line. That may name a wrapper script, so the first byte decides
-/// where the name does not: an SFTP client speaks first, and begins with a packet's length.
+/// Returns whether the client requested SFTP.
+///
+/// Under `ForceCommand`, sshd also starts this program for shells and commands, and their clients wait for output. For
+/// SFTP, the original command is the `Subsystem` line. That may name a wrapper script, so for an unknown name the first
+/// byte decides: an SFTP client sends first, starting with a packet length.
 fn client_wants_sftp() -> bool {
     let Some(command) = std::env::var_os("SSH_ORIGINAL_COMMAND") else { return !io::stdin().is_terminal() };
     match command.to_string_lossy().split_whitespace().next().and_then(|program| program.rsplit('/').next()) {
@@ -74,13 +78,13 @@ fn relay(arguments: &SubsystemArgs) -> Result<()> {
         let _ = carry(io::stdin(), &socket);
         socket.shutdown(Shutdown::Write)
     });
-    // `Stdout` would hold back what does not end a line.
+    // Bypass `Stdout`, which is line-buffered.
     carry(answers, File::from(io::stdout().as_fd().try_clone_to_owned()?))?;
     arguments.verbose("the session has ended");
     Ok(())
 }
 
-/// Not `io::copy`, whose `splice` keeps a pipe locked while it waits for the socket.
+/// Copies until EOF. Avoids `io::copy`, whose `splice` keeps a pipe locked while it waits for the socket.
 fn carry(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
     let mut buffer = vec![0; 256 << 10];
     loop {

@@ -1,4 +1,4 @@
-//! The node's side: admits the system user at the other end of the socket, and makes a record for one who has none.
+//! The node's side of the subsystem socket. Admits the connecting system user, and creates a user record if needed.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 use super::Hello;
 use crate::config::SubsystemSection;
 
-/// Connections that are not admitted yet.
+/// The maximum number of connections awaiting admission.
 const STARTUPS: usize = 128;
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
 const MAX_HELLO: u64 = 8 << 10;
@@ -36,7 +36,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Serves until the process ends. A draining core admits nobody.
+    /// Starts a task that accepts connections until the process exits. The core refuses logins while it drains.
     pub fn start(self) -> Result<()> {
         let socket = bind(&self.section.socket)
             .with_context(|| format!("subsystem.socket {}", self.section.socket.display()))?;
@@ -75,7 +75,7 @@ impl Listener {
         self.provide(&user, &hello).await.with_context(|| user.name.clone())?;
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
         let connection = self.core.connection(hello.remote.unwrap_or(unknown), unknown);
-        // The socket ends with the process, and finding a dead client is sshd's business.
+        // Always answer liveness checks. The socket closes with the process, and sshd detects dead clients.
         let asked = Arc::downgrade(&connection);
         connection.set_probe(Box::new(move || asked.upgrade().iter().for_each(|connection| connection.note_answer())));
         match self.core.authenticate(&connection, &user.name, Credential::System, Instant::now() + LOGIN_WITHIN).await {
@@ -85,7 +85,7 @@ impl Listener {
         }
     }
 
-    /// Sees to it that the user has a record with the home that is meant.
+    /// Creates the user's record, or checks that the existing one has the expected home.
     async fn provide(&self, user: &User, hello: &Hello) -> Result<()> {
         let username = Username::parse(&user.name)?;
         self.cluster.barrier(LOGIN_WITHIN).await?;
@@ -94,7 +94,7 @@ impl Listener {
             ensure!(is_meant, "the record has another home than the system: add -p in sshd_config");
             return Ok(());
         }
-        // A node that enters system homes is privileged, and must not give files away for a user.
+        // A node with access to system homes is privileged, so users must not get `chown`.
         let rights = Permission::NAMES.into_iter().map(|(right, _)| right);
         let rights = rights.filter(|right| !matches!(right, Permission::Any | Permission::Chown)).collect();
         let spec = UserSpec {
@@ -126,7 +126,7 @@ impl Listener {
     }
 }
 
-/// Every user may connect.
+/// Binds a socket that every user may connect to, replacing a stale one.
 fn bind(path: &Path) -> std::io::Result<UnixListener> {
     let is_socket = path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket());
     if is_socket && std::os::unix::net::UnixStream::connect(path).is_err() {

@@ -1,5 +1,4 @@
-//! One log line: a JSON object with `time` and `level` first, then the event's fields as they were given, then what the spans around it
-//! say of whose it is.
+//! Formats a log line as a JSON object: `time`, `level`, the event's fields in order, then the enclosing spans' fields.
 
 use std::fmt;
 
@@ -15,10 +14,10 @@ use tracing_subscriber::registry::LookupSpan;
 
 pub struct JsonLine;
 
-/// A span's fields are kept in JSON, each behind this: no JSON text has one.
+/// The separator before each stored span field. Compact JSON never contains it.
 const FIELD: char = '\n';
 
-/// The spans that name somebody. Others' spans would put their own words into our lines.
+/// Returns whether the span is Flotilla's. The fields of libraries' spans are omitted.
 fn is_ours(span: &Metadata<'_>) -> bool {
     span.target().starts_with("flotilla")
 }
@@ -61,7 +60,7 @@ where
     }
 }
 
-/// What the event says itself stands.
+/// Writes the span's fields, except those that the event has too.
 fn write_missing(writer: &mut Writer<'_>, of_span: &str, event: &Metadata<'_>) -> fmt::Result {
     for field in of_span.split(FIELD).filter(|field| !field.is_empty()) {
         let name = field[1..].split('"').next().unwrap_or_default();

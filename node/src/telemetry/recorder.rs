@@ -1,4 +1,4 @@
-//! The metrics recorder behind `/metrics`.
+//! The metrics recorder for `/metrics`.
 
 use std::time::Duration;
 
@@ -6,7 +6,8 @@ use anyhow::{Context, Result};
 use metrics::counter;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
-/// Counters without labels. They are there from the start: a rate sees a first loss or panic only if it has seen none before.
+/// The unlabelled counters, registered at zero on startup. Without an earlier sample, `rate()` misses the first
+/// increment.
 const FROM_THE_START: [&str; 14] = [
     "flotilla_panics_total",
     "flotilla_raft_entries_total",
@@ -23,7 +24,7 @@ const FROM_THE_START: [&str; 14] = [
     "flotilla_bytes_uploaded_total",
     "flotilla_bytes_downloaded_total",
 ];
-/// Each sample of a summary takes memory until it is summed up, by a scrape or by this.
+/// The interval for aggregating summary samples, which otherwise use memory until the next scrape.
 const SUM_UP: Duration = Duration::from_secs(5);
 
 /// Installs the recorder; the handle renders `/metrics`.
@@ -66,7 +67,7 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         let metrics = recorder.handle();
         metrics::with_local_recorder(&recorder, || metrics::histogram!("flotilla_raft_apply_seconds").record(1.0));
-        // What is summed up shows in the recorder's distributions, by its name.
+        // Aggregated samples appear in the recorder's distributions.
         let is_summed_up =
             || format!("{metrics:?}").contains("distributions: RwLock { data: {\"flotilla_raft_apply_seconds\"");
         assert!(!is_summed_up());

@@ -1,5 +1,5 @@
-//! What the project depends on, judged by the rules of `deny.toml`: licences, sources, crates that stay out. `cargo deny` reads the same
-//! file and looks for advisories too, which needs the network.
+//! Checks the dependencies against `deny.toml`: licences, sources and banned crates. `cargo deny` also checks
+//! advisories, but needs the network.
 
 use std::process::Command;
 
@@ -10,12 +10,12 @@ use crate::tidy::root;
 
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-/// `deny.toml`, as far as it says what is refused.
+/// The licence rules and bans of `deny.toml`.
 struct Rules {
     licences: Vec<String>,
     /// Crates with a licence that no other may have.
     exceptions: Vec<(String, Vec<String>)>,
-    /// Crates that stay out, but for what these others bring in.
+    /// Banned crates, each with the crates that may still depend on it.
     banned: Vec<(String, Vec<String>)>,
 }
 
@@ -40,7 +40,7 @@ impl Rules {
         }
     }
 
-    /// What is wrong with a package of `cargo metadata`.
+    /// Returns the rule violations of a package from `cargo metadata`.
     fn judge(&self, package: &Value) -> Vec<String> {
         let name = package["name"].as_str().unwrap();
         let mut wrong = Vec::new();
@@ -68,7 +68,7 @@ impl Rules {
         licence.evaluate(|required| allowed.iter().any(|one| one.satisfies(required)))
     }
 
-    /// A crate that stays out, and who brings it in.
+    /// Returns the banned crates in use, with their dependents.
     fn intruders(&self, metadata: &Value) -> Vec<String> {
         let name = |id: &Value| {
             let mut packages = metadata["packages"].as_array().unwrap().iter();
@@ -87,7 +87,7 @@ impl Rules {
     }
 }
 
-/// What the lock file resolves to for Linux, which the build has downloaded.
+/// Returns `cargo metadata` for Linux only, since the build has downloaded just those crates.
 fn metadata() -> Value {
     let arguments = "metadata --format-version 1 --locked --offline --filter-platform x86_64-unknown-linux-gnu";
     let said = Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(root()).output().unwrap();

@@ -1,4 +1,4 @@
-//! The gate's rule for second runs: `.ci/attempt`, `.ci/twice` and `.ci/flaky`.
+//! Tests of the CI gate's retry scripts: `.ci/attempt`, `.ci/twice` and `.ci/flaky`.
 
 use std::process::Command;
 

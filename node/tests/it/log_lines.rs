@@ -1,4 +1,4 @@
-//! The last table of `docs/logs.md` is made of the log calls in the code.
+//! Checks that the last table of `docs/logs.md` matches the log calls in the code.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::tidy::{all_sources, root};
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const HEAD: &str = "| field | value | level | message |\n|---|---|---|---|\n";
 
-/// The string literals of a call, each with the code before it. `call` begins behind the opening bracket.
+/// Returns the string literals of a call, each with the code before it. `call` starts after the opening parenthesis.
 fn literals(call: &str) -> Vec<(&str, &str)> {
     let (mut pieces, mut depth, mut found) = (call.split('"'), 1, Vec::new());
     while let (Some(code), Some(text)) = (pieces.next(), pieces.next()) {

@@ -1,4 +1,4 @@
-//! Tests of the whole workspace's shape.
+//! Checks of the workspace's structure, dependencies and documentation.
 
 #![allow(clippy::unwrap_used)]
 

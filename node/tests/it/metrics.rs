@@ -1,4 +1,4 @@
-//! `docs/metrics.md` lists every metric of the code, and the rules and the board use no other.
+//! Checks that `docs/metrics.md` lists every metric, and that the alert rules and the dashboard use no others.
 
 use std::collections::BTreeSet;
 

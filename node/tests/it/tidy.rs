@@ -1,9 +1,9 @@
-//! Direction of crates, `//!` heads, no marks left in code.
+//! Checks the direction of crate dependencies, the module heads, and the absence of leftover markers in code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Crates from low to high; a crate uses only what stands before it. The test crate may use anything and is used by nothing.
+/// The crates from lowest to highest. A crate may depend only on earlier ones.
 const ORDER: [&str; 16] = [
     "flotilla-model",
     "flotilla-book",
@@ -23,7 +23,7 @@ const ORDER: [&str; 16] = [
     "flotilla-jepsen",
 ];
 
-/// What a crate must not use: the invariants of absence.
+/// The forbidden dependencies of each crate.
 const ABSENT: [(&str, &[&str]); 13] = [
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
     ("flotilla-book", &["tokio", "rand", "tracing", "rustix"]),
@@ -44,10 +44,10 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-/// Where a manifest names what is built into a crate; a target has the same tables of its own.
+/// The manifest tables of non-dev dependencies. Each target section has the same tables.
 const BUILT_IN: [&str; 2] = ["dependencies", "build-dependencies"];
 
-/// What a manifest names under `tables`, for every target: the package's own name, and what else is said of it.
+/// Returns the package name and specification of each dependency under `tables`, for all targets.
 fn dependencies(manifest: &toml::Table, tables: &[&str]) -> Vec<(String, toml::Value)> {
     let targets = manifest.get("target").and_then(toml::Value::as_table).into_iter().flatten();
     let places = targets.filter_map(|(_, target)| target.as_table()).chain([manifest]);
@@ -71,7 +71,7 @@ fn manifests() -> Vec<toml::Table> {
     members.iter().map(|member| manifest(member.as_str().unwrap())).collect()
 }
 
-/// Each workspace crate with the names of what is built into it.
+/// Returns each workspace crate with the names of its non-dev dependencies.
 fn crates() -> BTreeMap<String, BTreeSet<String>> {
     let one = |manifest: &toml::Table| {
         let name = manifest["package"]["name"].as_str().unwrap().to_owned();
@@ -80,14 +80,14 @@ fn crates() -> BTreeMap<String, BTreeSet<String>> {
     manifests().iter().map(one).collect()
 }
 
-/// Features that a release must not hold. A build without debug assertions does not compile with them.
+/// Test-only features. They do not compile without debug assertions.
 const FOR_TESTS: [&str; 2] = ["planted-bugs", "simulation"];
 
 fn asks_for_them(text: &str) -> bool {
     FOR_TESTS.iter().any(|feature| text.contains(feature))
 }
 
-/// What of a manifest, a crate's or the workspace's, puts them into a build that does not ask for them.
+/// Returns the manifest entries that enable a test-only feature implicitly.
 fn plants(manifest: &toml::Table) -> Vec<String> {
     let mut found = Vec::new();
     let all = [BUILT_IN.as_slice(), &["dev-dependencies"]].concat();
@@ -246,7 +246,7 @@ const EVADED: [(&str, &str); 5] = [
     ("jepsen", "jepsen"),
 ];
 
-/// A name in backticks that begins with a crate is `FILE::TEST`: `*` for all tests of the file, `…` where the name goes on.
+/// Checks references of the form `CRATE FILE::TEST`. `*` means all tests of the file, and `…` abbreviates a name.
 #[test]
 fn every_test_that_stands_beside_a_way_around_a_quota_exists() {
     let ways = std::fs::read_to_string(root().join("TESTING.md")).unwrap();

@@ -1,4 +1,6 @@
-//! Carries a plan out: stage, check, show, change, finish. Until the show nothing is seen, and a plan that no longer fits leaves nothing.
+//! Applies a plan in five steps: stage, check, show, change, finish.
+//!
+//! New users are invisible before the show step. A plan that is found stale by then is rolled back.
 
 use std::path::Path;
 
@@ -15,7 +17,7 @@ use crate::cli::progress::Bar;
 
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
-/// Users that a message names.
+/// The maximum number of users listed in an error message.
 const MOST_NAMED: usize = 10;
 
 pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Result<Output, Failure> {
@@ -23,7 +25,7 @@ pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Res
     let Head { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
     if to_create + to_change == 0 {
-        // No run is begun, so the last one that did something can still be undone.
+        // Start no run, so that the previous one can still be undone.
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
     }
     let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });
@@ -51,17 +53,17 @@ pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Res
 pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), Failure> {
     match plan.summary.count(&[Verdict::Refused]) {
         refused if refused > 0 && refused == plan.summary.rows_read => {
-            Err(Failure::conflict(format!("all {refused} rows are refused, and nothing is changed: mend them")))
+            Err(Failure::conflict(format!("all {refused} rows are refused, and nothing is changed: fix them")))
         }
         refused if refused == 0 || skip_refused || plan.head.skip_refused => Ok(()),
         refused => Err(Failure::conflict(format!(
-            "{refused} of {} rows are refused, and nothing is changed: mend them, or say --skip-refused",
+            "{refused} of {} rows are refused, and nothing is changed: fix them, or pass --skip-refused",
             plan.summary.rows_read
         ))),
     }
 }
 
-/// What a timer's last call left open, if its plan is still there.
+/// Finishes a run that an earlier `--apply` left open, if its plan file still exists.
 pub(super) async fn finish_open_run(link: &mut Link, source: &str, path: &Path) -> Result<(), Failure> {
     let is_open =
         |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
@@ -75,7 +77,7 @@ pub(super) async fn finish_open_run(link: &mut Link, source: &str, path: &Path) 
 async fn stage_and_show(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource) -> Result<(), Failure> {
     for step in [Step::Stage, Step::Check] {
         let misfits = send(plan, link, run, step).await?;
-        // Otherwise a second tool with the same plan is ahead, and the changes are its own.
+        // In any other phase, a second process is applying the same plan and caused these changes.
         if !misfits.is_empty() && run.phase() == Phase::Staging {
             undo::to_the_end(link, run, Step::Undo).await?;
             let why = misfits.join("; ");
@@ -87,7 +89,8 @@ async fn stage_and_show(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
 }
 
-/// Sends the entries that a step concerns. Names some that no longer fit; before the show the first of those ends it.
+/// Sends the plan's entries for `step`, and returns up to [`MOST_NAMED`] users whose entries are stale. Before the show
+/// step, it stops after the first batch that has one.
 async fn send(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource, step: Step) -> Result<Vec<String>, Failure> {
     let (verdicts, stage) = match step {
         Step::Stage => (NEW, "staging"),

@@ -1,4 +1,4 @@
-//! Disables users whom the source has closed, although their rows are refused or in conflict.
+//! Disables users whose accounts are closed at the source, even if their rows are refused or in conflict.
 
 use std::collections::HashMap;
 
@@ -10,9 +10,9 @@ use crate::cli::failure::Failure;
 
 #[derive(Default)]
 pub(super) struct Closed {
-    /// Revisions of the source's enabled users. They are fetched at the first need.
+    /// The revisions of the source's enabled users, fetched on first use.
     enabled: Option<HashMap<String, u64>>,
-    /// Users who are disabled because their status cannot be read. They count as missing.
+    /// The number of users disabled because their status is unreadable. They count as missing.
     pub in_doubt: u64,
 }
 

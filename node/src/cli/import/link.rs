@@ -1,4 +1,4 @@
-//! Calls that outlast a node or a leader. Every call of an import may be repeated.
+//! An import client that retries across node failures and elections. All import calls are idempotent.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use crate::cli::Globals;
 use crate::cli::connect::{Authenticated, Client};
 use crate::cli::failure::{Failure, may_pass};
 
-/// For how long one call is repeated.
+/// How long a call is retried.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(250);
-/// Rows of one call, and the bytes behind which it takes no further one: a node reads 1 MiB.
+/// A batch ends at this many rows, or once it reaches [`BATCH_BYTES`]. A node accepts requests of up to 1 MiB.
 const BATCH_ROWS: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -24,7 +24,7 @@ pub(super) struct Link {
     globals: Globals,
     /// Nodes that have not confirmed cuts of any step so far.
     pub unconfirmed: BTreeSet<u64>,
-    /// At which the last step held; 0 before any.
+    /// The log index of the last step, or 0 before the first.
     pub log_index: u64,
 }
 
@@ -48,7 +48,7 @@ impl Link {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(status) if !may_pass(&status) => return Err(status.into()),
                 Err(status) if begun.elapsed() > PATIENCE => {
-                    return Err(Failure::from(status).and("the same command again goes on from here"));
+                    return Err(Failure::from(status).and("run the same command again to resume"));
                 }
                 Err(_) => self.turn_to_next_node().await,
             }
@@ -65,7 +65,7 @@ impl Link {
         }
     }
 
-    /// Visits the enabled users that a source has brought.
+    /// Visits the enabled users imported from `source`.
     pub async fn each_enabled(
         &mut self,
         source: &str,
@@ -86,7 +86,7 @@ impl Link {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }
 
-    /// Takes a step and brings `run` up to date. Says which users no longer fit, and why.
+    /// Runs one step and updates `run`. Returns the users whose entries are stale, each with the reason.
     pub async fn advance(
         &mut self,
         run: &mut v1::ImportSource,
@@ -104,7 +104,7 @@ impl Link {
     }
 }
 
-/// As many items as one call takes; `None` at their end.
+/// Takes the next batch from `items`. Returns `None` when they are exhausted.
 pub(super) fn batch<T>(
     items: &mut impl Iterator<Item = anyhow::Result<T>>,
     size: impl Fn(&T) -> usize,

@@ -1,4 +1,4 @@
-//! Users that earlier runs brought and the source no longer has. An empty or a wrong table must not disable everybody.
+//! Handles imported users that the source no longer has. An empty or wrong table must not disable them all.
 
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::survey::Seen;
@@ -7,7 +7,7 @@ use super::link::Link;
 use super::options::{Missing, Options};
 use crate::cli::failure::Failure;
 
-/// So many may go at once, or a tenth of all.
+/// By default, a run may disable this many users or a tenth of all, whichever is more.
 const FEW: u64 = 100;
 
 pub(super) async fn plan(
@@ -40,9 +40,9 @@ fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), Failure> 
         return Ok(());
     }
     Err(Failure::conflict(format!(
-        "{going} of the {all} users that this source brought are missing from it or have no readable status, \
-         so nothing is planned. Is it the right table? \
-         Another table needs its own --source NAME; --missing keep leaves them; --disable-at-most {going} disables them"
+        "{going} of the {all} users imported from this source are missing from it or have no readable status, so \
+         nothing is planned. Is it the right table? Another table needs its own --source NAME; --missing keep leaves \
+         them; --disable-at-most {going} disables them"
     )))
 }
 

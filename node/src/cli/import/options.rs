@@ -1,4 +1,4 @@
-//! The options of the verbs that plan.
+//! Options of the commands that plan an import.
 
 use std::path::PathBuf;
 
@@ -16,13 +16,13 @@ pub struct FromSql {
     /// File with the database's URL: postgres://USER:PASSWORD@HOST/DATABASE, mysql://… or sqlite:FILE.
     #[arg(long, value_name = "FILE")]
     pub url_file: PathBuf,
-    /// Whose tables these are.
+    /// The server product whose schema the database has.
     #[arg(long)]
     pub preset: Option<Preset>,
-    /// The table or view of the users; SCHEMA.TABLE too.
+    /// The table or view that holds the users, as TABLE or SCHEMA.TABLE.
     #[arg(long, conflicts_with = "query")]
     pub table: Option<String>,
-    /// A SELECT that gives a row for each user.
+    /// A SELECT statement that returns one row per user.
     #[arg(long)]
     pub query: Option<String>,
     #[command(flatten)]
@@ -31,9 +31,9 @@ pub struct FromSql {
 
 #[derive(Args, Clone, Debug)]
 pub struct FromFile {
-    /// What is read.
+    /// The file or folder to import from.
     pub path: PathBuf,
-    /// Of a file that is neither UTF-8 nor UTF-16, such as windows-1252.
+    /// Character encoding, such as windows-1252. Needed only if the file is neither UTF-8 nor UTF-16.
     #[arg(long)]
     pub encoding: Option<String>,
     #[command(flatten)]
@@ -42,13 +42,13 @@ pub struct FromFile {
 
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Print a first mapping and plan nothing. Needs no cluster.
+    /// Prints a suggested mapping instead of planning. Needs no cluster.
     #[arg(long, conflicts_with = "apply", help_heading = MAPPING)]
     pub suggest: bool,
-    /// A mapping in TOML. The options below go before it.
+    /// A mapping file in TOML. The options below override it.
     #[arg(long, value_name = "FILE", help_heading = MAPPING)]
     map: Option<PathBuf>,
-    /// Which column holds a field, where its name does not tell.
+    /// Maps a field to a column whose name is not recognized.
     #[arg(long, value_name = "FIELD=COLUMN", value_parser = pair, help_heading = MAPPING)]
     field: Vec<(String, String)>,
     /// One value for all users, such as home_dir=/srv/files/%username%.
@@ -57,47 +57,47 @@ pub struct Options {
     /// The unit of a field's bare numbers, such as quota_size=MiB or expiration_date=days.
     #[arg(long, value_name = "FIELD=UNIT", value_parser = pair, help_heading = MAPPING)]
     unit: Vec<(String, String)>,
-    /// Homes at or below the folder FROM get the same place below TO. No file is moved.
+    /// Replaces the leading folder FROM with TO in home paths. No file is moved.
     #[arg(long, value_name = "FROM=TO", value_parser = pair, help_heading = MAPPING)]
     home: Vec<(String, String)>,
     /// A file or folder with further public keys, such as /home/%username%/.ssh/authorized_keys.
     #[arg(long, value_name = "PATH", help_heading = MAPPING)]
     keys: Option<String>,
-    /// What the password texts are that do not say it themselves.
+    /// The formats of stored passwords that do not identify their own format.
     #[arg(long, value_name = "FORMATS", value_delimiter = ',', help_heading = MAPPING)]
     password_format: Vec<PasswordFormat>,
-    /// A user whose password cannot be taken over comes without one.
+    /// Imports a user without a password if the password cannot be converted.
     #[arg(long, help_heading = MAPPING)]
     no_password_for_unknown: bool,
-    /// Of dates such as 01/02/2027.
+    /// The order of day and month in dates such as 01/02/2027.
     #[arg(long, help_heading = MAPPING)]
     date_order: Option<DateOrder>,
-    /// Fields, columns and settings to leave behind, such as uid,gid or filters.file_patterns.
+    /// Fields, columns and settings to ignore, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
 
-    /// The name under which later runs find these users. Default: the preset's, else the file's.
+    /// The source name, by which later runs find these users. Default: the name of the preset, or else of the file.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     pub source: Option<String>,
     /// Where the plan is written. Default: SOURCE.plan.
     #[arg(long, value_name = "FILE", help_heading = RUN)]
     pub plan: Option<PathBuf>,
-    /// Plan only if the password in FILE fits the row of this user.
+    /// Fails unless the password in FILE matches the row of user NAME.
     #[arg(long, value_name = "NAME=FILE", value_parser = pair, help_heading = RUN)]
     pub try_password: Option<(String, String)>,
-    /// Carry the plan out at once: for a timer.
+    /// Applies the plan immediately, as in a scheduled job.
     #[arg(long, help_heading = RUN)]
     pub apply: bool,
-    /// Go on without the rows that are refused. Otherwise they end the command with 4.
+    /// Skips refused rows. Without this option, they make the command exit with code 4.
     #[arg(long, help_heading = RUN)]
     pub skip_refused: bool,
-    /// What becomes of users that the source no longer has.
+    /// How to handle imported users that the source no longer has.
     #[arg(long, value_enum, default_value_t, help_heading = RUN)]
     pub missing: Missing,
     /// How many missing users may be disabled. Default: 100 or a tenth, whichever is more, and never all.
     #[arg(long, value_name = "USERS", help_heading = RUN)]
     pub disable_at_most: Option<u64>,
-    /// For this user the source wins over what was done by hand; * for all.
+    /// Overwrites manual changes to this user with the source's data. * selects all users.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     overwrite: Vec<String>,
 }
@@ -110,7 +110,8 @@ pub enum Missing {
 }
 
 impl Options {
-    /// `of_source`: what the options of the source's own kind say.
+    /// Builds the mapping from `--map` and the other options. `of_source` has the options specific to the source's
+    /// kind.
     pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, Failure> {
         let of_file = self
             .map

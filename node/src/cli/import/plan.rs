@@ -1,4 +1,4 @@
-//! Makes a plan: reads the source, has a node judge each row, hashes new clear passwords.
+//! Creates a plan: reads the source, has a node validate each row, and hashes new cleartext passwords.
 
 use std::path::Path;
 
@@ -73,7 +73,7 @@ fn user_of(row: &Row) -> Option<&User> {
     if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
 }
 
-/// A row with a node's word on it, which is empty where the row is no user.
+/// A row with the node's verdict. The verdict is empty if the row yields no user.
 struct Judged(Row, v1::RowVerdict);
 
 async fn judge(
@@ -105,15 +105,16 @@ impl Judged {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
     }
 
-    /// A column that was renamed at the source would take its field away from everybody. A user who comes back is enabled without one.
+    /// Fails if a changed field has no column, since a column renamed at the source would clear its field for all
+    /// users. `status` is exempt, because a user who reappears is enabled without a column.
     fn check_columns(&self, mapping: &Mapping, options: &Options) -> Result<(), Failure> {
         let is_lost = |field: &&String| *field != "status" && !mapping.speaks_of(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
             return Ok(());
         };
         Err(Failure::conflict(format!(
-            "{field}: an earlier run brought it for {}, and now no column gives it, so nothing is planned. \
-             Say --field {field}=COLUMN, or --without {field} to take it away",
+            "{field}: an earlier run imported it for {}, but no column provides it now, so nothing is planned. Pass \
+             --field {field}=COLUMN, or --without {field} to clear it",
             self.0.username
         )))
     }
@@ -122,7 +123,7 @@ impl Judged {
         let Some(user) = user_of(&self.0) else { return };
         summary.users.note(user);
         user.home.iter().for_each(|home| summary.note_home(home));
-        // A first plan often refuses all homes, and shall show the kinds of hashes all the same.
+        // A first plan often refuses all homes, but should still show the kinds of hashes.
         if self.has_new_password() || self.1.kind() == Kind::Refused {
             summary.note_password(user.password.as_ref());
         }
@@ -160,7 +161,7 @@ impl Judged {
     }
 }
 
-/// A node's refusal begins with the field. It knows nothing of this command's options.
+/// Adds a hint about command-line options to a node's refusal, which starts with the field's name.
 fn with_advice(reason: String) -> String {
     match reason.split_once(": ") {
         Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),

@@ -1,4 +1,4 @@
-//! Plans and runs as people and programs read them. No hash is shown.
+//! Formats plans and runs for output. Password hashes are never shown.
 
 use std::collections::BTreeMap;
 use std::io::{BufWriter, ErrorKind, Write};
@@ -16,7 +16,7 @@ use crate::cli::output::{Data, Format, Output, table};
 use crate::cli::told::cell;
 use crate::cli::yaml;
 
-/// Rows beside a summary, for people and for programs. `import show` lists all.
+/// The number of rows that a summary includes in table format. `import show` lists all.
 const IN_TABLE: usize = 50;
 const IN_JSON: usize = 10_000;
 const ROW: &[&str] = &["row", "username", "verdict", "reason"];
@@ -49,7 +49,7 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     Ok(Output::drawn(value, text))
 }
 
-/// Refusals first, then conflicts and so on; those with a reason before those without.
+/// Returns up to [`IN_JSON`] rows, ordered by verdict with refusals first. Rows with a reason precede those without.
 fn most_urgent(plan: &Plan) -> Result<Vec<Value>> {
     let mut kept = BTreeMap::new();
     for (place, entry) in plan.entries(&[])?.enumerate() {
@@ -105,7 +105,7 @@ fn passwords(summary: &Summary) -> String {
 
 fn homes(summary: &Summary) -> String {
     let storage = |parent: &str, homes: &Homes| match (&homes.storage, homes.exists) {
-        (None, _) => format!("none: make it a [[storage]] on every node, or say --home {parent}=FOLDER"),
+        (None, _) => format!("none: make it a [[storage]] on every node, or pass --home {parent}=FOLDER"),
         (Some(name), Some(true)) => name.clone(),
         (Some(name), Some(false)) => format!("{name}, but the folder is not there: users would begin with empty homes"),
         (Some(name), None) => format!("{name}, which does not answer"),
@@ -117,7 +117,7 @@ fn homes(summary: &Summary) -> String {
     unless_empty(&["homes in", "users", "storage"], rows.collect())
 }
 
-/// Printed as they are read: a million rows are no table in memory. A reader that went away is no failure.
+/// Streams the plan's rows to stdout, since there may be a million. A broken pipe is not an error.
 pub(super) fn all_rows(plan: &Plan, verdicts: &[Verdict], format: Format) -> Result<Output> {
     match print_rows(plan, verdicts, format) {
         Err(error) if error.downcast_ref().map(std::io::Error::kind) != Some(ErrorKind::BrokenPipe) => Err(error),
@@ -153,7 +153,7 @@ pub(super) fn sources(sources: &[v1::ImportSource]) -> Output {
     Output::many(SOURCE, sources.iter().map(source).collect())
 }
 
-/// What a verb did to a run.
+/// Builds the output of a command that changed a run.
 pub(super) fn run(link: &Link, run: &v1::ImportSource, done: &str) -> Output {
     let result = v1::ChangeResult {
         log_index: link.log_index.max(run.run),

@@ -1,4 +1,4 @@
-//! What a plan tries out: a sample of homes, and one known password.
+//! Spot checks during planning: a sample of homes, and one known password.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -17,9 +17,9 @@ const MAX_HOMES: usize = 200;
 const MAX_NAMED: usize = 5;
 
 pub(super) struct Trials {
-    /// Those with the lowest digests, which come from all over the source.
+    /// The sampled homes. Keeping those with the lowest hashes spreads the sample over the source.
     homes: BTreeMap<u64, String>,
-    /// A name and its password.
+    /// The user name and password from `--try-password`.
     login: Option<(String, String)>,
     password_fits: Result<(), String>,
 }
@@ -87,6 +87,6 @@ fn try_password(outcome: &Outcome, password: &str) -> Result<(), String> {
     if fits {
         Ok(())
     } else {
-        Err("it does not fit: check --password-format, and whether the old server adds a salt".into())
+        Err("it does not match: check --password-format, and whether the old server adds a salt".into())
     }
 }

@@ -1,4 +1,4 @@
-//! Undoes a run. The cluster holds all that this needs, so it works from any machine and without the plan.
+//! Undoes a run. The cluster holds the undo records, so this works from any machine and without the plan.
 
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -26,7 +26,7 @@ pub(super) async fn run(link: &mut Link, source: &str, all: bool) -> Result<Outp
     Ok(report::run(link, &run, &done))
 }
 
-/// Each call moves the cursor on, over finitely many users.
+/// Repeats `step` until the run is undone. The loop terminates because each call advances a cursor over the users.
 pub(super) async fn to_the_end(link: &mut Link, run: &mut v1::ImportSource, step: Step) -> Result<(), Failure> {
     let total = if step == Step::UndoAll { run.users } else { run.created + run.changed };
     let mut bar = Bar::new(format!("import of {}", run.name));

@@ -1,4 +1,4 @@
-//! `flotilla user key …`: read, change, write on condition that nobody changed the record meanwhile.
+//! `flotilla user key …`. Each edit is a read-modify-write that is conditional on the user's revision.
 
 use std::path::PathBuf;
 
@@ -16,13 +16,13 @@ use crate::cli::user_fields::key_lines;
 pub enum KeyCommand {
     /// Lists a user's keys with their fingerprints.
     List { username: String },
-    /// Adds the keys of a file (one a line, as authorized_keys).
+    /// Adds the public keys in a file, one per line as in authorized_keys.
     #[command(after_help = "Example:\n  flotilla user key add partner new.pub")]
     Add { username: String, file: PathBuf },
     /// Removes a key. Sessions opened with it end.
     Remove {
         username: String,
-        /// SHA256:… as `list` and `ssh-keygen -l` show it.
+        /// The key's fingerprint (SHA256:…), as shown by `list` and `ssh-keygen -l`.
         fingerprint: String,
     },
 }

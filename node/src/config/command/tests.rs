@@ -1,4 +1,4 @@
-//! `config check` on a data folder, certificates and storages as they stand on a machine's bad days.
+//! Tests of `config check` with broken data folders, certificates and storages.
 
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
@@ -9,13 +9,13 @@ use super::*;
 use crate::bootstrap::FIRST_TOKEN;
 use crate::init::{First, found};
 
-/// Of nobody on any machine that runs tests.
+/// A uid that no test machine uses.
 const SERVICE: u32 = 54_321;
 
 struct Machine(tempfile::TempDir);
 
 impl Machine {
-    /// One that has nothing wrong with it.
+    /// Creates a valid setup.
     fn new() -> Machine {
         let machine = Machine(tempfile::tempdir().unwrap());
         mode(machine.0.path(), 0o755);
@@ -40,7 +40,7 @@ impl Machine {
         std::fs::write(self.at("flotilla.toml"), text).unwrap();
     }
 
-    /// With a certificate that is valid from one year to another, and a key that may be of another one.
+    /// Configures a certificate that is valid between two years. With `other_key`, the key does not match it.
     fn own_certificate(&self, years: (i32, i32), other_key: bool) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec!["admin.test".to_owned()]).unwrap();
@@ -54,7 +54,7 @@ impl Machine {
         self.configure("127.0.0.1:0", &format!("certificate_file = {certificate:?}\nkey_file = {key:?}\n"));
     }
 
-    /// What is wrong, a mistake each.
+    /// Runs the check and returns one line per problem.
     fn said(&self, reload: bool) -> Vec<String> {
         let checked = check(&ConfigArgs::of(&self.at("flotilla.toml")), reload);
         checked.err().map(|error| format!("{error:#}").lines().map(str::to_owned).collect()).unwrap_or_default()
@@ -72,7 +72,7 @@ fn give(path: &Path, uid: u32) {
     }
 }
 
-/// One mistake, with these words in it.
+/// Asserts that there is exactly one problem, and that it contains all `words`.
 fn one(said: &[String], words: &[&str]) {
     assert!(said.len() == 1 && words.iter().all(|word| said[0].contains(word)), "{words:?}: {said:?}");
 }
