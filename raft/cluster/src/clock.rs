@@ -1,4 +1,6 @@
-//! The two clocks of leases (`docs/protocol.md` 1.4): CLOCK_BOOTTIME counts suspend, CLOCK_MONOTONIC_RAW cannot be slewed.
+//! The two clocks that time a lease (protocol rule 1.4).
+//!
+//! `CLOCK_BOOTTIME` counts suspend, and `CLOCK_MONOTONIC_RAW` cannot be slewed.
 
 use flotilla_model::WallTime;
 use nix::time::{ClockId, clock_gettime};
@@ -11,28 +13,28 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// Elapsed since `earlier`: the larger of both. What a holder counts.
+    /// Returns the larger of the two clocks' elapsed times since `earlier`. A lease holder uses this one.
     pub fn larger_since(self, earlier: Clocks) -> u64 {
         self.boot.saturating_sub(earlier.boot).max(self.raw.saturating_sub(earlier.raw))
     }
-    /// Elapsed since `earlier`: the smaller of both. What a leader counts before it expires anything.
+    /// Returns the smaller of the two clocks' elapsed times since `earlier`. A leader uses this one to expire leases.
     pub fn smaller_since(self, earlier: Clocks) -> u64 {
         self.boot.saturating_sub(earlier.boot).min(self.raw.saturating_sub(earlier.raw))
     }
 }
 
-/// Where clock readings come from; simulations have their own.
+/// A source of clock readings. Simulations supply their own.
 pub trait Clock: Send + Sync + 'static {
     fn now(&self) -> Clocks;
 
-    /// The wall clock, for what a leader writes into its entries as policy: no lease reads it.
+    /// Returns the wall-clock time that a leader writes into its entries. It serves policy only, and no lease reads it.
     fn wall(&self) -> WallTime {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         WallTime(since.map_or(0, |since| since.as_millis() as u64))
     }
 }
 
-/// The kernel's clocks, read through the C library, so that fault tests can turn them under a release binary.
+/// The kernel's clocks. They are read through the C library, so that fault tests can skew them in a release binary.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 

@@ -1,73 +1,76 @@
-//! What a node tells of its door: the logins that it refused, and the addresses that it holds off. For people; nothing is decided by it.
+//! Queries to a node's login monitor, which reports refused logins and banned addresses.
+//!
+//! The reports are for operators. No decision depends on them.
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Rows of one answer.
+/// The maximum number of rows in one report.
 pub const MAX_ROWS: usize = 10_000;
 
-/// What an operator asks of one node, by way of another.
+/// An operator's query to a node's login monitor. Another node may forward it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DoorQuestion {
     Refused,
     Held,
-    /// To let in again who is held off in this range (`ADDRESS` or `ADDRESS/BITS`).
+    /// Lifts the bans in this range (`ADDRESS` or `ADDRESS/BITS`).
     Release {
         range: String,
     },
 }
 
+/// The reply to a [`DoorQuestion`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DoorAnswer {
     Refused(Vec<RefusedLogin>),
     Held(Vec<HeldOff>),
     Released,
-    /// The question makes no sense here.
+    /// The query is invalid, for this reason.
     Unclear(String),
 }
 
-/// Attempts to log in that were refused alike. What strangers wrote is kept as they wrote it, cut short.
+/// A group of login attempts that were refused in the same way. Client-supplied text is truncated but not sanitized.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedLogin {
-    /// Of the last one: milliseconds since the epoch, by the node's clock.
+    /// The time of the last attempt, in Unix milliseconds by the node's clock.
     pub at: u64,
     pub times: u64,
-    /// Empty: the client named none.
+    /// Empty if the client sent no user name.
     pub username: String,
     pub address: IpAddr,
-    /// `password`, `publickey`, or empty where it did not come to that.
+    /// `password` or `publickey`. Empty if the client did not get that far.
     pub method: String,
     /// The client's version string.
     pub client: String,
-    /// For programs: one word.
+    /// A one-word, machine-readable cause.
     pub cause: String,
-    /// For people.
+    /// A human-readable reason.
     pub reason: String,
 }
 
-/// An address whose connections or logins are refused for a while.
+/// A banned address. Its connections or logins are refused until the ban ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldOff {
     /// An address, or the network of an IPv6 address.
     pub source: String,
-    /// From what: `sftp`, `admin`.
+    /// The service that banned it: `sftp` or `admin`.
     pub door: String,
-    /// Milliseconds since the epoch, by the node's clock.
+    /// The end of the ban, in Unix milliseconds by the node's clock.
     pub until: u64,
     pub reason: String,
 }
 
-/// Who holds addresses off at one of a node's doors.
+/// The bans of one of a node's services.
 pub trait Holds: Send + Sync + 'static {
-    /// At most `MAX_ROWS`, those that are held off longest.
+    /// Returns the longest-lasting bans, at most [`MAX_ROWS`].
     fn held(&self) -> Vec<HeldOff>;
 
-    /// Forgets what is held against these sources; an IPv6 network is asked about by its first address.
+    /// Clears the penalties of the sources that match the predicate. An IPv6 network is tested by its first address.
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool);
 }
 
-/// How a source is shown: an IPv6 address stands for its /64.
+/// Formats a source for display. An IPv6 address stands for its /64 network.
 pub fn shown_source(source: IpAddr) -> String {
     if source.is_ipv6() { format!("{source}/64") } else { source.to_string() }
 }

@@ -1,4 +1,6 @@
-//! A node's lease on one epoch. Sessions hold the object for life; once dead it never revives (`docs/protocol.md` 1.5).
+//! A node's lease on one epoch.
+//!
+//! A session holds the same [`Lease`] for its whole life. A dead lease never revives (protocol rule 1.5).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,22 +12,22 @@ use crate::clock::{Clock, Clocks};
 pub const TTL_MS: u64 = 6_000;
 pub const RHO_PERCENT: u64 = 1;
 pub const MARGIN_MS: u64 = 500;
-/// TTL(1 - rho) on the holder's clocks from the first send of the renewal.
+/// The duration of a lease on the holder's clocks: TTL(1 - rho), from the first send of the renewal.
 pub const HOLDER_NS: u64 = TTL_MS * (100 - RHO_PERCENT) / 100 * 1_000_000;
-/// TTL(1 + 2 rho) + margin on the leader's clocks from its own apply of the renewal.
+/// The leader's wait before it expires a lease: TTL(1 + 2 rho) + margin, from its own apply of the renewal.
 pub const EXPIRY_NS: u64 = (TTL_MS * (100 + 2 * RHO_PERCENT) / 100 + MARGIN_MS) * 1_000_000;
 
-/// Whether a lease that ends so is over: by whichever of the clocks says so first (`docs/protocol.md` 1.4).
+/// Returns whether either clock has reached `deadline` (protocol rule 1.4).
 pub fn is_over(deadline: Clocks, now: Clocks) -> bool {
     now.boot >= deadline.boot || now.raw >= deadline.raw
 }
 
-/// The node has no lease on this epoch any more: nothing of it may be acknowledged.
+/// The node has lost the lease of this epoch, and must acknowledge no further operation under it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node lost its lease in the cluster")]
 pub struct LeaseLost;
 
-/// A lease: an epoch, two deadlines and a latch.
+/// A node's right to serve sessions in one epoch, until a deadline on either clock.
 pub struct Lease {
     node: NodeId,
     epoch: Epoch,
@@ -37,7 +39,7 @@ pub struct Lease {
     answered: std::sync::Mutex<Answered>,
 }
 
-/// Which numbers have been answered: all below `below`, and some above.
+/// The command numbers that have been answered: all below `below`, and those in `above`.
 #[derive(Default)]
 struct Answered {
     below: u64,
@@ -45,7 +47,7 @@ struct Answered {
 }
 
 impl Lease {
-    /// A lease whose registration was first sent at `sent`. Command numbers start at 1.
+    /// Creates a lease whose registration was first sent at `sent`. Command numbers start at 1.
     pub fn new(node: NodeId, epoch: Epoch, clock: Arc<dyn Clock>, sent: Clocks) -> Self {
         Lease {
             node,
@@ -66,7 +68,9 @@ impl Lease {
         self.epoch
     }
 
-    /// The check before each system call and at each write of the socket. Past either deadline the lease dies for good.
+    /// Checks that the lease is alive. Past either deadline it dies permanently.
+    ///
+    /// Call this before each system call and each socket write.
     pub fn check(&self) -> Result<(), LeaseLost> {
         if self.dead.load(Ordering::Acquire) {
             return Err(LeaseLost);
@@ -80,7 +84,8 @@ impl Lease {
         Ok(())
     }
 
-    /// Extends the lease by a renewal that was applied here and first sent at `sent`. No effect on a lease found past its deadline.
+    /// Extends the lease by a renewal that was first sent at `sent` and has been applied on this node. Does nothing if
+    /// the lease is dead or past its deadline.
     pub fn extend(&self, sent: Clocks) {
         if self.check().is_ok() {
             self.boot_deadline.fetch_max(sent.boot + HOLDER_NS, Ordering::AcqRel);
@@ -88,7 +93,7 @@ impl Lease {
         }
     }
 
-    /// Ends the lease for good.
+    /// Ends the lease permanently.
     pub fn kill(&self) {
         self.dead.store(true, Ordering::Release);
     }
@@ -97,14 +102,14 @@ impl Lease {
         self.check().is_err()
     }
 
-    /// When it ends by each clock, and whether it was found dead.
+    /// Returns the deadline on each clock, and whether the lease is already marked dead.
     pub fn deadline(&self) -> (Clocks, bool) {
         let boot = self.boot_deadline.load(Ordering::Acquire);
         let raw = self.raw_deadline.load(Ordering::Acquire);
         (Clocks { boot, raw }, self.dead.load(Ordering::Acquire))
     }
 
-    /// Nanoseconds left by the clock that is nearer to its deadline; 0 when dead.
+    /// Returns the nanoseconds until the nearer deadline, or 0 if the lease is dead.
     pub fn remaining_ns(&self) -> u64 {
         if self.check().is_err() {
             return 0;
@@ -114,24 +119,26 @@ impl Lease {
         boot.min(self.raw_deadline.load(Ordering::Acquire).saturating_sub(now.raw))
     }
 
-    /// Nanoseconds since it ended by its clocks, 0 while it may last.
+    /// Returns the nanoseconds since the first deadline passed, or 0 if neither has.
     pub fn over_for_ns(&self) -> u64 {
         self.clock.now().larger_since(self.deadline().0)
     }
 
-    /// The id of this node's next command in this epoch. Whoever takes a number owes the log its outcome: repeat until known, or, where
-    /// either outcome will do and nobody asks again, note it as answered.
+    /// Allocates the id of this node's next command in this epoch.
+    ///
+    /// The caller must retry the command until its outcome is known. If either outcome is acceptable and the id will
+    /// not be sent again, it may call [`Lease::answered`] instead.
     pub fn number(&self) -> CommandId {
         let number = self.next_number.fetch_add(1, Ordering::AcqRel);
         CommandId::Node { node: self.node, epoch: self.epoch, number, answered_below: self.answered_below() }
     }
 
-    /// All numbers below this one have been answered.
+    /// Returns the lowest number that has not been answered.
     pub fn answered_below(&self) -> u64 {
         self.answered.lock().map_or(1, |answered| answered.below)
     }
 
-    /// Notes that a number's outcome is known; called by the cluster when a submit returns with an answer.
+    /// Records that the outcome of command `number` is known. The cluster calls this when a submit returns a reply.
     pub fn answered(&self, number: u64) {
         let Ok(mut answered) = self.answered.lock() else { return };
         if number >= answered.below {

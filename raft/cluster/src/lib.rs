@@ -1,6 +1,7 @@
-//! The port to the cluster: what front ends, the session core and administration know of consensus.
+//! The interface to consensus for the front ends, the session core and the admin API.
 //!
-//! `submit(command)`, `read(state behind a barrier)`, `watch`. No openraft, sled or tonic type appears here.
+//! A [`Cluster`] lets callers submit a command, read the state after a barrier, and watch for changes. No openraft,
+//! sled or tonic type appears here.
 
 pub mod clock;
 pub mod door;
@@ -21,20 +22,20 @@ pub use owed::{Owed, Patience, Unanswered};
 use tokio::sync::watch;
 pub use voters::{promotion, voter_notes};
 
-/// A command's answer with the index at which it was applied.
+/// A command's reply, with the index at which it was applied.
 #[derive(Clone, Debug)]
 pub struct Submitted {
     pub index: LogIndex,
     pub reply: Reply,
 }
 
-/// Why a command has no answer.
+/// The reason why a command got no reply.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum SubmitError {
-    /// Nothing happened and nothing will.
+    /// The command was not applied and never will be.
     #[error("no quorum: {0}")]
     Unavailable(String),
-    /// It may have happened, or may still. A repeat under the same id answers.
+    /// The command may have been applied, or may be applied later. A retry under the same id returns the outcome.
     #[error("outcome unknown: {0}")]
     Unknown(String),
     #[error("this node is shutting down")]
@@ -47,26 +48,26 @@ impl SubmitError {
     }
 }
 
-/// No quorum answered a read in time. Nothing can be said, in particular not "denied".
+/// No quorum confirmed a read in time. The result is unknown, so callers must not treat this as a denial.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("no quorum: {0}")]
 pub struct Unavailable(pub String);
 
-/// Why a node did not do what an operator asked of it.
+/// The error of an operator's request to a node.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ManageError {
-    /// Nobody was there that could have done it: nothing happened. It may be repeated.
+    /// No node was available to carry out the request. It had no effect and may be retried.
     #[error("{0}")]
     Unavailable(String),
-    /// It may have happened, or may still.
+    /// The request may have taken effect, or may take effect later.
     #[error("outcome unknown: {0}")]
     Unknown(String),
-    /// It cannot be done as asked.
+    /// The request cannot be carried out.
     #[error("{0}")]
     Refused(String),
 }
 
-/// What a node knows of its consensus group. For `/readyz`, status and metrics; no decision reads it.
+/// A node's view of its consensus group, for `/readyz`, status and metrics. No decision depends on it.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     pub node: NodeId,
@@ -80,86 +81,90 @@ pub struct Status {
     pub quorum_ack_age_ms: Option<u64>,
     /// Whether this node has caught up since its start and needs no snapshot.
     pub caught_up: bool,
-    /// What keeps this node out of the cluster, for people: a peer that refuses its store, or its own store that failed.
+    /// Human-readable problems that keep this node out of the cluster: a peer refuses its store, or its store has
+    /// failed.
     pub trouble: Vec<String>,
     /// Members that have not answered this node for some seconds.
     pub away: Vec<NodeId>,
 }
 
-/// What changed since the last call: rows to look at again, or everything after a snapshot or a restart.
+/// The rows that changed since the last reconciliation. After a snapshot or a restart, everything counts as changed.
 #[derive(Clone, Debug)]
 pub enum Changed {
     Rows(Vec<Effect>),
     Everything,
 }
 
-/// A session asked about by another node's login (2.5).
+/// The result of probing a session for a login on another node (protocol rule 2.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ProbeAnswer {
-    /// Its client answered or a job of it runs.
+    /// The client responded, or one of the session's jobs is running.
     Alive,
-    /// It is closing or has been found dead: its close is in the log or on the way.
+    /// The session is closing or was found dead. Its close is in the log or in flight.
     Closing,
-    /// This node does not know it (any more).
+    /// This node has no such session.
     Gone,
 }
 
-/// A file that a session reads or writes now. For people; nothing is decided by it.
+/// A file that a session is reading or writing. For display only.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ActiveTransfer {
     pub session: SessionId,
-    /// Otherwise a download.
+    /// `false` for a download.
     pub upload: bool,
-    /// Milliseconds since the epoch, by the node's clock.
+    /// The start time, in Unix milliseconds by the node's clock.
     pub started_at: u64,
-    /// Bytes that were moved.
+    /// The bytes transferred so far.
     pub size: u64,
-    /// As the client sees it.
+    /// The path as the client sees it.
     pub path: String,
 }
 
-/// When a session's client asked for something last. For people; nothing is decided by it.
+/// The time of a session's last client request. For display only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LastRequest {
     pub session: SessionId,
-    /// Milliseconds since the epoch, by the node's clock.
+    /// Unix milliseconds, by the node's clock.
     pub at: u64,
 }
 
-/// The node's side of effects. Called by the cluster, in order.
+/// The callbacks through which the cluster delivers effects and peers' queries to the node. Effects arrive in order.
 #[async_trait]
 pub trait Agent: Send + Sync + 'static {
-    /// Reconciles the node with the state. Called after every apply batch, snapshot install and restart, **before**
-    /// a renewal in that batch extends the lease. Must not block on anything but short locks, must not await.
+    /// Reconciles the node with the state.
+    ///
+    /// The cluster calls this after every applied batch, snapshot install and restart, **before** a renewal in that
+    /// batch extends the lease. It must not await, and may block only on short locks.
     fn reconcile(&self, state: &Arc<State>, changed: &Changed);
 
-    /// Returns the problems that remain, one line each.
+    /// Handles a request about this node's storages. Returns the remaining problems, one line each.
     async fn storages(&self, _request: StorageRequest) -> Vec<String> {
         Vec::new()
     }
 
-    /// Which logins this node refused, and whom it holds off. `None`: it has no door.
+    /// Queries this node's login monitor. Returns `None` if the node has none.
     fn door(&self, _question: DoorQuestion) -> Option<DoorAnswer> {
         None
     }
 
-    /// A login elsewhere met the limit: are these sessions of this node still alive? At most 2.5 s.
+    /// Checks whether these local sessions are still alive, for a login that reached the session limit on another node.
+    /// Takes at most 2.5 s.
     async fn probe(&self, sessions: Vec<SessionId>) -> Vec<ProbeAnswer>;
 
-    /// What this node's sessions read and write now, at most `MAX_TRANSFERS`.
+    /// Returns this node's active transfers, at most [`MAX_TRANSFERS`].
     fn transfers(&self) -> Vec<ActiveTransfer> {
         Vec::new()
     }
 
-    /// When each session of this node was asked for something last, at most `MAX_LAST_REQUESTS`.
+    /// Returns the time of each local session's last request, for at most [`MAX_LAST_REQUESTS`] sessions.
     fn last_requests(&self) -> Vec<LastRequest> {
         Vec::new()
     }
 }
 
-/// Transfers that one node tells of.
+/// The maximum number of transfers that one node reports.
 pub const MAX_TRANSFERS: usize = 10_000;
-/// Sessions of which one node tells when they were asked for something: 2 MB.
+/// The maximum number of [`LastRequest`] rows that one node reports, which is 2 MB.
 pub const MAX_LAST_REQUESTS: usize = 100_000;
 
 /// The cluster as the rest of the node sees it.
@@ -167,18 +172,20 @@ pub const MAX_LAST_REQUESTS: usize = 100_000;
 pub trait Cluster: Send + Sync + 'static {
     fn node(&self) -> NodeId;
 
-    /// The local state after the last applied batch. May lag; what authorises goes through `barrier` or is decided in apply.
+    /// Returns the local state after the last applied batch. It may lag, so authorization must use [`Cluster::barrier`]
+    /// or be decided in apply.
     fn state(&self) -> Arc<State>;
 
-    /// Changes with every applied batch, after `Agent::reconcile`.
+    /// Watches the applied index. It changes with every batch, after [`Agent::reconcile`].
     fn applied(&self) -> watch::Receiver<LogIndex>;
 
-    /// The lease of the current epoch; `None` while the node has none. Sessions keep the object they were opened under.
+    /// Returns the lease of the current epoch, if there is one. A session retains the lease that it was opened under.
     fn lease(&self) -> Option<Arc<Lease>>;
     fn lease_changes(&self) -> watch::Receiver<Option<Arc<Lease>>>;
 
-    /// Proposes a command and waits until it is applied **here**. Retries under the same id within `deadline`.
-    /// Administration passes `CommandId::Request`; a node's own commands go through `submit_owed`.
+    /// Proposes a command and waits until it is applied **on this node**. Retries under the same id within `deadline`.
+    ///
+    /// The admin API passes [`CommandId::Request`]. A node's own commands go through `submit_owed`.
     async fn submit(
         &self,
         id: CommandId,
@@ -187,24 +194,27 @@ pub trait Cluster: Send + Sync + 'static {
         deadline: std::time::Duration,
     ) -> Result<Submitted, SubmitError>;
 
-    /// A linearizable read: when it returns, `state()` is at least as new as anything acknowledged before the call.
-    /// One round trip on an idle node; callers during a round share the next one.
+    /// Waits for a linearizable read. Afterwards [`Cluster::state`] includes every change acknowledged before the call.
+    ///
+    /// This takes one round trip on an idle node. Callers that arrive during a round share the next one.
     async fn barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable>;
 
-    /// The same before a refusal: rounds that only refusals ask for are at least 20 ms apart (`docs/protocol.md` 3.4).
+    /// Like [`Cluster::barrier`], for use before a refusal. Rounds that serve only refusals are at least 20 ms apart
+    /// (protocol rule 3.4).
     async fn refusal_barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable> {
         self.barrier(deadline).await
     }
 
     fn status(&self) -> Status;
 
-    /// Hands the node's agent to the cluster; calls `reconcile(Everything)` at once. Once.
+    /// Installs the node's callbacks, and immediately reconciles with [`Changed::Everything`]. Call this only once.
     fn set_agent(&self, agent: Arc<dyn Agent>);
 
-    /// Waits until the cuts up to `index` are effective on these nodes; returns those that have not confirmed in time (3.3).
+    /// Waits until the cuts up to `index` are effective on `nodes`. Returns the nodes that did not confirm in time
+    /// (protocol rule 3.3).
     async fn cuts_effective(&self, nodes: &[NodeId], index: LogIndex, deadline: std::time::Duration) -> Vec<NodeId>;
 
-    /// Moves leadership to this voter, or to the one whose log reaches furthest; returns who leads then.
+    /// Transfers leadership to the voter `to`, or by default to the voter with the longest log. Returns the new leader.
     async fn transfer(&self, to: Option<NodeId>, _deadline: std::time::Duration) -> Result<NodeId, ManageError> {
         match to {
             Some(to) if to != self.node() => Err(ManageError::Refused(format!("there is no node {to}"))),
@@ -212,12 +222,13 @@ pub trait Cluster: Send + Sync + 'static {
         }
     }
 
-    /// Tells a node's process to drain and end, as SIGTERM does. Answered when it has begun.
+    /// Makes a node's process drain and exit, as SIGTERM does. Returns once the drain has begun.
     async fn drain(&self, node: NodeId, _deadline: std::time::Duration) -> Result<(), ManageError> {
-        Err(ManageError::Refused(format!("node {node} is no process")))
+        Err(ManageError::Refused(format!("node {node} has no process to drain")))
     }
 
-    /// As [`Agent::storages`], on any node. `None`: no answer in time, unreachable, or an earlier version.
+    /// Calls [`Agent::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an older
+    /// version.
     async fn storages(
         &self,
         _node: NodeId,
@@ -227,26 +238,27 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Asks a node about its door. `None`: no answer in time, unreachable, or an earlier version.
+    /// Queries a node's login monitor. Returns `None` if the node times out, is unreachable or runs an older version.
     async fn door(&self, _node: NodeId, _question: DoorQuestion, _deadline: std::time::Duration) -> Option<DoorAnswer> {
         None
     }
 
-    /// What a node's sessions read and write now. `None`: no answer in time or unreachable.
+    /// Returns a node's active transfers, or `None` if the node times out or is unreachable.
     async fn transfers(&self, _node: NodeId, _deadline: std::time::Duration) -> Option<Vec<ActiveTransfer>> {
         None
     }
 
-    /// When a node's sessions were asked for something last. `None`: no answer in time, unreachable, or an earlier version.
+    /// Calls [`Agent::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs an
+    /// older version.
     async fn last_requests(&self, _node: NodeId, _deadline: std::time::Duration) -> Option<Vec<LastRequest>> {
         None
     }
 
-    /// Asks a node about its sessions (2.5). `None`: no answer in time or unreachable.
+    /// Probes a node's sessions (protocol rule 2.5). Returns `None` if the node times out or is unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>>;
 }
 
-/// A fresh request id for a caller that gave none: UUIDv7 of now.
+/// Generates a UUIDv7 request id from the current time, for a caller that supplied none.
 pub fn new_request_id() -> RequestId {
     let ms = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis())
         & 0xffff_ffff_ffff;

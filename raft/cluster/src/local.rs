@@ -1,4 +1,4 @@
-//! A cluster of one, in memory: the real state machine without consensus. For tests of the crates above.
+//! An in-memory, one-node cluster for tests. It runs the real state machine without consensus.
 
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -15,13 +15,16 @@ use crate::{
     SystemClock, Unavailable,
 };
 
-/// Applies each command at once, on the caller's thread. Its lease is renewed by `renew`, not by itself.
+/// A cluster that applies each command immediately, on the caller's thread.
+///
+/// Its lease does not renew itself. See [`LocalCluster::renew`].
 pub struct LocalCluster {
     node: NodeId,
     clock: Arc<dyn Clock>,
-    /// Read without a lock, as on a real node: the agent may hold locks of its own under which others look at the state.
+    /// The state, read without a lock as on a real node. The callbacks may take locks under which other threads read
+    /// it.
     state: ArcSwap<State>,
-    /// The last index; held while a command is applied.
+    /// The last applied index. The lock is held while a command is applied.
     last: Mutex<LogIndex>,
     applied: watch::Sender<LogIndex>,
     lease: watch::Sender<Option<Arc<Lease>>>,
@@ -29,7 +32,7 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// An initialised cluster with node 1, registered.
+    /// Starts an initialised cluster in which node 1 is registered.
     pub fn start() -> Arc<Self> {
         Self::start_with(Arc::new(SystemClock))
     }
@@ -58,7 +61,7 @@ impl LocalCluster {
         cluster
     }
 
-    /// Ends the node's epoch, if it has one, and registers anew.
+    /// Ends the node's epoch, if it has one, and registers again.
     pub fn register(&self) {
         if let Some(old) = self.lease() {
             old.kill();
@@ -85,7 +88,8 @@ impl LocalCluster {
         }
     }
 
-    /// Renews while the cluster exists, on a thread as a real node does: a slow key exchange holds up a runtime's timers.
+    /// Renews the lease for as long as the cluster exists. Like a real node it uses a thread, because a slow key
+    /// exchange delays a runtime's timers.
     pub fn keep_renewed(self: &Arc<Self>) {
         let cluster = Arc::downgrade(self);
         std::thread::spawn(move || {
@@ -95,7 +99,7 @@ impl LocalCluster {
         });
     }
 
-    /// Applies a command of the leader or of administration.
+    /// Applies an unnumbered command on behalf of the leader or an administrator.
     pub fn apply(&self, command: Command) -> Submitted {
         self.apply_as(CommandId::Unnumbered, "test", command)
     }

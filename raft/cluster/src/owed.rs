@@ -1,4 +1,4 @@
-//! A node's numbered commands, which it repeats until their outcome is known (`docs/protocol.md` 2.4).
+//! Retries a node's numbered commands until their outcome is known (protocol rule 2.4).
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{Cluster, Lease, SubmitError, Submitted};
 
-/// One attempt, where the caller sets no time.
+/// The timeout of one attempt when there is no deadline.
 const ATTEMPT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// A node's command, with the lease that numbers it and its retry policy.
 pub struct Owed<'a> {
     pub lease: &'a Lease,
     pub actor: String,
@@ -19,36 +20,41 @@ pub struct Owed<'a> {
 }
 
 impl<'a> Owed<'a> {
-    /// A command in the node's own name.
+    /// Creates a command whose actor is the node itself.
     pub fn new(lease: &'a Lease, command: Command, patience: Patience) -> Self {
         Owed { lease, actor: format!("node {}", lease.node()), command, patience }
     }
 }
 
+/// How long a command is retried.
 #[derive(Clone, Copy, Debug)]
 pub enum Patience {
-    /// As long as the epoch lasts.
+    /// Retries for as long as the epoch lasts.
     Endless,
     /// Gives up after this time, unless an attempt may still be applied.
     UnlessSent(Duration),
-    /// Gives up after this time. Either outcome will do then.
+    /// Gives up after this time. The caller must accept either outcome.
     AtMost(Duration),
 }
 
+/// The reason why a retried command got no reply.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Unanswered {
     #[error(transparent)]
     Unavailable(#[from] SubmitError),
-    /// The epoch has ended, and the log takes no more of its commands.
+    /// The epoch has ended, and the log accepts no more of its commands.
     #[error("this node lost its lease in the cluster")]
     Over,
 }
 
 impl dyn Cluster {
-    /// Brings a command to the log once. `numbered` hears each number before it is proposed.
+    /// Submits a command with retries, so that it is applied at most once. Calls `numbered` with each number before it
+    /// is proposed.
     ///
-    /// The log does not take a number that is far ahead of the answered ones. Then the command comes again under a new number.
-    /// Dropping the future gives up the outcome, so a caller who needs it runs this in a task.
+    /// Apply refuses a number that is far ahead of the answered ones. The command is then resubmitted under a new
+    /// number.
+    ///
+    /// Dropping the future abandons the outcome, so a caller that needs it must run this in a task.
     pub async fn submit_owed(
         &self,
         owed: Owed<'_>,
@@ -97,7 +103,7 @@ impl dyn Cluster {
     }
 }
 
-/// A number in use. Nobody asks under it after the drop, so later numbers must not wait for it.
+/// Marks a command number as answered on drop. The number is never sent again, so later ones must not wait for it.
 struct Taken<'a> {
     lease: &'a Lease,
     number: u64,

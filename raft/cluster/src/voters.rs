@@ -1,33 +1,34 @@
-//! The number of voters: who becomes one, and what an operator is told about it.
+//! Chooses the learners to promote, and advises operators on the number of voters.
 
 use std::collections::BTreeSet;
 
-/// More voters only make each commit wait for more disks.
+/// The maximum number of voters. More would only make each commit wait for more disks.
 pub const MOST_VOTERS: usize = 7;
 
-/// Who becomes a voter, in one change: one where the voters are even in number, two where they are odd. One after the other would lose
-/// the quorum of a single voter if the first of them died meanwhile.
+/// Returns the learners to promote in one membership change: one if the number of voters is even, two if it is odd.
+///
+/// If the two were promoted one at a time, a single voter would lose its quorum when the first of them died in between.
 pub fn promotion<N: Ord + Copy>(voters: usize, ready: &BTreeSet<N>) -> BTreeSet<N> {
     let needed = if voters.is_multiple_of(2) { 1 } else { 2 };
     let possible = voters + needed <= MOST_VOTERS && ready.len() >= needed;
     ready.iter().copied().take(if possible { needed } else { 0 }).collect()
 }
 
-/// Why the voters are not what one would expect, for people. Nothing if they are as they should be.
+/// Returns notes for operators about an even number of voters, or about learners that wait for promotion.
 pub fn voter_notes(voters: usize, learners: usize) -> Vec<String> {
     let mut notes = Vec::new();
     if voters > 0 && voters.is_multiple_of(2) {
         notes.push(format!(
-            "{voters} voters stand the failure of {}, like {}: an even number adds a machine whose failure counts and \
-             gains nothing. Join one more node; it becomes a voter by itself",
+            "{voters} voters tolerate the failure of {}, the same as {}: an even number adds a machine that can fail \
+             and gains nothing. Join one more node; it becomes a voter automatically",
             (voters - 1) / 2,
             voters - 1
         ));
     }
     if learners > 0 && voters % 2 == 1 {
         notes.push(format!(
-            "a learner serves sessions and holds all records but has no vote: {} voters would stand the failure of {}, \
-             like {voters}. With one more node joined both become voters, by themselves",
+            "a learner serves sessions and holds all records but has no vote: {} voters would tolerate the failure of \
+             {}, the same as {voters}. Join one more node, and both become voters automatically",
             voters + 1,
             voters / 2
         ));
@@ -41,8 +42,8 @@ mod tests {
 
     #[test]
     fn an_even_number_of_voters_is_told_why_not() {
-        assert!(voter_notes(2, 0)[0].contains("2 voters stand the failure of 0, like 1"));
-        assert!(voter_notes(1, 1)[0].contains("2 voters would stand the failure of 0, like 1"));
+        assert!(voter_notes(2, 0)[0].contains("2 voters tolerate the failure of 0, the same as 1"));
+        assert!(voter_notes(1, 1)[0].contains("2 voters would tolerate the failure of 0, the same as 1"));
         assert!(voter_notes(3, 0).is_empty() && voter_notes(1, 0).is_empty());
     }
 }
