@@ -1,4 +1,6 @@
-//! Prints how long entries take among a million users: `cargo bench -p flotilla-model`. No entry may take more than 20 ms.
+//! Prints the time to apply entries with a million users. No entry may take more than 20 ms.
+//!
+//! Run it with `cargo bench -p flotilla-model`.
 #![allow(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 #[allow(dead_code, reason = "a benchmark needs little of it")]
@@ -13,7 +15,7 @@ fn main() {
     let mut world = crowded(1_000_000, 10_000, |_| {});
     println!("1,000,000 users and 10,000 sessions in {:?}", begun.elapsed());
     let mut timed = |what: &str, run: &mut dyn FnMut(&mut World)| {
-        // A published state shares all its rows with the next: what a node pays for.
+        // Hold a clone, as a node does with its published state, so that the cost of copy-on-write is measured.
         let published = world.state.clone();
         let begun = std::time::Instant::now();
         run(&mut world);

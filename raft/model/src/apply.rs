@@ -1,4 +1,4 @@
-//! `State::apply`: takes one log entry, answers its commands, in order, and sweeps a slice of what is dead.
+//! [`State::apply`] runs the commands of one log entry in order, and then sweeps a batch of dead epochs' rows.
 
 mod account;
 mod add_slot;
@@ -58,7 +58,7 @@ use crate::{
 };
 
 impl State {
-    /// Applies one entry. Deterministic; a command that is refused changes nothing but is answered.
+    /// Applies one entry deterministically. A refused command gets a reply, but makes none of its changes.
     pub fn apply(&mut self, index: LogIndex, entry: &Entry) -> Applied {
         let mut scope = Scope::begin(self, index, entry);
         let mut replies = Vec::with_capacity(entry.commands.len());
@@ -75,8 +75,8 @@ impl State {
         scope.finish(replies, most_rows)
     }
 
-    /// Passes over an entry that holds no commands (a blank of consensus, a membership change). It bears no date: what is swept
-    /// behind it is dated like the last event.
+    /// Applies an entry without commands, such as a Raft blank or a membership change. It has no timestamp, so its
+    /// sweep uses the time of the last event.
     pub fn skip(&mut self, index: LogIndex) {
         let (time, wall) = (self.meta.time, self.history.last_wall());
         self.apply(index, &Entry { time, wall, commands: Vec::new() });
@@ -91,7 +91,7 @@ fn command(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
     once::apply(scope, envelope)
 }
 
-/// Every verb has a file.
+/// Routes a command to its module.
 fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
     match command {
         Command::InitCluster(command) => init_cluster::apply(scope, command),

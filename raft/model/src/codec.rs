@@ -1,4 +1,6 @@
-//! Versioned bytes of entries and records: one version byte, then postcard. A new version gets a number and a `migrate`.
+//! The encoding of entries and records: a version byte, then postcard.
+//!
+//! A new format needs a new version number and a migration.
 
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -7,7 +9,7 @@ use crate::Entry;
 /// The only version so far.
 const V1: u8 = 1;
 
-/// Why stored or sent bytes cannot be read.
+/// An error in decoding stored or received bytes.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     #[error("version {0} is newer than this program knows (1): start a newer program on this data")]

@@ -1,4 +1,4 @@
-//! Commands: what the log holds. One struct per verb, applied by one file per verb.
+//! The commands that the log holds. Each has a type here and a module under `apply`.
 
 mod account;
 mod cost;
@@ -32,39 +32,39 @@ pub use user::*;
 
 use crate::{AdminSpec, Epoch, FolderSpec, GroupSpec, LogTime, NodeId, RequestId, RequestMark, RoleSpec, WallTime};
 
-/// One log entry: commands of one or many nodes, grouped. Stored as a version byte and postcard.
+/// One log entry: a batch of commands from one or more nodes. It is stored as a version byte and postcard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The leader's count, see `LogTime`; apply takes the larger of this and the state's.
+    /// The leader's [`LogTime`]. Apply uses the larger of this and the state's.
     pub time: LogTime,
     /// The leader's wall clock.
     pub wall: WallTime,
     pub commands: Vec<Envelope>,
 }
 
-/// A command with the id under which it is taken once.
+/// A command with its deduplication id and its actor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
     pub id: CommandId,
-    /// Who asked, for events: `admin NAME from ADDRESS`, `admin token NAME from ADDRESS`, `node N`, `leader`.
+    /// The originator, for events: `admin NAME from ADDRESS`, `admin token NAME from ADDRESS`, `node N` or `leader`.
     pub actor: String,
     pub command: Command,
 }
 
-/// What makes a command be taken once.
+/// The id by which apply deduplicates a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CommandId {
-    /// An outside caller's: replies are kept in the bounded request table.
+    /// An external caller's request. Its reply is retained in the bounded request table.
     Request(RequestId),
-    /// A node's own, numbered within its epoch; the node has the answers of all numbers below `answered_below`.
+    /// A node's own command, numbered within its epoch. The node has the replies to all numbers below `answered_below`.
     Node { node: NodeId, epoch: Epoch, number: u64, answered_below: u64 },
     /// A command that is conditional or idempotent by itself (registration, renewals, expiry, storage adoption).
     Unnumbered,
-    /// As `Request`, and another request under the same id is refused. From the feature level `MARKS_REQUESTS` on.
+    /// Like `Request`, but a different request under the same id is refused. Requires feature level [`MARKS_REQUESTS`].
     Marked { request: RequestId, mark: RequestMark },
 }
 
-/// Everything that can be decided by the cluster.
+/// A proposed change to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     InitCluster(InitCluster),
@@ -103,7 +103,7 @@ pub enum Command {
     ChangeOfRole(ChangeOfRole),
     Note(Note),
     ChangeOfRoleSeen(ChangeOfRoleSeen),
-    /// Proposed once all members know what apply does at that level.
+    /// Raises the feature level. It is proposed once all members support that level.
     RaiseFeatureLevel(u32),
     UpgradePassword(UpgradePassword),
     BeginRun(BeginRun),
@@ -113,21 +113,21 @@ pub enum Command {
     Move(MoveCommand),
 }
 
-/// The highest feature level that this program knows.
+/// The highest feature level that this program supports.
 pub const FEATURE_LEVEL: u32 = 8;
-/// From this level on the log has a note of each upload that replaces a file.
+/// The feature level from which the log has a note of each upload that replaces a file.
 pub const REPLACEMENTS: u32 = 8;
-/// From this level on nodes ask for scans that find the changes of other programs.
+/// The feature level from which nodes request scans to find other programs' changes.
 pub const RECOUNTS: u32 = 8;
-/// From this level on an import that disables a user keeps the edits that were made by hand.
+/// The feature level from which an import that disables a user preserves manual edits.
 pub const KEEPS_EDITS: u32 = 8;
-/// From this level on a user's files may be moved.
+/// The feature level from which a user's files may be moved.
 pub const MOVES: u32 = 7;
-/// From this level on a user that an import took over can be put back after any number of runs.
+/// The feature level from which a user that an import took over can be restored after any number of runs.
 pub(crate) const KEEPS_TAKEN_OVER: u32 = 7;
-/// From this level on a user may have a storage of its own.
+/// The feature level from which a user may have a storage of its own.
 pub const FILESYSTEMS: u32 = 6;
-/// From this level on requests are marked, and their replies are kept for a time as well as by number.
+/// The feature level from which requests carry a digest, and their replies are retained by age as well as by count.
 pub const MARKS_REQUESTS: u32 = 3;
-/// From this level on all nodes take what people bring from other servers: hashes, names, host keys, whole tables.
+/// The feature level from which all nodes accept other servers' hashes, names, host keys and user tables.
 pub const IMPORTS: u32 = 4;

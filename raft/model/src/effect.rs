@@ -1,18 +1,21 @@
-//! Effects: hints which rows a node should look at again. Level-triggered: the truth is the state, an effect seen twice or never changes nothing.
+//! Hints from apply about the rows that a node should read again.
+//!
+//! Effects are level-triggered. The state is authoritative, so a duplicated or lost effect does no harm.
 
 use crate::{AccountId, NodeId, SessionId, StorageName, Username};
 
+/// A row that an entry changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The user was changed or deleted: sessions may be cut, policies may have grown.
+    /// The user was changed or deleted. Its sessions may be cut or have gained permissions.
     User(Username),
     /// The session's own row changed (opened, cut, closed).
     Session(SessionId),
     /// A node's epoch began or ended.
     Node(NodeId),
-    /// The account's ledger changed: a recall, a granted or refused waiter, a fence or a scan may be wanted.
+    /// The account changed. It may have a recall or a decided waiter, or need a fence or a scan.
     Account(AccountId),
     Storage(StorageName),
-    /// Secrets, tokens, settings.
+    /// Secrets, tokens, settings or administrative records changed.
     Settings,
 }

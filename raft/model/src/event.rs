@@ -1,4 +1,4 @@
-//! Events: the public history, dense, ordered, chained by hash.
+//! The events of the public history. They are numbered without gaps and chained by hash.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::{
 /// One event with its place in the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Dense: 1, 2, 3 …
+    /// The sequence number, from 1 and without gaps.
     pub number: u64,
     pub index: LogIndex,
     pub wall: WallTime,
@@ -21,7 +21,7 @@ pub struct Event {
     pub hash: [u8; 32],
 }
 
-/// What happened.
+/// The kind of an event, with its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fact {
     ClusterInitialised {
@@ -81,7 +81,7 @@ pub enum Fact {
     SecretChanged {
         name: String,
     },
-    /// A record of administration other than a user: created, changed or deleted.
+    /// An administrative record other than a user was created.
     RecordCreated {
         kind: RecordKind,
         name: String,
@@ -97,7 +97,7 @@ pub enum Fact {
         name: String,
         changes: Vec<FieldChange>,
     },
-    /// An admin was given a token for a password.
+    /// An admin logged in with a password and received a token.
     AdminLoggedIn {
         admin: String,
         expires_at: u64,
@@ -111,7 +111,7 @@ pub enum Fact {
         bytes: u64,
         files: u64,
     },
-    /// A scan of an account in use ended without a result; it stays marked.
+    /// A live scan ended without a result. The account stays marked.
     ScanGivenUp {
         account: AccountId,
         reason: String,
@@ -124,27 +124,27 @@ pub enum Fact {
         account: AccountId,
         epoch: Epoch,
     },
-    /// Nobody's home any more, nothing outstanding: its ledger is forgotten. What lies in the folder stays.
+    /// An account without users or holders was removed. The files in its folder remain.
     AccountRemoved {
         account: AccountId,
         root: String,
     },
-    /// What an administrator did beside the log.
+    /// An administrator's action outside the log.
     Noted(Note),
-    /// An administrator asked for a scan.
+    /// An administrator requested a scan.
     ScanAsked {
         account: AccountId,
         root: String,
         force: bool,
     },
-    /// Stands for the creation and deletion of all users of a run.
+    /// An import run advanced. This replaces the creation and deletion events of the run's users.
     Import {
         source: Name,
         moment: RunMoment,
         counts: RunCounts,
     },
     File(Box<crate::FileEvent>),
-    /// A node had more of those than it may tell.
+    /// A node dropped file events, because it had more than it may log.
     FileEventsLost {
         count: u64,
     },
@@ -156,18 +156,20 @@ pub enum Fact {
     },
 }
 
+/// The transition of a move that an event reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveMoment {
     Begun,
     Paused,
     Resumed,
     Cancelled,
-    /// It has paused itself, for this reason.
+    /// The move paused itself after this error.
     Failed(String),
     Switched,
     Ended,
 }
 
+/// The transition of an import run that an event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunMoment {
     Begun,

@@ -1,4 +1,6 @@
-//! The event history: dense numbers, a hash chain, a window whose lower end is decided in apply. Changes outlive the window.
+//! The event history: a window of consecutively numbered, hash-chained events.
+//!
+//! Apply evicts the oldest events. Change events, which record administrative changes, outlive the window.
 
 mod changes;
 mod homes;
@@ -15,11 +17,11 @@ pub(crate) use self::homes::{LeftHome, LeftHomes};
 use crate::event::Fact;
 use crate::{Event, LogIndex, State, WallTime};
 
-/// Events that one new event may push out, of the window and of the changes behind it: more than one, so that a smaller window is
-/// reached.
+/// The maximum number of events that one append evicts, from the window and the older changes together. It is more than
+/// one, so that the window can shrink.
 const MAX_EVICTED: usize = 4;
 
-/// Why events cannot be given from there on.
+/// The reason why events cannot be read from the requested position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventsError {
     #[error("events up to {through} are no longer kept: read the state and go on from there")]
@@ -30,7 +32,7 @@ pub enum EventsError {
     Ahead { number: u64, last: u64 },
 }
 
-/// The last event that is no longer kept; number 0 and a hash of zeros before the first.
+/// The number and hash of an event, usually the last evicted one. Both are zero before the first event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventsBefore {
     pub number: u64,
@@ -41,24 +43,24 @@ pub(crate) struct EventsBefore {
 pub(crate) struct History {
     pub before: EventsBefore,
     pub window: OrdMap<u64, Arc<Event>>,
-    /// Changes that have left the window. `None` below the feature level that keeps them.
+    /// The change events that have left the window. `None` below the feature level that retains them.
     pub changes: Option<Changes>,
     pub homes: LeftHomes,
 }
 
 impl History {
-    /// From here on changes outlive the window.
+    /// Starts retaining change events beyond the window.
     pub fn keep_changes(&mut self) {
         let before = self.before;
         self.changes.get_or_insert_with(|| Changes { before, ..Changes::default() });
     }
 
-    /// Number and hash of the last event.
+    /// Returns the number and hash of the last event.
     pub fn last(&self) -> EventsBefore {
         self.window.get_max().map_or(self.before, |(_, event)| EventsBefore { number: event.number, hash: event.hash })
     }
 
-    /// The date of the last event, which is always kept; 0 before the first.
+    /// Returns the time of the last event, which is always retained, or 0 before the first.
     pub fn last_wall(&self) -> WallTime {
         self.window.get_max().map_or(WallTime(0), |(_, event)| event.wall)
     }
@@ -100,7 +102,7 @@ impl History {
 }
 
 impl Event {
-    /// The hash of this event behind one whose hash is `before`.
+    /// Computes this event's hash from its fields and the previous event's hash, `before`.
     pub fn chain(&self, before: &[u8; 32]) -> [u8; 32] {
         let fields = (self.number, self.index, self.wall, &self.actor, &self.fact);
         let bytes =
@@ -110,17 +112,18 @@ impl Event {
 }
 
 impl State {
-    /// Number of the last event, 0 before the first.
+    /// Returns the number of the last event, or 0 before the first.
     pub fn last_event_number(&self) -> u64 {
         self.history.last().number
     }
 
-    /// Number of the last event that is no longer kept.
+    /// Returns the number of the last evicted event.
     pub fn events_compacted_through(&self) -> u64 {
         self.history.before.number
     }
 
-    /// The hash of an event, for resume tokens; `None` if it is no longer known or has not happened.
+    /// Returns an event's hash, for resume tokens. Returns `None` if it is no longer known or the event has not
+    /// happened.
     pub fn event_hash(&self, number: u64) -> Option<[u8; 32]> {
         if number == self.history.before.number {
             return Some(self.history.before.hash);
@@ -128,12 +131,13 @@ impl State {
         self.history.window.get(&number).map(|event| event.hash)
     }
 
-    /// Number of the last change that is no longer kept; below the feature level that keeps them, of the last event.
+    /// Returns the number of the last evicted change event. Below the feature level that retains changes, returns that
+    /// of the last evicted event.
     pub fn changes_compacted_through(&self) -> u64 {
         self.history.changes.as_ref().map_or(self.history.before.number, |changes| changes.before.number)
     }
 
-    /// The kept changes behind `number`, in order. What is missing between their numbers are other events.
+    /// Returns the retained change events after `number`, in order. Gaps in their numbers are events of other kinds.
     pub fn changes_after(&self, number: u64) -> Result<impl Iterator<Item = &Arc<Event>>, EventsError> {
         let (before, last) = (self.changes_compacted_through(), self.last_event_number());
         if number < before {
@@ -148,7 +152,8 @@ impl State {
         Ok(older.chain(window).map(|(_, event)| event))
     }
 
-    /// The last change up to `number`, with its hash: where a reader of the changes stands who has seen all up to there.
+    /// Returns the number and hash of the last change event up to `number`. A reader that has seen all changes up to
+    /// there resumes from it.
     pub fn last_change_through(&self, number: u64) -> (u64, [u8; 32]) {
         let history = &self.history;
         let mut window = history.window.range(..=number).rev().map(|(_, event)| event);
@@ -160,7 +165,7 @@ impl State {
         found.map_or((before.number, before.hash), |event| (event.number, event.hash))
     }
 
-    /// The kept events behind `number`, in order.
+    /// Returns the retained events after `number`, in order.
     pub fn events_after(&self, number: u64) -> Result<impl Iterator<Item = &Arc<Event>>, EventsError> {
         let (before, last) = (self.history.before.number, self.last_event_number());
         if number < before {

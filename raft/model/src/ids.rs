@@ -1,4 +1,4 @@
-//! Identifiers and units of the model: small types, parsed once at the edge.
+//! The model's identifiers, names and units. They are validated once, when they are parsed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,38 +23,39 @@ macro_rules! number {
 }
 
 number!(
-    /// A node of the cluster. Comes from the log, never reused.
+    /// The id of a node. The log assigns it and never reuses it.
     NodeId
 );
 number!(
-    /// The log index of a node's registration: the fencing token of all that the node does under one lease.
+    /// The log index of a node's registration. It is the fencing token for all of the node's work under one lease.
     Epoch
 );
 number!(
-    /// Milliseconds of replicated time: the largest leader count seen so far. Intervals run on it, nothing exclusive does.
+    /// Replicated time in milliseconds: the largest value that a leader has logged. It times intervals, but mutual
+    /// exclusion never depends on it.
     LogTime
 );
 number!(
-    /// Milliseconds since 1970-01-01 UTC on the proposing leader's wall clock. For dates that people set, as policy only.
+    /// Unix milliseconds on the proposing leader's wall clock. It serves only policy, such as dates that people set.
     WallTime
 );
 number!(
-    /// A quota account: one root on one storage. The log index at which it was first used, and a counter within the entry.
+    /// The id of a quota account. It is the log index of the root's first use, or the next free number.
     AccountId
 );
 
-/// A request id of an outside caller: a UUIDv7 as a number, so that order is order of time.
+/// An external caller's request id. It is a UUIDv7, so ids sort by time.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u128);
 
 impl RequestId {
-    /// Milliseconds since the epoch in the id's first 48 bits.
+    /// Returns the Unix milliseconds in the id's first 48 bits.
     pub fn unix_ms(self) -> u64 {
         (self.0 >> 80) as u64
     }
 }
 
-/// A digest of what was asked under a request id: another request under the same id is told apart by it.
+/// A digest of a request's content. It detects a different request under the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestMark(pub [u8; 16]);
 
@@ -64,7 +65,7 @@ impl fmt::Debug for RequestId {
     }
 }
 
-/// One authenticated connection, named by the number of the command that opened it within its node's epoch.
+/// The id of an authenticated connection: the node, epoch and number of the command that opened it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId {
     pub node: NodeId,
@@ -90,7 +91,7 @@ impl std::str::FromStr for SessionId {
     }
 }
 
-/// Why a name cannot be used.
+/// The reason why a name is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid {what}: {reason}")]
 pub struct InvalidName {
@@ -98,24 +99,28 @@ pub struct InvalidName {
     pub reason: &'static str,
 }
 
-/// A user's name: 1 to 255 bytes without `/`, `:`, hidden characters, white space at an end, or `.` or `-` at the beginning. It is also a
-/// path component.
+/// A user's name, which is also a valid path component.
+///
+/// It has 1 to 255 bytes, without `/`, `:` or hidden characters. It neither starts nor ends with white space, and does
+/// not start with `.` or `-`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Username(Arc<str>);
 
-/// A storage's name as configured on the nodes: a plain name.
+/// A storage's name as configured on the nodes. It must pass [`check_plain_name`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct StorageName(Arc<str>);
 
-/// The name of an admin, a group, a folder, a role or an API key: the same grammar as a user's name.
+/// The name of an admin, group, folder, role or API key. It has the same grammar as [`Username`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Name(Arc<str>);
 
-/// Characters that move a cursor, turn the direction of a line or are not seen at all: text that holds them does not say what it
-/// shows. The two joiners are left out; Persian words and emoji need them. Stored names are read by this list, so it never grows.
+/// Returns whether a character moves the cursor, changes the text direction or is invisible.
+///
+/// Such characters make displayed text misleading. The two joiners are excluded, because Persian and emoji need them.
+/// Stored names are validated against this list when they are decoded, so it must never grow.
 pub fn is_hidden(c: char) -> bool {
     matches!(c,
         '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{ad}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}' | '\u{200e}'
@@ -123,13 +128,13 @@ pub fn is_hidden(c: char) -> bool {
         | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
-/// Spaces of any width, and the joiners.
+/// Returns whether a character is a space of any width, or a joiner.
 fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\u{a0}' | '\u{1680}' | '\u{2000}'..='\u{200d}' | '\u{202f}' | '\u{205f}' | '\u{3000}')
 }
 
 fn check_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
-    // Beside ASCII a joiner joins nothing: it would only make a twin of another name.
+    // After an ASCII character a joiner has no effect. It would only create a lookalike of another name.
     let joins_nothing = |(at, _)| text[..at].ends_with(|before: char| before.is_ascii());
     let reason = if text.is_empty() {
         "it is empty"
@@ -138,7 +143,7 @@ fn check_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
     } else if text.contains(['/', ':']) {
         "it contains / or :"
     } else if text.contains(is_hidden) || text.match_indices(['\u{200c}', '\u{200d}']).any(joins_nothing) {
-        "it contains a control character or one that is not seen"
+        "it contains a control character or an invisible one"
     } else if text.starts_with(is_blank) || text.ends_with(is_blank) {
         "it starts or ends with white space"
     } else if text.starts_with(['.', '-']) {
@@ -149,7 +154,9 @@ fn check_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
     Err(InvalidName { what, reason })
 }
 
-/// A plain name fits any header and file name, and every version reads it: 1 to 64 bytes of `[A-Za-z0-9._@-]`, not starting with `-` or `.`.
+/// Checks that a name has 1 to 64 bytes of `[A-Za-z0-9._@-]`, and does not start with `-` or `.`.
+///
+/// Such a name is safe in any header or file name, and every version can read it.
 pub fn check_plain_name(what: &'static str, text: &str) -> Result<(), InvalidName> {
     let reason = if text.is_empty() {
         "it is empty"
@@ -194,12 +201,12 @@ macro_rules! name {
     };
 }
 impl Username {
-    /// Below every name: where a range of names begins.
+    /// Returns a range bound that sorts before every name.
     pub(crate) fn least() -> Self {
         Username::from_beginning("")
     }
 
-    /// Where the range of names that begin so starts. It need not be a name itself.
+    /// Returns the lower range bound of the names with this prefix. It need not be a valid name.
     pub(crate) fn from_beginning(beginning: &str) -> Self {
         Username(beginning.into())
     }
@@ -208,8 +215,10 @@ name!(Username, "username", check_name);
 name!(StorageName, "storage name", check_plain_name);
 name!(Name, "name", check_name);
 
-/// A folder on a storage: the root of an account. `path` is relative to the storage's path, components joined by `/`,
-/// without `.`, `..`, empty components or NUL; the empty path is the storage's own folder.
+/// A folder on a storage, used as the root of an account.
+///
+/// `path` is relative to the storage's path, with components joined by `/`. It has no `.`, `..`, empty component or
+/// NUL. The empty path is the storage's own folder.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Root {
     pub storage: StorageName,
@@ -240,21 +249,21 @@ impl Root {
         &self.path
     }
 
-    /// Whether `other` lies strictly inside this root on the same storage.
+    /// Returns whether `other` lies strictly inside this root on the same storage.
     pub fn contains(&self, other: &Root) -> bool {
         self.storage == other.storage
             && self.path != other.path
             && (self.path.is_empty() || other.path.strip_prefix(&*self.path).is_some_and(|rest| rest.starts_with('/')))
     }
 
-    /// The folders that contain this one, nearest first.
+    /// Returns the folders that contain this one, nearest first.
     pub fn ancestors(&self) -> impl Iterator<Item = Root> + '_ {
         let cuts = self.path.rmatch_indices('/').map(|(at, _)| at);
         let storage_itself = (!self.path.is_empty()).then_some(0);
         cuts.chain(storage_itself).map(|end| Root { storage: self.storage.clone(), path: self.path[..end].into() })
     }
 
-    /// The smallest root in order that could lie inside this one; those that do follow it without a gap.
+    /// Returns the lower range bound of the roots inside this one. They follow it contiguously in sort order.
     pub(crate) fn first_inside(&self) -> Root {
         let path = if self.path.is_empty() { "\0".into() } else { format!("{}/", self.path) };
         Root { storage: self.storage.clone(), path: path.into() }

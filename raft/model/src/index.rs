@@ -1,4 +1,4 @@
-//! Indices: what can be derived from the tables and is kept because apply must not search.
+//! Indices derived from the tables, so that apply never has to scan a table.
 
 use imbl::{OrdMap, OrdSet};
 
@@ -7,16 +7,16 @@ use crate::{
     Account, AccountId, Epoch, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
 };
 
-/// Sessions of one user in one epoch of a node, dead epochs included until swept.
+/// One user's session and slot counts in one epoch. A dead epoch's counts remain until it is swept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SlotCount {
     pub sessions: u32,
     pub slots: u32,
-    /// Slots of sessions that carry a mark of their own.
+    /// The slots of sessions that are individually marked as cut.
     pub marked_slots: u32,
 }
 
-/// How many users have an account's root as their home, how many of them with a limit, and how many may change something there.
+/// The numbers of an account's users: all of them, those with a limit, and those with write access.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccountUsers {
     pub users: u32,
@@ -24,10 +24,10 @@ pub struct AccountUsers {
     pub writing: u32,
 }
 
-/// A user's session by age within an epoch: name, node, epoch, index of its open, number.
+/// A key that orders a user's sessions by age within an epoch: user, node, epoch, index of the open, and number.
 pub(crate) type SessionByAge = (Username, NodeId, Epoch, LogIndex, u64);
 
-/// A record that names another one.
+/// A record that references another one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Referrer {
     User(Username),
@@ -56,17 +56,17 @@ pub struct Indices {
     pub accounts_by_root: OrdMap<Root, AccountId>,
     pub users_by_account: OrdSet<(AccountId, Username)>,
     pub account_users: OrdMap<AccountId, AccountUsers>,
-    /// How many of an account's users have a role.
+    /// The number of an account's users with each role.
     pub role_users: OrdMap<(AccountId, Name), u32>,
-    /// Roots that are some user's home, and those of them with a limited user.
+    /// The roots that are a user's home. `limited_roots` has those with a limited user.
     pub used_roots: OrdMap<Root, AccountId>,
     pub limited_roots: OrdMap<Root, AccountId>,
-    /// Who names a group, a folder or a role.
+    /// The records that reference each group, folder and role.
     pub referrers: OrdSet<(RecordKind, Name, Referrer)>,
     pub tokens_by_hash: OrdMap<[u8; 32], String>,
-    /// Tokens of admins by expiry.
+    /// Each admin's tokens, by expiry.
     pub tokens_by_admin: OrdSet<(Name, u64, String)>,
-    /// How many origins name a source.
+    /// The number of `Origin` rows of each source.
     pub source_users: OrdMap<Name, u32>,
 }
 
@@ -125,7 +125,7 @@ impl Indices {
         }
     }
 
-    /// Keeps in step who names what.
+    /// Updates `referrers` for a changed record.
     pub fn references(
         &mut self,
         before: Option<(Referrer, Vec<(RecordKind, Name)>)>,
@@ -176,7 +176,7 @@ impl Indices {
         note(&mut self.limited_roots, user, count.limited > 0);
     }
 
-    /// An account's root never changes.
+    /// Indexes a created or removed account. Updates need no work, because an account's root never changes.
     pub fn account(&mut self, before: Option<&Account>, after: Option<&Account>) {
         match (before, after) {
             (None, Some(account)) => _ = self.accounts_by_root.insert(account.root.clone(), account.id),

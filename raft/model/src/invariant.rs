@@ -1,4 +1,4 @@
-//! Invariants: named pure functions that say what must hold of every state. Called by tests, simulations and checkers.
+//! Invariants of every state, as pure functions. Tests, simulations and model checkers call them.
 
 mod accounts_used;
 mod answers_bounded;
@@ -28,7 +28,7 @@ pub use sessions_within_limit::sessions_within_limit;
 
 use crate::State;
 
-/// An invariant that does not hold, and where.
+/// A violated invariant, with the details.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name}: {what}")]
 pub struct Violation {
@@ -41,7 +41,7 @@ pub(crate) fn holds(name: &'static str, condition: bool, what: impl FnOnce() -> 
     if condition { Ok(()) } else { Err(Violation { name, what: what() }) }
 }
 
-/// All of them.
+/// Checks all invariants.
 pub fn check_all(state: &State) -> Result<(), Violation> {
     sessions_within_limit(state)?;
     events_dense_and_chained(state)?;

@@ -1,8 +1,9 @@
-//! The replicated model: records, commands and `State::apply`, pure.
+//! The replicated state machine: records, commands and the pure function [`State::apply`].
 //!
-//! No clock, randomness, IO, logging, floats or unordered maps live here: time and ids arrive in the log entry,
-//! things to do leave as effects. Every node applies the same entries and so holds the same state.
-//! The rules are those of `docs/protocol.md`; every verb of `command` has a file under `apply`.
+//! This crate uses no clock, randomness, IO, logging, floats or unordered maps. Times and ids arrive in the log entry,
+//! and work for the node is returned as [`Effect`]s. Every node applies the same entries, and so holds the same state.
+//!
+//! `docs/protocol.md` has the rules. Every [`Command`] has a module under `apply`.
 
 pub mod command;
 pub mod effect;

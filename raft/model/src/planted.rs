@@ -1,6 +1,7 @@
-//! Bugs planted on purpose, for the fault tests to find. Only in builds with the feature `planted-bugs`, which nothing enables
-//! by default; each is off until its name is planted. A build without debug assertions, which a release is, does not compile
-//! with the feature.
+//! Deliberate bugs for the fault tests to find.
+//!
+//! They exist only with the feature `planted-bugs`, which is off by default. Each bug is inactive until [`plant`]
+//! enables it. The feature does not compile without debug assertions, so no release contains it.
 
 #[cfg(not(debug_assertions))]
 compile_error!("planted-bugs is for debug builds only (`make mutants`): a release must not hold planted bugs");
@@ -9,19 +10,19 @@ use std::sync::OnceLock;
 
 static PLANTED: OnceLock<String> = OnceLock::new();
 
-/// The names that can be planted, each at its place in the code.
+/// The names of the bugs that can be planted.
 pub const NAMES: [&str; 20] = [
-    // A read, and a refusal, is answered from what this node knows.
+    // Reads and refusals are answered from the local state.
     "stale-read",
-    // A repeated request id is taken again.
+    // A repeated request id is applied again.
     "double-apply",
-    // A lease that has run out is noticed by the task that takes the next one only, not where an operation is acknowledged.
+    // Only the task that acquires the next lease notices an expiry. Acknowledgements do not check it.
     "lease-timer-only",
     // One close in eight leaves its slot taken.
     "slot-leak",
     // A removed file is credited twice.
     "quota-refund",
-    // The lease is looked at when a request is begun, not before its system calls.
+    // The lease is checked when a request begins, not before its system calls.
     "check-at-dispatch",
     // A removed file is credited, and its removal acknowledged, before its folder is synced.
     "credit-before-sync",
@@ -29,13 +30,13 @@ pub const NAMES: [&str; 20] = [
     "no-revoke",
     // A wrong credential is refused on the local state, without a read barrier.
     "refusal-without-barrier",
-    // A stream of events that is resumed by its token begins with the event that the token is of.
+    // An event stream that resumes from a token repeats the token's event.
     "feed-duplicate",
-    // An upload has its name from its first write on.
+    // An upload is published at its first write.
     "publish-at-first-write",
     // A close that comes before its open is forgotten.
     "close-before-open",
-    // The cuts that a snapshot brings end no session.
+    // Cuts that arrive in a snapshot end no session.
     "snapshot-cuts-nobody",
     // Votes and entries are acknowledged before they are on the disk.
     "no-sync",
@@ -43,22 +44,22 @@ pub const NAMES: [&str; 20] = [
     "vote-not-written",
     // A renewal extends the lease from when it was applied, not from when it was sent.
     "extension-from-apply",
-    // A command is answered when the leader has applied it, not yet this node.
+    // A command is answered once the leader has applied it, before this node has.
     "answer-before-apply",
     // A restarted leader goes on leading without an election.
     "leader-restored",
-    // The leader lets reads through on its own lease, without a round.
+    // The leader confirms reads from its own lease, without a quorum round.
     "lease-read",
-    // Reads that come while a round is under way are answered by it.
+    // Reads that arrive while a round is in flight are answered by that round.
     "round-shared-late",
 ];
 
-/// Plants one bug, once per process. False if there is none of that name.
+/// Enables one bug for this process. Returns `false` if the name is unknown or a bug is already planted.
 pub fn plant(name: &str) -> bool {
     NAMES.contains(&name) && PLANTED.set(name.to_owned()).is_ok()
 }
 
-/// Whether this bug is planted.
+/// Returns whether this bug is planted.
 pub fn is(name: &str) -> bool {
     PLANTED.get().is_some_and(|planted| planted == name)
 }

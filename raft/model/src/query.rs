@@ -1,4 +1,4 @@
-//! Queries: what others may ask of the state.
+//! Read-only queries on the state.
 
 mod imports;
 mod moves;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::index::{Referrer, SessionByAge};
 use crate::*;
 
-/// Sessions that a refusal names.
+/// The maximum number of sessions that a refusal lists.
 const MAX_HOLDERS: usize = 16;
 
 impl State {
@@ -20,14 +20,14 @@ impl State {
     pub fn time(&self) -> LogTime {
         self.meta.time
     }
-    /// The rolling hash of everything written up to the applied index: equal on all nodes.
+    /// Returns the rolling hash of all writes up to the applied index. It is equal on all nodes.
     pub fn hash(&self) -> [u8; 32] {
         self.meta.hash
     }
     pub fn settings(&self) -> Option<&Arc<Settings>> {
         self.settings.as_ref()
     }
-    /// What all members know; 0 before the cluster's first entry.
+    /// Returns the cluster's feature level, which all members support, or 0 before the first entry.
     pub fn feature_level(&self) -> u32 {
         self.settings.as_ref().map_or(0, |settings| settings.feature_level)
     }
@@ -37,15 +37,15 @@ impl State {
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.rows()
     }
-    /// The largest node id ever given.
+    /// Returns the largest node id ever assigned.
     pub fn last_node(&self) -> NodeId {
         self.settings.as_ref().map_or(NodeId(0), |settings| settings.last_node)
     }
-    /// Whether the id was a node's and is no more: ids are not given twice.
+    /// Returns whether the id belonged to a node that was removed. Ids are never reused.
     pub fn was_removed(&self, node: NodeId) -> bool {
         node.0 > 0 && node <= self.last_node() && self.node(node).is_none()
     }
-    /// Users that an import has staged are not seen here, nor in the count and the list.
+    /// Returns a user. Users that an import has only staged are hidden here, and in the count and the list.
     pub fn user(&self, username: &Username) -> Option<&Arc<User>> {
         self.users.get(username).filter(|_| self.hidden_by(username).is_none())
     }
@@ -56,7 +56,7 @@ impl State {
     pub fn user_count(&self) -> usize {
         self.users.len() - self.hidden_count()
     }
-    /// Users in order of name, after `after` if given.
+    /// Returns the users in order of name, starting after `after` if given.
     pub fn users_after<'a>(&'a self, after: Option<&Username>) -> impl Iterator<Item = &'a Arc<User>> + use<'a> {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
         let all_are_shown = self.hidden_count() == 0;
@@ -64,18 +64,18 @@ impl State {
             .range((from, Bound::Unbounded))
             .filter(move |user| all_are_shown || self.hidden_by(&user.username).is_none())
     }
-    /// An item for each row of a user.
+    /// Returns the password hash of every user, including staged ones.
     pub fn hashes_of_users(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
         self.users.rows().map(|row| &row.password_hash)
     }
     pub fn hashes_of_admins(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
         self.admins.rows().map(|row| &row.spec.password_hash)
     }
-    /// A session's row, also while it waits to be swept after its epoch's end.
+    /// Returns a session, even one whose epoch has ended and that awaits its sweep.
     pub fn session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session)
     }
-    /// A session whose epoch is alive.
+    /// Returns a session if its epoch is alive.
     pub fn live_session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session).filter(|_| self.epoch_alive(session.node, session.epoch))
     }
@@ -88,7 +88,7 @@ impl State {
     pub fn account_by_root(&self, root: &Root) -> Option<&Arc<Account>> {
         self.indices.accounts_by_root.get(root).and_then(|account| self.accounts.get(account))
     }
-    /// The users whose home is the account's root.
+    /// Returns the users whose home is the account's root.
     pub fn users_of_account(&self, account: AccountId) -> impl Iterator<Item = &Arc<User>> {
         let from = Bound::Included((account, Username::least()));
         let members = self.indices.users_by_account.range((from, Bound::Unbounded));
@@ -103,11 +103,11 @@ impl State {
     pub fn secret(&self, name: &str) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&name.to_owned())
     }
-    /// The cluster's own.
+    /// Returns the cluster's own secrets, without those of users.
     pub fn secrets(&self) -> impl Iterator<Item = &Arc<SealedSecret>> {
         self.secrets.rows().take_while(|secret| !secret.name.starts_with(SealedSecret::OF_USERS))
     }
-    /// The settings and secrets of a user's own storage.
+    /// Returns the sealed settings and secrets of a user's own storage.
     pub fn filesystem(&self, username: &Username) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&SealedSecret::name_for(username))
     }
@@ -120,19 +120,18 @@ impl State {
     pub fn tokens(&self) -> impl Iterator<Item = &Arc<Token>> {
         self.tokens.rows()
     }
-    /// The token whose text has this SHA-256.
+    /// Returns the token whose text has this SHA-256.
     pub fn token_by_hash(&self, hash: &[u8; 32]) -> Option<&Arc<Token>> {
         self.indices.tokens_by_hash.get(hash).and_then(|name| self.tokens.get(name))
     }
-    /// An API key by its id.
     pub fn api_key(&self, id: &Name) -> Option<&Arc<Token>> {
         self.tokens.get(&Token::api_key_name(id))
     }
-    /// An admin, a group, a folder or a role.
+    /// Returns an admin, group, folder or role.
     pub fn kept<S: Spec>(&self, name: &Name) -> Option<&Arc<Kept<S>>> {
         S::table(self).get(name)
     }
-    /// Records of a kind in order of name, after `after` if given.
+    /// Returns the records of one kind in order of name, starting after `after` if given.
     pub fn kept_after<'a, S: Spec>(
         &'a self,
         after: Option<&Name>,
@@ -140,39 +139,41 @@ impl State {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
         S::table(self).range((from, Bound::Unbounded))
     }
-    /// Who names a group, a folder or a role.
+    /// Returns the records that reference a group, folder or role.
     pub fn referrers<'a>(&'a self, kind: RecordKind, name: &Name) -> impl Iterator<Item = &'a Referrer> + use<'a> {
         let (from, name) = ((kind, name.clone(), Referrer::User(Username::least())), name.clone());
         let rows = self.indices.referrers.range((Bound::Included(from), Bound::Unbounded));
         rows.take_while(move |row| row.0 == kind && row.1 == name).map(|row| &row.2)
     }
-    /// The answer of an outside caller's request, while it is kept.
+    /// Returns the reply to an external request, while it is retained.
     pub fn answer_of(&self, request: RequestId) -> Option<&Reply> {
         self.answered_requests.get(&request).map(|row| &row.reply)
     }
-    /// What was asked under an id whose answer is kept, if that was marked.
+    /// Returns the digest of a request whose reply is retained, if it had one.
     pub fn mark_of(&self, request: RequestId) -> Option<RequestMark> {
         self.marked_requests.get(&request).map(|row| row.mark)
     }
-    /// Whether requests are marked: all members know it.
+    /// Returns whether the feature level allows request digests.
     pub fn marks_requests(&self) -> bool {
         self.feature_level() >= command::MARKS_REQUESTS
     }
-    /// Whether an outside caller's request may have been answered without its answer being kept.
+    /// Returns whether an external request may have had a reply that is no longer retained.
     pub fn has_forgotten(&self, request: RequestId) -> bool {
         request <= self.meta.request_floor && self.answer_of(request).is_none()
     }
-    /// Epochs that are over and of which rows remain.
+    /// Returns the ended epochs that still have rows to sweep.
     pub fn dead_epochs(&self) -> impl Iterator<Item = &Arc<DeadEpoch>> {
         self.dead_epochs.rows()
     }
 
-    /// Whether the epoch is its node's current, living one.
+    /// Returns whether the epoch is its node's current one and has not ended.
     pub fn epoch_alive(&self, node: NodeId, epoch: Epoch) -> bool {
         self.nodes.get(&node).is_some_and(|row| row.alive && row.last_epoch == epoch)
     }
 
-    /// Why a session must not go on: its own mark, its user's, its user gone, or its epoch over. `None`: it may.
+    /// Returns the reason why a session must end, or `None` if it may continue.
+    ///
+    /// It must end if it is marked, its user's sessions were cut, its user was deleted, or its epoch has ended.
     pub fn session_cut(&self, session: &Session) -> Option<CutReason> {
         if !self.epoch_alive(session.id.node, session.id.epoch) {
             return Some(CutReason::EpochEnded);
@@ -180,7 +181,7 @@ impl State {
         self.session_mark(session)
     }
 
-    /// As `session_cut`, for a session whose epoch is known to be alive.
+    /// Like [`State::session_cut`], for a session whose epoch is known to be alive.
     pub(crate) fn session_mark(&self, session: &Session) -> Option<CutReason> {
         if session.cut.is_some() {
             return session.cut;
@@ -191,13 +192,13 @@ impl State {
         }
     }
 
-    /// The living sessions of a user name, node by node; cut ones that are not closed yet included.
+    /// Returns the live sessions under a user name, grouped by node. Cut sessions are included until they close.
     pub fn user_sessions<'a>(&'a self, username: &Username) -> impl Iterator<Item = &'a Arc<Session>> + use<'a> {
         let name = username.clone();
         self.user_slots(username).flat_map(move |(node, epoch, _)| self.by_age(&name, node, epoch))
     }
 
-    /// At most `count` living sessions of a user, newest first.
+    /// Returns at most `count` live sessions of a user, newest first.
     pub(crate) fn newest_sessions(&self, username: &Username, count: usize) -> Vec<Arc<Session>> {
         let epochs = self.user_slots(username);
         let found = epochs.flat_map(|(node, epoch, _)| self.by_age(username, node, epoch).rev().take(count));
@@ -207,7 +208,7 @@ impl State {
         sessions
     }
 
-    /// The oldest living sessions of a user, as a refusal names them.
+    /// Returns a user's oldest live sessions, for listing in a refusal.
     pub fn slot_holders(&self, username: &Username) -> Vec<SlotHolder> {
         let epochs = self.user_slots(username);
         let found = epochs.flat_map(|(node, epoch, _)| self.by_age(username, node, epoch).take(MAX_HOLDERS));
@@ -234,24 +235,24 @@ impl State {
         ids.filter_map(move |key| self.sessions.get(&SessionId { node, epoch, number: key.4 }))
     }
 
-    /// All sessions of a node's living epoch.
+    /// Returns the sessions of a node's live epoch.
     pub fn sessions_of_node(&self, node: NodeId) -> impl Iterator<Item = &Arc<Session>> {
         let alive = self.nodes.get(&node).filter(|row| row.alive);
         alive.into_iter().flat_map(move |row| self.sessions_of_epoch(node, row.last_epoch))
     }
 
-    /// All rows of an epoch, dead or alive.
+    /// Returns the sessions of an epoch, whether it is alive or not.
     pub(crate) fn sessions_of_epoch(&self, node: NodeId, epoch: Epoch) -> impl Iterator<Item = &Arc<Session>> {
         let id = |number| SessionId { node, epoch, number };
         self.sessions.range(id(0)..=id(u64::MAX))
     }
 
-    /// All sessions of living epochs.
+    /// Returns the sessions of all live epochs.
     pub fn live_sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
         self.nodes.rows().flat_map(|node| self.sessions_of_node(node.id))
     }
 
-    /// Where a user's living sessions are: node, epoch, counts. One row per node.
+    /// Returns the counts of a user's live sessions, one item per node.
     pub fn user_slots<'a>(&'a self, username: &Username) -> impl Iterator<Item = (NodeId, Epoch, SlotCount)> + use<'a> {
         let from = (username.clone(), NodeId(0), Epoch(0));
         let to = (username.clone(), NodeId(u64::MAX), Epoch(u64::MAX));
@@ -259,13 +260,15 @@ impl State {
         rows.filter(|(node, epoch, _)| self.epoch_alive(*node, *epoch))
     }
 
-    /// Slots that living sessions of the user hold.
+    /// Returns the number of slots that the user's live sessions hold.
     pub fn slots_in_use(&self, username: &Username) -> u32 {
         self.user_slots(username).map(|(_, _, count)| count.slots).sum()
     }
 
-    /// Nodes with sessions of the user that its pointer cut and that are not closed yet: a look at the oldest of each node is enough. Answers
-    /// that the log keeps name them, so it has to find the same for ever.
+    /// Returns the nodes with unclosed sessions that `User::sessions_cut_through` has cut.
+    ///
+    /// Checking each node's oldest session is enough. The result goes into replicated replies, so this function's
+    /// behaviour must never change.
     pub(crate) fn nodes_with_cuts(&self, username: &Username) -> Vec<NodeId> {
         let with_cuts =
             self.user_slots(username).filter(|(node, epoch, _)| self.oldest_is_cut(username, *node, *epoch));
@@ -276,8 +279,9 @@ impl State {
         self.by_age(username, node, epoch).next().is_some_and(|oldest| self.session_mark(oldest).is_some())
     }
 
-    /// Nodes that may still have to take up what was taken away from a user, by whichever command: those with sessions that are cut and not
-    /// closed, and those that have not answered since a lower limit called room back.
+    /// Returns the nodes that may not yet enforce a revocation for this user, by any command.
+    ///
+    /// These nodes have cut sessions that are not closed, or have not answered the recall of a lowered limit.
     pub fn nodes_to_confirm(&self, username: &Username) -> BTreeSet<NodeId> {
         let is_cut = |(node, epoch, count): &(_, _, SlotCount)| {
             count.marked_slots > 0 || self.oldest_is_cut(username, *node, *epoch)
@@ -294,20 +298,20 @@ impl State {
         nodes
     }
 
-    /// Nodes with living sessions of the user.
+    /// Returns the nodes with live sessions of the user.
     pub fn nodes_of_user(&self, username: &Username) -> Vec<NodeId> {
         self.user_slots(username).map(|(node, _, _)| node).collect()
     }
 }
 
 impl User {
-    /// Whether the user's pointer cuts a session that was opened at that index.
+    /// Returns the cut reason if `sessions_cut_through` covers a session opened at `opened_index`.
     pub fn cuts(&self, opened_index: LogIndex) -> Option<CutReason> {
         let cut = opened_index <= self.sessions_cut_through;
         cut.then(|| self.cut_reason.unwrap_or(CutReason::UserChanged))
     }
 
-    /// Whether the user has expired at that time.
+    /// Returns whether the user has expired at the time `wall`.
     pub fn expired(&self, wall: WallTime) -> bool {
         self.expiration_date != 0 && self.expiration_date <= wall.0
     }

@@ -1,4 +1,6 @@
-//! The records of the replicated state. Field names are those that operators know (`username`, `max_sessions`, `quota_size` …).
+//! The records of the replicated state.
+//!
+//! Fields have the names that operators know, such as `username`, `max_sessions` and `quota_size`.
 
 pub mod account;
 pub mod admin;

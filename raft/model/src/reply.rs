@@ -1,4 +1,4 @@
-//! Replies of apply: what was done, or the refusal with its numbers.
+//! Apply's replies: the output of an accepted command, or a refusal with its details.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,10 +6,10 @@ use crate::{Amount, Epoch, Limits, LogIndex, LogTime, Name, NodeId, SessionId, S
 
 pub type Reply = Result<Done, Refusal>;
 
-/// What an accepted command did.
+/// The output of an accepted command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {
-    /// Applied; `revision` of the record concerned where there is one.
+    /// The command was applied. The value is the affected record's revision, if there is such a record.
     Revision(LogIndex),
     Registered {
         epoch: Epoch,
@@ -17,36 +17,36 @@ pub enum Done {
     Opened {
         session: SessionId,
     },
-    /// The command changed something that ends sessions; these nodes hold such sessions and must confirm.
+    /// The command revoked access. `nodes` have affected sessions, and must confirm.
     Revoked {
         revision: LogIndex,
         nodes: Vec<NodeId>,
     },
-    /// A node was let in, now or by an earlier asking of the same key.
+    /// A node was admitted, by this command or by an earlier one with the same key.
     Admitted {
         node: NodeId,
     },
-    /// Nothing to do: already so, or a leader's duty overtaken by a later entry.
+    /// There was nothing to do. The state was already as requested, or a later entry superseded the leader's command.
     Nothing,
     Account(AccountDone),
-    /// An import staged the users before this one, which does not fit.
+    /// An import refused this user, after staging those before it.
     StagedUpTo {
         username: Username,
         why: String,
     },
 }
 
-/// What an accepted account command did. Owned by the escrow rules.
+/// The output of an accepted account command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccountDone {
     Nothing,
-    /// Room was given: at this index, under these limits.
+    /// Quota was granted at this index, under these limits.
     Granted {
         index: LogIndex,
         limits: Limits,
         amount: Amount,
     },
-    /// The need does not fit now: the outcome will stand in the account's waiter of this command's number.
+    /// The need does not fit yet. The outcome will appear in the account's waiter with this command's number.
     Waiting,
     Settled,
     ScanBegun {
@@ -57,7 +57,7 @@ pub enum AccountDone {
     },
 }
 
-/// A session that holds a slot in the way of another.
+/// A session whose slots block another login.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotHolder {
     pub session: SessionId,
@@ -67,7 +67,7 @@ pub struct SlotHolder {
     pub slots: u32,
 }
 
-/// Why apply refused a command. All are definite: nothing changed.
+/// The reason why apply refused a command. This attempt made no change. See also [`Refusal::is_definite`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     #[error("the cluster is already initialised as {cluster_id}")]
@@ -98,7 +98,7 @@ pub enum Refusal {
     StaleEpoch { node: NodeId, epoch: Epoch },
     #[error("node {node}: its last epoch is {actual}, not {replaces}")]
     RegistrationOvertaken { node: NodeId, replaces: Epoch, actual: Epoch },
-    #[error("another registration stands in the same entry: repeat")]
+    #[error("another registration is in the same log entry: retry")]
     RegistrationCollided,
     #[error(
         "this request id is older than those that are remembered, so it is not known whether its change was made: look what is \
@@ -117,7 +117,7 @@ pub enum Refusal {
     NameExists { name: String },
     #[error("{name} does not exist")]
     NameNotFound { name: String },
-    #[error("{name} is named by {by}: take it away there first")]
+    #[error("{name} is referenced by {by}: remove that reference first")]
     InUse { name: String, by: String },
     #[error("storage {name} is already adopted with id {storage_id}")]
     StorageKnown { name: StorageName, storage_id: String },
@@ -129,7 +129,7 @@ pub enum Refusal {
     Account(AccountRefusal),
     #[error("invalid: {0}")]
     Invalid(String),
-    #[error("home_dir: {home} is not the own of role {role}: {why}")]
+    #[error("home_dir: {home} does not belong to role {role}: {why}")]
     HomeOfOthers { role: Name, home: String, why: String },
     #[error("this request id was used before, for another change: nothing was done; take a new id for each change")]
     RequestReused,
@@ -139,14 +139,14 @@ pub enum Refusal {
     Move(#[from] MoveRefusal),
 }
 
-/// Why a move, or something in its way, was refused.
+/// The reason why a move command, or a command that conflicts with a move, was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MoveRefusal {
     #[error("no files of {username} are being moved")]
     NotMoving { username: Username },
     #[error("a move of the files of {username} is in the way: wait for its end, or cancel it")]
     Moving { username: Username },
-    #[error("{home} is in use through the home {other} too: a move needs both homes for its user alone")]
+    #[error("{home} is also in use through the home {other}: a move needs exclusive use of both homes")]
     Shared { home: String, other: String },
     #[error("{most} moves are open already: wait until one has ended")]
     TooMany { most: u32 },
@@ -158,7 +158,7 @@ pub enum MoveRefusal {
     Overtaken,
 }
 
-/// Why an import, or something in its way, was refused. `name` is the source's.
+/// The reason why an import step, or a command that conflicts with an import, was refused. `name` is the source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ImportRefusal {
     #[error(
@@ -167,22 +167,22 @@ pub enum ImportRefusal {
     RunOpen { name: Name },
     #[error("{name} was imported or undone since this plan was made: make a new plan")]
     Overtaken { name: Name },
-    #[error("the run is not shown: {staged} of its {of} new users are staged")]
+    #[error("the run is still staging: {staged} of its {of} new users are staged")]
     NotShown { staged: u64, of: u64 },
     #[error("user {username} is being imported from {name}: see `flotilla import list`")]
     BeingImported { username: Username, name: Name },
-    #[error("a cluster has at most {most} sources: import under the name of one that is there")]
+    #[error("a cluster has at most {most} sources: import under the name of an existing one")]
     TooManySources { most: u32 },
 }
 
 impl Refusal {
-    /// Whether it is certain that nothing happened. Only a forgotten outcome is not.
+    /// Returns whether the command certainly had no effect. That is unknown only if its reply may have been evicted.
     pub fn is_definite(&self) -> bool {
         !matches!(self, Refusal::RequestExpired | Refusal::NumberForgotten { .. })
     }
 }
 
-/// Why a node was not let in, or not put out.
+/// The reason why a node was not admitted, registered or removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MembershipRefusal {
     #[error(
@@ -211,7 +211,7 @@ pub enum MembershipRefusal {
         "node {node} was removed from the cluster and never comes back under that number: empty its data folder and join with a new token"
     )]
     Removed { node: NodeId },
-    #[error("node {node} is the last one: a cluster without nodes is none")]
+    #[error("node {node} is the last one: a cluster needs at least one node")]
     LastNode { node: NodeId },
     #[error(
         "without node {node} only {alive} of {members} members would be alive, and that is no majority: start the stopped nodes, \
@@ -225,7 +225,7 @@ pub enum MembershipRefusal {
     OtherStore { node: NodeId },
 }
 
-/// Why an account command was refused. Owned by the escrow rules.
+/// The reason why an account command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum AccountRefusal {
     #[error("account does not exist")]

@@ -1,4 +1,4 @@
-//! A saved state as the beginning of another cluster: another identity, nobody connected, nothing leased.
+//! Turns a saved state into the initial state of a new cluster, with a new identity and no sessions or leases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,11 +9,16 @@ use crate::table::Table;
 use crate::*;
 
 impl State {
-    /// What a new cluster begins with. Nodes, sessions, dead epochs, node commands, moves and storage claims are dropped; what was
-    /// granted counts as used, and every account is marked and uncertain: files may have changed since the save, so limited
-    /// accounts take no upload before their scan. `secrets` are the ones that were sealed anew, by name; others are dropped.
-    /// `first` is the new cluster's first node, added in an entry of its own: indices go on from the saved one, so that no
-    /// epoch, incarnation or account number is ever used twice. Fails if the node's record is not a valid one.
+    /// Returns the initial state of a new cluster that is restored from this one.
+    ///
+    /// Nodes, sessions, dead epochs, node commands, moves and storage claims are dropped. Outstanding grants count as
+    /// used. Every account becomes marked and uncertain, because files may have changed since the save. So a limited
+    /// account accepts no upload before its scan.
+    ///
+    /// `secrets` holds the resealed secrets by name. All others are dropped.
+    ///
+    /// `first` is the new cluster's first node, and is added in an entry of its own. Indices continue from the saved
+    /// one, so no epoch, incarnation or account id is reused. Fails if `first` is invalid.
     pub fn restored(
         &self,
         cluster_id: &str,
@@ -54,7 +59,7 @@ impl State {
     }
 }
 
-/// Nobody holds or waits for room any more.
+/// Returns the account without holders or waiters, and in need of a scan.
 fn closed(row: &Account, index: LogIndex, wall: WallTime) -> Account {
     Account {
         used: row.taken(),

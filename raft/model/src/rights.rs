@@ -1,31 +1,36 @@
-//! Which of a user's permission entries holds in a folder: the one that reaches deepest, as in SFTPGo.
+//! Finds the permission entry that applies in a folder. The deepest matching entry wins, as in SFTPGo.
 //!
-//! A name in an entry's path may be a pattern: `*` is any text, `?` one character, `[a-z]` one of a class and `[^a-z]` one beside
-//! it, `\` takes the next character as it is; none reaches over a `/`. Of entries that reach equally deep the one that is the folder's
-//! own path wins, then the one with more characters of its own, then the first in order. Paths are bytes: names need not be text.
+//! A component of an entry's path may be a pattern, which never matches across a `/`:
+//!
+//! - `*` matches any text, and `?` one character.
+//! - `[a-z]` matches one character in the class, and `[^a-z]` one outside it.
+//! - `\` escapes the next character.
+//!
+//! Among entries of equal depth, an exact match wins, then the entry with more literal characters, then the first in
+//! sort order. Paths are bytes, because names need not be UTF-8.
 
 use std::collections::BTreeMap;
 use std::str::Chars;
 
 use crate::Permission;
 
-/// Absolute, canonical paths with what may be done there.
+/// Permissions by absolute, canonical path.
 pub type Permissions = BTreeMap<String, Vec<Permission>>;
 
-/// Whether anything but listing and downloading is allowed anywhere.
+/// Returns whether any entry allows more than listing and downloading.
 pub fn allow_changes(permissions: &Permissions) -> bool {
     permissions.values().flatten().any(|held| !matches!(held, Permission::List | Permission::Download))
 }
 
-/// How an entry names something.
+/// The way in which an entry matches a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
     ByItsPath,
-    /// One of many names.
+    /// The entry is a pattern, which may match other paths too.
     ByPattern,
 }
 
-/// What may be done in a folder, by its absolute path.
+/// Returns the permissions that apply in the folder with this absolute path.
 pub fn rights_in<'a>(permissions: &'a Permissions, folder: &[u8]) -> &'a [Permission] {
     let mut deciding: Option<(Rank, &[Permission])> = None;
     for (entry, rights) in permissions {
@@ -37,7 +42,7 @@ pub fn rights_in<'a>(permissions: &'a Permissions, folder: &[u8]) -> &'a [Permis
     deciding.map_or(&[], |(_, rights)| rights)
 }
 
-/// Whether an entry is for this path itself or for something below it.
+/// Returns the best match among the entries for `path` or its descendants, or `None` if there is no such entry.
 pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<Named> {
     let below = |entry: &&String| names(entry.as_bytes()).count() >= names(path).count() && agree(entry, path);
     let named = permissions.keys().filter(below).map(|entry| {
@@ -47,7 +52,7 @@ pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<Named> {
     named.min_by_key(|named| *named == Named::ByPattern)
 }
 
-/// Depth, whether it is the path itself, characters of its own.
+/// An entry's precedence: its depth, whether it matches exactly, and its number of literal characters.
 type Rank = (usize, bool, usize);
 
 fn rank(entry: &str, folder: &[u8]) -> Option<Rank> {
@@ -63,7 +68,7 @@ fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.split(|byte| *byte == b'/').filter(|name| !name.is_empty())
 }
 
-/// Whether the names of both agree as far as both go.
+/// Returns whether the components of `entry` match those of `path`, up to the end of the shorter one.
 fn agree(entry: &str, path: &[u8]) -> bool {
     let patterns = entry.split('/').filter(|name| !name.is_empty());
     patterns
@@ -71,7 +76,7 @@ fn agree(entry: &str, path: &[u8]) -> bool {
         .all(|(pattern, name)| pattern.as_bytes() == name || (is_pattern(pattern) && fits(pattern, name)))
 }
 
-/// Whether an entry may be for several paths.
+/// Returns whether any entry is a pattern.
 pub(crate) fn has_patterns(permissions: &Permissions) -> bool {
     permissions.keys().any(|path| is_pattern(path))
 }
@@ -94,11 +99,13 @@ fn own_characters(entry: &str) -> usize {
     count
 }
 
-/// What cannot be read as a pattern fits nothing. Takes at most as many steps as both lengths multiplied.
+/// Returns whether `pattern` matches `name`. A malformed pattern matches nothing.
+///
+/// The number of steps is at most the product of the two lengths.
 pub fn fits(pattern: &str, name: &[u8]) -> bool {
     let name = characters(name);
     let (mut rest, mut at) = (pattern, 0);
-    // Behind the last `*`, and where in the name it was tried last.
+    // The pattern after the last `*`, and the position in the name where it was last tried.
     let mut star: Option<(&str, usize)> = None;
     loop {
         if let Some(behind) = rest.strip_prefix('*') {
@@ -125,7 +132,7 @@ pub fn fits(pattern: &str, name: &[u8]) -> bool {
     }
 }
 
-/// Each byte that is no text counts as one character.
+/// Decodes a name. Each byte that is not valid UTF-8 counts as one character.
 fn characters(name: &[u8]) -> Vec<char> {
     let chunks = name.utf8_chunks();
     let read = chunks
@@ -133,7 +140,8 @@ fn characters(name: &[u8]) -> Vec<char> {
     read.collect()
 }
 
-/// Whether the pattern's first element, which is no `*`, takes this character; with what is behind it.
+/// Matches `character` against the pattern's first element, which must not be `*`. Returns the result and the rest of
+/// the pattern, or `None` if the element is malformed.
 fn takes(pattern: &str, character: char) -> Option<(bool, &str)> {
     let mut rest = pattern.chars();
     let taken = match rest.next()? {
@@ -145,7 +153,8 @@ fn takes(pattern: &str, character: char) -> Option<(bool, &str)> {
     Some((taken, rest.as_str()))
 }
 
-/// Reads a class to its end, behind the `[`. It names at least one character.
+/// Consumes a class after its `[`, and returns whether it matches `character`. Returns `None` if the class is empty or
+/// malformed.
 fn is_in_class(rest: &mut Chars<'_>, character: char) -> Option<bool> {
     let is_negated = rest.as_str().starts_with('^');
     if is_negated {
@@ -212,7 +221,7 @@ mod tests {
     }
 
     fn entries(paths: &[&str]) -> Permissions {
-        // What an entry allows tells which one it was.
+        // Each entry gets a different permission, which identifies it.
         paths.iter().zip(Permission::NAMES).map(|(path, (right, _))| ((*path).to_owned(), vec![right])).collect()
     }
 

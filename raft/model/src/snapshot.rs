@@ -1,8 +1,10 @@
-//! Snapshots: the whole state as a stream of bounded chunks, and back. What carries them (files, network) adds its own checksums.
+//! Encodes the whole state as a stream of bounded chunks, and decodes it again.
 //!
-//! A chunk is a version byte, a section byte and postcard rows behind each other. The header comes first and counts the rows of
-//! every section, so that a missing chunk is noticed. Sections are written in order of their numbers, which programs of the first
-//! version ask for, and read in any: there are snapshots with others in between.
+//! A chunk is a version byte, a section byte and a sequence of postcard rows. Files and network transports add their
+//! own checksums. The header comes first and counts each section's rows, so that a missing chunk is detected.
+//!
+//! Sections are written in numeric order, which the first version of the program requires. They are read in any order,
+//! because some existing snapshots have another.
 
 use std::iter;
 use std::sync::Arc;
@@ -16,21 +18,21 @@ use crate::table::{self, Row};
 use crate::*;
 
 const V1: u8 = 1;
-/// A chunk is closed once it has this many bytes. A row is at most 1 MiB less this.
+/// The size in bytes at which a chunk is closed. A row is at most 1 MiB minus this.
 const CHUNK: usize = 512 * 1024;
 const HEADER: u8 = 0;
 const EVENTS: u8 = 12;
-/// The last change that is no longer kept; there from the feature level on that keeps them.
+/// The section with the last evicted change event. It exists from the feature level that retains changes.
 const CHANGES_BEFORE: u8 = 17;
-/// Changes that have left the window.
+/// The section with the change events that have left the window.
 const CHANGES: u8 = 18;
-/// Homes that users left.
+/// The section with users' former homes.
 pub(crate) const HOMES: u8 = 19;
 const SECTIONS: usize = 24;
-/// Rows of each section, and of moves.
+/// The row count of each section, and the number of moves.
 type Rows = ([u64; SECTIONS], u64);
 
-/// Why a snapshot cannot be read.
+/// An error in reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     #[error("snapshot version {0} is newer than this program knows (1): start a newer program on this data")]
@@ -46,12 +48,13 @@ struct Header {
     meta: Meta,
     settings: Option<Settings>,
     events_before: EventsBefore,
-    /// Rows of each section. The number of moves follows the header, if there are any: the first version had no place left for it.
+    /// The row count of each section. The first version left no slot for moves, so a non-zero count of them follows the
+    /// header.
     rows: [u64; SECTIONS],
 }
 
 impl State {
-    /// The state in chunks of at most 1 MiB, made as they are taken.
+    /// Encodes the state lazily, in chunks of at most 1 MiB.
     pub fn to_snapshot(&self) -> impl Iterator<Item = Vec<u8>> + Send + '_ {
         let mut rows = self.encoded_rows().peekable();
         let mut header = Some(self.header());
@@ -71,7 +74,7 @@ impl State {
         })
     }
 
-    /// Reads what `to_snapshot` gave, chunk by chunk.
+    /// Decodes the chunks from [`State::to_snapshot`].
     pub fn from_snapshot<C: AsRef<[u8]>>(chunks: impl IntoIterator<Item = C>) -> Result<State, SnapshotError> {
         let mut restore = Restore::default();
         for chunk in chunks {
@@ -166,7 +169,7 @@ fn encoded(head: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(value, head).expect("records hold no type that postcard cannot encode")
 }
 
-/// A state being read from a snapshot's chunks.
+/// Rebuilds a state from a snapshot, one chunk at a time.
 #[derive(Default)]
 pub struct Restore {
     state: State,
@@ -174,12 +177,12 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Takes the next chunk.
+    /// Decodes the next chunk.
     pub fn chunk(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         let (section, rows) = match chunk {
             [V1, section, rows @ ..] => (*section, rows),
             [version, ..] if *version > V1 => return Err(SnapshotError::NewerVersion(*version)),
-            _ => return Err(SnapshotError::Misplaced("a chunk has no head")),
+            _ => return Err(SnapshotError::Misplaced("a chunk has no valid version and section")),
         };
         if (section == HEADER) != self.expected.is_none() {
             return Err(SnapshotError::Misplaced("the header must come first, once"));
@@ -187,7 +190,7 @@ impl Restore {
         self.rows(section, rows)
     }
 
-    /// The state, once all rows that the header promised have come.
+    /// Returns the state. Fails unless all rows that the header counts have arrived.
     pub fn finish(self) -> Result<State, SnapshotError> {
         match self.expected {
             Some(expected) if expected == (self.state.section_rows(), self.state.moves.len() as u64) => Ok(self.state),
@@ -214,7 +217,7 @@ impl Restore {
             }
             CHANGES => {
                 let changes = self.state.history.changes.as_mut();
-                let changes = changes.ok_or(SnapshotError::Misplaced("changes stand before their beginning"))?;
+                let changes = changes.ok_or(SnapshotError::Misplaced("changes come before their start marker"))?;
                 each(rows, |event: Event| _ = changes.rows.insert(event.number, Arc::new(event)))
             }
             HOMES => each(rows, |row: LeftHome| self.state.history.homes.put(row)),

@@ -1,4 +1,4 @@
-//! The replicated state: tables, indices, history. A clone is a snapshot and costs next to nothing.
+//! The replicated state: tables, indices and history.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::index::Indices;
 use crate::table::Table;
 use crate::*;
 
-/// Everything the cluster knows.
+/// The whole replicated state. Cloning it is cheap, and gives a consistent snapshot.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct State {
     pub(crate) meta: Meta,
@@ -38,21 +38,21 @@ pub struct State {
     pub(crate) indices: Indices,
 }
 
-/// What the state holds once.
+/// The state's scalar fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meta {
     pub applied_index: LogIndex,
     pub time: LogTime,
     /// Rolling hash of all rows ever written.
     pub hash: [u8; 32],
-    /// Index of the last registration that was taken: an epoch is an index, so an entry takes one.
+    /// Index of the last accepted registration. An epoch is a log index, so each entry accepts at most one.
     pub last_registration: LogIndex,
     pub last_account: AccountId,
-    /// Request ids at or below are not remembered.
+    /// Replies to request ids at or below this one are not retained.
     pub request_floor: RequestId,
 }
 
-/// What applying one entry gave.
+/// The result of applying one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub index: LogIndex,
@@ -60,8 +60,8 @@ pub struct Applied {
     pub replies: Vec<Reply>,
     pub events: Vec<Event>,
     pub effects: Vec<Effect>,
-    /// Table rows read for writing or written, sweeps included; at most 20,000 for entries of up to 256 commands.
+    /// The number of rows written, or read for a write, including the sweep. At most 20,000 for up to 256 commands.
     pub rows_touched: u64,
-    /// The most that one command of the entry touched; at most 2,000.
+    /// The largest number of rows that one of the commands touched. At most 2,000.
     pub most_rows_by_a_command: u64,
 }

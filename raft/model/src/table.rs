@@ -16,17 +16,17 @@ pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 
     type Key: Ord + Clone + Serialize + Send + Sync;
     /// Stable number of the table in hashes and snapshots.
     const TABLE: u8;
-    /// Rows of indices that a write of one row touches.
+    /// The number of index rows that writing one row touches.
     const INDEX_ROWS: u64 = 0;
 
     fn key(&self) -> Self::Key;
     fn table(state: &State) -> &Table<Self>;
     fn table_mut(state: &mut State) -> &mut Table<Self>;
-    /// Keeps the indices in step with a change of one row.
+    /// Updates the indices for a change of one row.
     fn index(_indices: &mut Indices, _before: Option<&Self>, _after: Option<&Self>) {}
 }
 
-/// Rows by key.
+/// An ordered, persistent map of rows by key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table<R: Row>(OrdMap<R::Key, Arc<R>>);
 
@@ -49,7 +49,8 @@ impl<R: Row> Table<R> {
     pub fn rows(&self) -> impl ExactSizeIterator<Item = &Arc<R>> {
         self.0.values()
     }
-    /// Each row as `change` makes it, without those that it drops. Keys stay. Indices and hash are the caller's.
+    /// Returns a table with each row mapped through `change`, which drops a row by returning `None`. Keys are
+    /// unchanged. The caller is responsible for the indices and the hash.
     pub fn rewritten(&self, change: impl Fn(&R) -> Option<R>) -> Self {
         Table(self.0.iter().filter_map(|(key, row)| Some((key.clone(), Arc::new(change(row)?)))).collect())
     }
@@ -68,7 +69,7 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// Chains to the hash before this entry.
+    /// Starts the meter of an entry, chained to the previous state hash.
     pub fn new(before: &[u8; 32], index: LogIndex) -> Self {
         Meter { rows: 0, hasher: Sha256::new().chain_update(before).chain_update(index.to_le_bytes()) }
     }
@@ -78,7 +79,7 @@ impl Meter {
     pub fn touch(&mut self, rows: u64) {
         self.rows += rows;
     }
-    /// Notes a written (`Some`) or removed row.
+    /// Counts and hashes a written (`Some`) or removed row.
     pub fn write(&mut self, table: u8, key: &impl Serialize, value: Option<&impl Serialize>) {
         self.rows += 1;
         let head = postcard::to_extend(key, vec![table, u8::from(value.is_some())]);
@@ -103,7 +104,7 @@ pub(crate) fn put<R: Row>(state: &mut State, meter: &mut Meter, row: R) {
     restore(state, Arc::new(row));
 }
 
-/// Puts a row without counting: for snapshots.
+/// Inserts a row without counting or hashing it, as loading a snapshot requires.
 pub(crate) fn restore<R: Row>(state: &mut State, row: Arc<R>) {
     let before = R::table_mut(state).0.insert(row.key(), Arc::clone(&row));
     R::index(&mut state.indices, before.as_deref(), Some(&row));

@@ -1,7 +1,9 @@
-//! The quota escrow in the log (`docs/protocol.md` 4 to 8.5): one file per verb, and `decide` for those who wait for room.
+//! The replicated side of quota accounting (protocol rules 4 to 8.5).
 //!
-//! Always: used + outstanding grants + what dead epochs may have spent stays within the limit of the user that is granted.
-//! Nothing happens here when an epoch ends: its grants stay in its holder row and so stay charged.
+//! Each command has a module, and `decide` handles the uploads that wait for quota.
+//!
+//! At each grant, usage + outstanding grants + the possible spending of dead epochs stays within the user's limit. The
+//! end of an epoch changes nothing here. Its grants remain in its holder row, so they stay charged.
 
 mod answer;
 mod confirm;

@@ -1,10 +1,10 @@
-//! Takes one more slot for a further file-transfer channel of a session (`docs/protocol.md` 2.2).
+//! Takes a slot for an additional file-transfer channel of a session (protocol rule 2.2).
 
 use super::{Scope, open_session};
 use crate::command::AddSlot;
 use crate::{CommandId, Done, Effect, Refusal, Reply, Session, User};
 
-/// Slots that one connection may hold.
+/// The maximum number of slots of one connection.
 const MAX_SLOTS: u32 = 1_024;
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AddSlot) -> Reply {

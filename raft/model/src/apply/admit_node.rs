@@ -1,4 +1,4 @@
-//! Lets a node in for a join token, and gives it an id that was never used.
+//! Admits a node that presents a join token, and assigns it an id that was never used.
 
 use super::put_node::unregistered;
 use super::{Scope, validate};
@@ -6,7 +6,7 @@ use crate::command::AdmitNode;
 use crate::event::Fact;
 use crate::{Done, Effect, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
 
-/// Consensus among more than a handful of voters gains nothing; the rest are learners that serve.
+/// The maximum number of nodes. Only a few need to vote. The rest serve sessions as learners.
 pub(crate) const MOST_NODES: usize = 64;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {

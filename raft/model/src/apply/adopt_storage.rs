@@ -1,4 +1,4 @@
-//! Makes a storage known and names the one node that writes its marker (`docs/protocol.md` 8.1).
+//! Registers a storage, and chooses the one node that writes its marker (protocol rule 8.1).
 
 use super::{Scope, validate};
 use crate::command::AdoptStorage;
@@ -18,7 +18,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdoptStorage) -> Reply {
             Err(Refusal::StorageKnown { name, storage_id: row.storage_id.clone() })
         }
         Some(row) if row.marker_written || row.marker_by == node => Ok(Done::Revision(row.revision)),
-        // The node that should write the marker is gone: another one writes the same marker.
+        // The chosen node is not alive, so another one writes the same marker.
         Some(row) if !is_alive(scope, row.marker_by) => {
             scope.put(Storage { marker_by: node, revision: scope.index, ..Storage::clone(&row) });
             scope.effect(Effect::Storage(name));

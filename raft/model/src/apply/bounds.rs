@@ -1,4 +1,4 @@
-//! What apply refuses whatever the state is. A proposer looks here first, so that the log is not filled with it.
+//! Validation that does not depend on the state. Proposers run it first, to keep invalid commands out of the log.
 
 use super::kept::Rules;
 use super::{put_api_key, put_token, validate};
@@ -6,7 +6,7 @@ use crate::command::UserChange;
 use crate::{Command, Refusal};
 
 impl Command {
-    /// Lengths, counts and forms of what outside callers propose. What it names may still be missing.
+    /// Validates lengths, counts and formats in an external caller's command. Referenced records may still be missing.
     pub fn check_bounds(&self) -> Result<(), Refusal> {
         match self {
             Command::CreateUser(command) => validate::user(&command.spec),

@@ -1,7 +1,7 @@
-//! A change of a user by an admin with a role. The role is the border between tenants: what lies beyond it is neither changed nor
-//! reached through a home folder.
+//! Applies a user change by an admin with a role.
 //!
-//! Apply makes this check, because the state could change between an earlier check and the commit.
+//! Roles separate tenants. The admin can neither change users outside the role nor reach their files through a home
+//! folder. Apply makes this check, because the state could change between an earlier check and the commit.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &ChangeOfRole) -> Reply {
     judged(scope, command, Look::None)
 }
 
-/// The same by a node that looked into the home folder.
+/// Applies a change for which the proposing node has inspected the home folder.
 pub(super) fn seen(scope: &mut Scope<'_>, command: &ChangeOfRoleSeen) -> Reply {
     judged(scope, &command.change, Look::Taken { free_at: command.free_at })
 }
@@ -51,13 +51,13 @@ fn judged(scope: &mut Scope<'_>, command: &ChangeOfRole, look: Look) -> Reply {
     }
 }
 
-/// A user of the role; of the others it is not even said that they are there.
+/// Returns the user if it has `role`. Any other user is reported as not found, which hides its existence.
 fn own(scope: &Scope<'_>, role: &Name, username: &Username) -> Result<Arc<User>, Refusal> {
     let user = scope.state.user(username).filter(|user| user.role.as_ref() == Some(role));
     user.cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })
 }
 
-/// Who lives somewhere already may stay there.
+/// Authorizes a change of an existing user, and returns that user. An unchanged home is always allowed.
 fn may_change(
     scope: &Scope<'_>,
     role: &Name,
@@ -74,7 +74,7 @@ fn may_change(
     Ok(user)
 }
 
-/// Whoever was given another home leaves the old one behind.
+/// Records the user's former home, if the home has changed.
 fn moved(scope: &mut Scope<'_>, before: &User) {
     if scope.state.user(&before.username).is_some_and(|after| after.home != before.home) {
         root::left(scope, before);

@@ -1,4 +1,4 @@
-//! Changes a user's row: what update and replacement have in common. Decides what the change cuts (`docs/protocol.md` 3.1).
+//! The shared part of updating and replacing a user. It decides which sessions the change cuts (protocol rule 3.1).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use super::{Scope, account, narrowing, root, validate};
 use crate::event::Fact;
 use crate::{CutReason, Done, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username, change};
 
-/// The user's row, if it is as the caller expects.
+/// Returns the user, after checking its revision if `expected` is set.
 pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<LogIndex>) -> Result<Arc<User>, Refusal> {
     let user =
         scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
@@ -20,7 +20,7 @@ pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<Lo
     }
 }
 
-/// Whether a user may be so, beside all others. `before` is its present row.
+/// Validates `spec` by itself and against the other records. `before` is the user's current row.
 pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     validate::user(spec)?;
     validate::references(state, spec)?;
@@ -57,7 +57,8 @@ fn changed(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> User {
     after
 }
 
-/// Cuts what the change takes away. Names the nodes of sessions that it marked; those of the pointer are found by `answer`.
+/// Cuts the sessions that lose access through the change. Returns the nodes of the sessions that were marked
+/// individually. [`answer`] finds those cut by `User::sessions_cut_through`.
 fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
     let level = scope.state.feature_level();
     if let Some(reason) = narrowing::reason(before, after, scope.wall, level) {
@@ -87,8 +88,8 @@ pub(super) fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason
     after.cut_reason = Some(reason);
 }
 
-/// Names all nodes with sessions that the user's pointer cuts, by this command or an earlier one: a caller that repeats itself wants
-/// to know that they are gone.
+/// Builds the reply, adding every node with sessions cut by `User::sessions_cut_through`. Cuts by earlier commands
+/// count too, because a caller that repeats a change wants to know that those sessions are gone.
 fn answer(scope: &Scope<'_>, user: &User, mut nodes: BTreeSet<NodeId>) -> Done {
     nodes.extend(scope.state.nodes_with_cuts(&user.username));
     if nodes.is_empty() {

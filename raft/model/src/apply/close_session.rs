@@ -1,4 +1,4 @@
-//! Gives all slots of a connection back; remembered if it comes before its open (`docs/protocol.md` 2.4).
+//! Releases all slots of a connection. A close that arrives before its open is remembered (protocol rule 2.4).
 
 use super::{Scope, account, validate};
 use crate::command::CloseSession;
@@ -40,7 +40,7 @@ fn closed(scope: &mut Scope<'_>, row: &Session, command: &CloseSession) {
     scope.effect(Effect::Session(row.id));
 }
 
-/// Answers the open beforehand, under its own number, unless that is answered already.
+/// Stores a refusal under the open's number, unless that number is already answered.
 fn remember(scope: &mut Scope<'_>, command: &CloseSession) {
     let session = command.session;
     #[cfg(feature = "planted-bugs")]

@@ -1,4 +1,4 @@
-//! Creates a user and makes or joins the account of its home.
+//! Creates a user, and the account of its home if there is none yet.
 
 use super::{Scope, account, change_user, root};
 use crate::command::CreateUser;

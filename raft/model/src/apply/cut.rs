@@ -1,4 +1,6 @@
-//! Cuts sessions: single marks, or one pointer for all sessions of a user. Nothing here is ever unmarked (`docs/protocol.md` 3.1).
+//! Cuts sessions, by marking each one or by raising `User::sessions_cut_through` for all of a user's.
+//!
+//! A cut is never undone (protocol rule 3.1).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,11 +10,11 @@ use super::narrowing::Taken;
 use crate::event::Fact;
 use crate::{CutReason, Effect, NodeId, Session, User, Username};
 
-/// Sessions that one command marks or reports one by one; beyond, the user's pointer speaks for all.
-/// Each costs up to five rows, and a command may touch 2,000.
+/// The maximum number of sessions that one command marks or reports individually. Beyond it, all of the user's sessions
+/// are cut together. Each mark costs up to five rows, and a command may touch 2,000.
 const MAX_MARKS: usize = 360;
 
-/// Marks one session.
+/// Marks one session as cut.
 pub(super) fn mark(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
     scope.put(Session { cut: Some(reason), ..row.clone() });
     report(scope, row, reason);
@@ -23,7 +25,8 @@ fn report(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
     scope.effect(Effect::Session(row.id));
 }
 
-/// Reports sessions of a user that the pointer, or the user's end, cuts, if they are few. Call it **before** the user's row changes.
+/// Emits a cut event for each of a user's uncut sessions, unless there are too many. Call this **before** the user's
+/// row is changed or removed.
 pub(super) fn report_all(scope: &mut Scope<'_>, username: &Username, reason: CutReason) {
     let Some(sessions) = few_uncut(scope, username) else { return };
     for row in sessions {
@@ -31,7 +34,7 @@ pub(super) fn report_all(scope: &mut Scope<'_>, username: &Username, reason: Cut
     }
 }
 
-/// The user's sessions that are not cut, newest first; `None` if they are too many to look at.
+/// Returns the user's uncut sessions, newest first, or `None` if there are too many to examine.
 fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Session>>> {
     let count: u32 = scope.state.user_slots(username).map(|(_, _, count)| count.sessions).sum();
     if count as usize > MAX_MARKS || !scope.heavy_allowed() {
@@ -43,22 +46,23 @@ fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Sessi
     Some(sessions)
 }
 
-/// What a lowered limit ends.
+/// The sessions that a lowered limit ends.
 pub(super) enum Surplus {
     None,
-    /// These, newest first.
+    /// These sessions, newest first.
     Sessions(Vec<Arc<Session>>),
-    /// Too many to mark: all sessions of the user.
+    /// All of the user's sessions, because there are too many to mark.
     All,
 }
 
-/// Which sessions do not fit a user's new limit. The newest go first; sessions that are cut already do not count.
+/// Returns the sessions that exceed a user's new limit, newest first. Sessions that are already cut do not count.
 pub(super) fn surplus(scope: &mut Scope<'_>, user: &User, max_sessions: u32) -> Surplus {
     if let Some(uncut) = few_uncut(scope, &user.username) {
         let slots: u32 = uncut.iter().map(|row| row.slots).sum();
         return of_newest(uncut.into_iter(), slots.saturating_sub(max_sessions));
     }
-    // With very many sessions the counts decide. They take sessions that the pointer cut for standing: more may end, never fewer.
+    // With very many sessions, use the slot counts. They treat sessions cut by `sessions_cut_through` as uncut, so too
+    // many sessions may end, but never too few.
     let uncut =
         scope.state.user_slots(&user.username).map(|(_, _, count)| count.slots - count.marked_slots).sum::<u32>();
     let over = uncut.saturating_sub(max_sessions);
@@ -86,7 +90,7 @@ fn of_newest(uncut: impl Iterator<Item = Arc<Session>>, over: u32) -> Surplus {
     if rows.is_empty() { Surplus::None } else { Surplus::Sessions(rows) }
 }
 
-/// Marks these and names their nodes.
+/// Marks these sessions as cut, and returns their nodes.
 pub(super) fn mark_all(scope: &mut Scope<'_>, rows: &[Arc<Session>], reason: CutReason) -> BTreeSet<NodeId> {
     for row in rows {
         mark(scope, row, reason);
@@ -94,7 +98,7 @@ pub(super) fn mark_all(scope: &mut Scope<'_>, rows: &[Arc<Session>], reason: Cut
     rows.iter().map(|row| row.id.node).collect()
 }
 
-/// The sessions that credentials have opened which the user has no more; `None` if there are too many to look at.
+/// Returns the sessions opened with the revoked credentials, or `None` if there are too many to examine.
 pub(super) fn opened_by(scope: &mut Scope<'_>, username: &Username, taken: &Taken<'_>) -> Option<Vec<Arc<Session>>> {
     let mut sessions = few_uncut(scope, username)?;
     sessions.retain(|row| row.is_opened_by(taken.password, &taken.keys));

@@ -1,4 +1,4 @@
-//! Deletes a user. The sessions are cut by the row's absence; the account keeps what is stored.
+//! Deletes a user. The absence of the row cuts the user's sessions. Stored files remain.
 
 use super::{Scope, account, change_user, cut, moves, root};
 use crate::command::DeleteUser;

@@ -1,4 +1,4 @@
-//! Ends an epoch whose lease is over, unless it was renewed since (`docs/protocol.md` 1.3).
+//! Ends an epoch whose lease has expired, unless it was renewed in the meantime (protocol rule 1.3).
 
 use super::{Scope, remove_node};
 use crate::command::Expire;
@@ -20,7 +20,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Expire) -> Reply {
     Ok(Done::Revision(scope.index))
 }
 
-/// Notes that an epoch is over. The node's row is the pointer that frees the slots; the rows of its sessions are swept later.
+/// Records the end of an epoch. The caller's update of the node's row frees the slots. Session rows are swept later.
 pub(super) fn end_epoch(scope: &mut Scope<'_>, row: &Node, end: EpochEnd) {
     scope.put(DeadEpoch { epoch: row.last_epoch, node: row.id, end });
     scope.event(Fact::NodeDown { node: row.id, epoch: row.last_epoch });

@@ -1,4 +1,4 @@
-//! Puts what users did into the history, and gives each owed action one living runner (`docs/protocol.md` 12).
+//! Appends file events to the history, and assigns each pending action one live runner (protocol section 12).
 
 use super::Scope;
 use crate::command::{FilesCommand, MAX_FILE_EVENTS, MAX_OWED_ACTIONS};
@@ -32,7 +32,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &FilesCommand) -> Reply {
     Ok(Done::Nothing)
 }
 
-/// The user is the actor, not the node that tells.
+/// Appends a file event. Its actor is the user, not the reporting node.
 fn tell(scope: &mut Scope<'_>, event: &FileEvent) {
     let node = std::mem::replace(&mut scope.actor, format!("user {} from {}", event.username, event.address));
     scope.event(Fact::File(Box::new(event.clone())));

@@ -1,4 +1,6 @@
-//! A user's own storage is a sealed secret, which lasts as long as the user has that home.
+//! Changes a user and stores the settings of its own storage as a sealed secret.
+//!
+//! The secret lasts as long as the user has that home.
 
 use super::{Scope, change_user, create_user, replace_user, update_user, validate};
 use crate::command::{UserChange, WithFilesystem};
@@ -14,7 +16,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &W
         UserChange::Delete(_) => Err(validate::invalid("filesystem", "a deleted user has none")),
     }?;
     let (name, revision) = (SealedSecret::name_for(change.username()), scope.index);
-    // Also if nothing else has changed: conditional updates must notice it.
+    // Raise the revision even if nothing else changed, so that conditional updates notice the new secret.
     let user = change_user::expect(scope, change.username(), None)?;
     scope.put(User { revision, updated_at: scope.wall.0, ..User::clone(&user) });
     scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision });

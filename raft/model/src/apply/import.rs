@@ -1,8 +1,8 @@
-//! A run of an import: begun, staged, shown at one index, its changes made, finished; or undone.
+//! Applies the steps of an import run: begin, stage new users, show them, change existing users, and finish or undo.
 //!
 //! New users are staged in the real table, and `State::user` hides them until one entry shows them all. Each step is
 //! conditional, so a restarted import sends all steps again. A user's `Origin` retains the former record, so an undo
-//! needs no file. It also has a keyed digest of the source's password, so an upgraded hash is no change.
+//! needs no file. It also has a keyed digest of the source's password, so an upgraded hash does not count as a change.
 
 mod change;
 mod judge;
@@ -15,7 +15,7 @@ use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep};
 use crate::event::{Fact, RunMoment};
 use crate::{Done, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
 
-/// Each has a secret, and all secrets are sealed anew in one command.
+/// The maximum number of sources. Each has a secret, and one command must reseal all of the cluster's secrets.
 const MOST_SOURCES: usize = super::MOST_SECRETS / 2;
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
@@ -47,7 +47,7 @@ pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     tell(scope, source, RunMoment::Begun)
 }
 
-/// Forgets a source without users, where there are too many.
+/// Removes a source without users if the limit of sources is reached.
 fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     if scope.state.sources.len() < MOST_SOURCES {
         return Ok(());
@@ -81,7 +81,7 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     }
 }
 
-/// One event for all users of a run: an event for each would push everything else out of the history.
+/// Stores the source, and emits one event for the whole run. An event per user would flood the history.
 fn tell(scope: &mut Scope<'_>, source: Source, moment: RunMoment) -> Reply {
     scope.event(Fact::Import { source: source.name.clone(), moment, counts: source.counts });
     scope.put(source);

@@ -1,4 +1,4 @@
-//! Gives the cluster its identity: the first command.
+//! Applies the first command, which gives the cluster its identity.
 
 use super::{Scope, validate};
 use crate::command::InitCluster;

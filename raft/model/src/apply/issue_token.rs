@@ -1,4 +1,4 @@
-//! Makes the token of an admin's login.
+//! Issues an admin's login token.
 
 use super::{Scope, tokens, validate};
 use crate::command::IssueToken;

@@ -1,4 +1,4 @@
-//! Creates, replaces and deletes records that administration keeps by name: one file per kind says what it must fulfil.
+//! Creates, replaces and deletes admins, groups, folders and roles. Each kind has a module with its rules.
 
 mod admin;
 mod folder;
@@ -11,19 +11,19 @@ use crate::command::{Delete, Expected, Put};
 use crate::event::Fact;
 use crate::{Done, Effect, Kept, Name, RecordKind, Refusal, Reply, Spec};
 
-/// What a kind of record must fulfil.
+/// The validation and side effects of one kind of record.
 pub(super) trait Rules: Spec {
-    /// What depends on nothing else.
+    /// Runs the checks that do not depend on the state.
     fn bounds(&self) -> Result<(), Refusal>;
-    /// That what it names is there.
+    /// Checks that the referenced records exist.
     fn check_references(&self, _scope: &Scope<'_>) -> Result<(), Refusal> {
         Ok(())
     }
-    /// What stays of the record before when it is replaced.
+    /// Fills in the fields that carry over from the replaced record.
     fn replacing(self, _before: &Self) -> Self {
         self
     }
-    /// What goes with a replaced (`Some`) or deleted record.
+    /// Updates dependent rows when a record is replaced (`_after` is `Some`) or deleted.
     fn follow(_scope: &mut Scope<'_>, _name: &Name, _before: &Self, _after: Option<&Self>) {}
 }
 
@@ -88,7 +88,7 @@ pub(super) fn delete<S: Rules>(scope: &mut Scope<'_>, command: &Delete) -> Reply
     Ok(Done::Revision(scope.index))
 }
 
-/// A record as refusals call it.
+/// Formats a record's kind and name for a refusal.
 pub(super) fn called(kind: RecordKind, name: &str) -> String {
     format!("{} {name}", kind.word().replace('_', " "))
 }

@@ -1,4 +1,4 @@
-//! Marks a session as ended by an administrator. Its slots come back with its close, not by the kick.
+//! Cuts a session at an administrator's request. Its slots are released only when it closes.
 
 use super::{Scope, cut};
 use crate::command::KillSession;

@@ -1,11 +1,11 @@
-//! Makes a join token known.
+//! Stores the hash of a new join token.
 
 use super::{Scope, validate};
 use crate::command::MakeJoinToken;
 use crate::event::Fact;
 use crate::{Done, Effect, JoinToken, LogTime, Refusal, Reply, Settings};
 
-/// A day: a token is made when the machine stands ready.
+/// The maximum lifetime of a token. A day is enough, because a token is created when the machine is ready to join.
 const LONGEST_MS: u64 = 24 * 3_600 * 1_000;
 const MOST: usize = 64;
 

@@ -1,4 +1,4 @@
-//! Notes that a storage's marker lies where it should.
+//! Records that a storage's marker has been written.
 
 use super::Scope;
 use crate::command::MarkerWritten;

@@ -1,4 +1,4 @@
-//! Moves of users' files (`docs/protocol.md` 15): what administrators say of them, and what keeps others out of their way.
+//! Applies administrators' commands for moves, and keeps other users out of a move's homes (protocol section 15).
 
 mod begin;
 mod run;
@@ -42,7 +42,8 @@ fn unlocked(row: Move) -> Move {
     Move { stage: if row.is_before_switch() { MoveStage::Copying } else { row.stage }, ..row }
 }
 
-/// The runner stays until it lets go. Else it could write beside its successor, under a lease that no fence ends.
+/// Recalls the runner, which stays assigned until it releases the move. Otherwise it could write concurrently with its
+/// successor, because no fence stops a live lease.
 fn recalled(row: Move) -> Move {
     Move { runner: row.runner.map(|runner| Runner { is_recalled: true, ..runner }), ..unlocked(row) }
 }
@@ -61,7 +62,7 @@ fn cancelled(mut row: Move, keeps_files: bool) -> Result<Move, Refusal> {
     Ok(resumed(row, None))
 }
 
-/// The old files stay, as those of any deleted user do.
+/// Cancels a deleted user's move if it has not switched yet. The old files remain, like those of any deleted user.
 pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     if open(scope, username).is_ok_and(|row| row.is_before_switch()) {
         let cancel = MoveCommand { username: username.clone(), step: MoveStep::Cancel { keeps_files: false } };
@@ -69,7 +70,8 @@ pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     }
 }
 
-/// Keeps a moving user in its home, and all others out of the move's homes. `before` is the user's present row.
+/// Checks that a moving user stays in its home, and that other users stay out of the move's homes. `before` is the
+/// user's current row.
 pub(super) fn check_home(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     let is_near = |root: &Root| {
         spec.home == *root

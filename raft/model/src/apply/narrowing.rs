@@ -1,10 +1,10 @@
-//! Which changes of a user take something away, and so cut, and which only add (`docs/protocol.md` 3.1).
+//! Decides whether a change reduces a user's access, and so cuts sessions (protocol rule 3.1).
 
 use crate::record::session::{PRECISE_CUTS, key_text};
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
 
-/// Whether the change concerns logins: an open that was verified against the row before is then refused.
+/// Returns whether the change affects logins. If so, an open that was verified against the old row is refused.
 pub(super) fn concerns_logins(before: &User, after: &User) -> bool {
     before.status != after.status
         || before.expiration_date != after.expiration_date
@@ -13,14 +13,15 @@ pub(super) fn concerns_logins(before: &User, after: &User) -> bool {
         || before.filters != after.filters
 }
 
-/// Credentials that a user has no more.
+/// The credentials that a change revokes.
 pub(super) struct Taken<'a> {
     pub password: bool,
     /// Lines of `authorized_keys`.
     pub keys: Vec<&'a str>,
 }
 
-/// What a change takes away, if credentials are all that it takes: the others' sessions go on.
+/// Returns the revoked credentials, if the change revokes nothing else. Sessions opened with other credentials
+/// continue.
 pub(super) fn credentials_alone<'a>(
     before: &'a User,
     after: &User,
@@ -40,7 +41,7 @@ pub(super) fn credentials_alone<'a>(
     })
 }
 
-/// Why a change cuts all sessions of the user, if it does.
+/// Returns the reason why the change cuts the user's sessions, if it does.
 pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level: u32) -> Option<CutReason> {
     if before.status == Status::Enabled && after.status == Status::Disabled {
         return Some(CutReason::UserDisabled);
@@ -49,7 +50,7 @@ pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level:
         return Some(CutReason::CredentialChanged);
     }
     let expires = before.expiration_date != after.expiration_date && after.expired(wall);
-    // A session makes its files under the owner that it was opened with.
+    // A session creates files with the owner that it was opened with.
     let owner = |user: &User| (user.uid, user.gid);
     let is_another_owner = feature_level >= PRECISE_CUTS && owner(before) != owner(after);
     let takes = expires
@@ -64,7 +65,7 @@ pub(super) fn lowers_sessions(before: &User, after: &User) -> bool {
     lowers(u64::from(before.max_sessions), u64::from(after.max_sessions))
 }
 
-/// Of limits where 0 is none.
+/// Returns whether a limit is lowered. 0 means unlimited.
 fn lowers(before: u64, after: u64) -> bool {
     after != 0 && (before == 0 || after < before)
 }
@@ -74,7 +75,7 @@ fn takes_credentials(before: &User, after: &User) -> bool {
     password || lacks(&after.public_keys, &before.public_keys)
 }
 
-/// Whether something of `wanted` is missing in `list`.
+/// Returns whether any item of `wanted` is missing from `list`.
 fn lacks(list: &[String], wanted: &[String]) -> bool {
     wanted.iter().any(|item| !list.contains(item))
 }
@@ -91,7 +92,8 @@ fn narrows_filters(before: &User, after: &User) -> bool {
         || lowers(before.max_upload_file_size, after.max_upload_file_size)
 }
 
-/// Whether some path loses a permission. Between the paths named in either map nothing changes, so those are all to look at.
+/// Returns whether any path loses a permission. Only the paths in either map need checking, because all others inherit
+/// from them.
 fn narrows_permissions(before: &Permissions, after: &Permissions, feature_level: u32) -> bool {
     if feature_level >= PRECISE_CUTS && [before, after].into_iter().any(has_patterns) {
         return may_narrow(before, after);
@@ -99,8 +101,10 @@ fn narrows_permissions(before: &Permissions, after: &Permissions, feature_level:
     before.keys().chain(after.keys()).any(|path| bits(effective(before, path)) & !bits(effective(after, path)) != 0)
 }
 
-/// As `narrows_permissions`, where entries may be for many folders: which ones a new or removed entry takes over from is not searched for,
-/// so it has to allow what any did.
+/// A conservative form of [`narrows_permissions`] for entries with patterns.
+///
+/// It does not work out which entries overlap. A new entry must allow everything that any old entry did, and every
+/// remaining entry must allow everything that a removed one did.
 fn may_narrow(before: &Permissions, after: &Permissions) -> bool {
     let any = before.values().fold(0, |any, list| any | bits(list));
     let all = after.values().fold(u32::MAX, |all, list| all & bits(list));
@@ -110,7 +114,7 @@ fn may_narrow(before: &Permissions, after: &Permissions) -> bool {
     removed_or_changed || after.iter().any(|(path, list)| !before.contains_key(path) && loses(any, bits(list)))
 }
 
-/// The list of the nearest named folder.
+/// Returns the permissions of `path`, or of its nearest ancestor that has an entry.
 fn effective<'a>(permissions: &'a Permissions, path: &str) -> &'a [Permission] {
     let mut at = path;
     loop {
@@ -124,7 +128,7 @@ fn effective<'a>(permissions: &'a Permissions, path: &str) -> &'a [Permission] {
     }
 }
 
-/// Elementary permissions as bits: `*`, `delete` and `rename` stand for what they contain.
+/// Converts permissions to a bit set. `*`, `delete` and `rename` expand to the permissions that they include.
 fn bits(list: &[Permission]) -> u32 {
     let bit = |permission: Permission| 1_u32 << permission as u32;
     list.iter().fold(0, |bits, permission| {

@@ -1,4 +1,4 @@
-//! Says in the history what an administrator did beside the log.
+//! Records in the history an administrator's action that took place outside the log.
 
 use super::Scope;
 use crate::command::Note;

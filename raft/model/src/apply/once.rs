@@ -1,4 +1,4 @@
-//! Takes each command once: a repeated id answers the same and does nothing (`docs/protocol.md` 2.4).
+//! Deduplicates commands. A repeated id gets the same reply and has no effect (protocol rule 2.4).
 
 use super::{Scope, dispatch};
 use crate::{
@@ -6,17 +6,19 @@ use crate::{
     Reply, RequestId, RequestMark, State, WallTime,
 };
 
-/// How far ahead of the entry's wall clock a request id may lie.
+/// How far a request id's timestamp may be ahead of the entry's wall clock.
 const MAX_AHEAD_MS: u64 = 5 * 60 * 1_000;
-/// Numbers above the floor that a node may have in use.
+/// How many command numbers above its floor a node may have in use.
 pub(crate) const NUMBER_WINDOW: u64 = 4_096;
-/// Replies at or below the floor that one command clears away; more than one, so that the backlog shrinks.
+/// The maximum number of replies at or below the floor that one command removes. It is more than one, so that a backlog
+/// shrinks.
 const MAX_CLEARED: usize = 64;
-/// Replies to requests stay for so long by the time in their ids, however many there are, up to `MOST_ANSWERED`.
+/// How long request replies are retained even beyond the window, by the time in their ids. [`MOST_ANSWERED`] still
+/// applies.
 const ANSWERED_MS: u64 = 10 * 60 * 1_000;
-/// More are never kept: at 250 bytes each, 64 MB.
+/// The maximum number of retained request replies. At 250 bytes each, they take 64 MB.
 pub(crate) const MOST_ANSWERED: u64 = 250_000;
-/// Replies of requests that one command evicts.
+/// The maximum number of request replies that one command evicts.
 const MAX_EVICTED: usize = 4;
 
 pub(super) fn apply(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
@@ -69,7 +71,7 @@ fn evict_requests(scope: &mut Scope<'_>) {
     }
 }
 
-/// Whether the oldest reply is still kept.
+/// Returns whether the oldest reply must still be retained.
 fn stays(state: &State, oldest: RequestId, wall: WallTime) -> bool {
     let kept = state.answered_requests.len() as u64;
     let window = state.settings.as_ref().map_or(1, |settings| settings.request_window.max(1));
@@ -96,7 +98,7 @@ fn of_node(
     if let Some(answered) = scope.get::<AnsweredNumber>(&(epoch, number)) {
         return answered.reply.clone();
     }
-    // A node does not know the answer of the very command it sends.
+    // A node cannot have the reply to the command that it is sending.
     let floor = row.floor.max(answered_below.min(number).saturating_sub(1));
     if number > floor.saturating_add(NUMBER_WINDOW) {
         return Err(Refusal::NumberTooFar { number, window: NUMBER_WINDOW });
@@ -110,7 +112,7 @@ fn of_node(
     reply
 }
 
-/// Removes replies of an epoch up to a number, smallest first; returns how many it removed.
+/// Removes an epoch's replies up to the number `through`, lowest first. Returns how many it removed.
 pub(super) fn clear_answered(scope: &mut Scope<'_>, epoch: Epoch, through: u64, at_most: usize) -> usize {
     let rows = scope.state.answered_numbers.range((epoch, 0)..=(epoch, through));
     let numbers: Vec<u64> = rows.take(at_most).map(|row| row.number).collect();

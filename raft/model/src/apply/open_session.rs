@@ -1,4 +1,4 @@
-//! Opens a session: the one place where a user's session limit is decided (`docs/protocol.md` 2.1).
+//! Opens a session. This is the only place that enforces a user's session limit (protocol rule 2.1).
 
 use std::sync::Arc;
 
@@ -48,8 +48,10 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     Ok(user)
 }
 
-/// Whether the credential was verified against another record than this. A record changed in this very entry is another:
-/// nobody has seen it, and its pointer of cut sessions could not tell those before from those behind.
+/// Returns whether the credential was verified against another version of the user.
+///
+/// A user changed in the current entry counts as another version. No node has seen it, and `User::sessions_cut_through`
+/// could not distinguish opens before the change from opens after it.
 fn moved(user: &User, command: &OpenSession, index: u64) -> bool {
     user.incarnation != command.incarnation
         || user.credential_revision != command.credential_revision
@@ -58,7 +60,7 @@ fn moved(user: &User, command: &OpenSession, index: u64) -> bool {
         || user.sessions_cut_through == index
 }
 
-/// Whether one more slot fits the limit.
+/// Checks that one more slot fits the user's limit.
 pub(super) fn has_room(state: &State, user: &User) -> Result<(), Refusal> {
     if user.max_sessions == 0 {
         return Ok(());
@@ -100,7 +102,7 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
     scope.effect(Effect::Session(id));
 }
 
-/// A refusal that the user's administrator wants to see is an event; one after which the node verifies again is not.
+/// Emits an event for a refusal that matters to administrators. A refusal that makes the node verify again gets none.
 fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Refusal {
     let reason = match &refusal {
         Refusal::SessionLimitReached { .. } | Refusal::UserDisabled { .. } | Refusal::UserExpired { .. } => {

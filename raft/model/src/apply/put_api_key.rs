@@ -1,4 +1,4 @@
-//! Makes an API key, or changes what is said of one. Its text and hash never change.
+//! Creates an API key or updates its attributes. The key's text and hash never change.
 
 use std::sync::Arc;
 

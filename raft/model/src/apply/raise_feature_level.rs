@@ -1,9 +1,11 @@
-//! Lets apply do what all members know by now. Older entries were applied without it, and are again.
+//! Raises the feature level, which enables behaviour that all members now support.
+//!
+//! Older entries were applied at the lower level, and are replayed at it too.
 
 use super::Scope;
 use crate::{Done, Effect, Refusal, Reply, Settings, State};
 
-/// From here on changes outlive the window of events, and the homes that users left are remembered.
+/// The feature level from which change events outlive the event window, and users' former homes are recorded.
 const REMEMBERS: u32 = 2;
 
 pub(super) fn apply(scope: &mut Scope<'_>, to: u32) -> Reply {

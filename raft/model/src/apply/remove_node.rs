@@ -1,4 +1,4 @@
-//! Puts a node out. Its row stays until its epoch is over: so long it may still serve what its lease covers.
+//! Removes a node. Its row remains until its epoch ends, because it may serve sessions while its lease lasts.
 
 use super::{Scope, expire};
 use crate::command::RemoveNode;
@@ -8,7 +8,7 @@ use crate::{Done, Effect, EpochEnd, MembershipRefusal as Not, Node, NodeId, Refu
 pub(super) fn apply(scope: &mut Scope<'_>, command: &RemoveNode) -> Reply {
     let node = command.node;
     let Some(row) = scope.get::<Node>(&node) else {
-        // Who asks again wants what goes with a removal, and has it.
+        // Removing a node again succeeds, because the caller's goal is already met.
         return if scope.state.was_removed(node) { Ok(Done::Nothing) } else { Err(Refusal::NodeNotFound { node }) };
     };
     if !row.leaving {
@@ -27,15 +27,17 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &RemoveNode) -> Reply {
     Ok(Done::Revision(scope.index))
 }
 
-/// Those that stay must be able to go on: peers refuse a node from its removal on, while consensus still counts its vote. Who is
-/// leaving already counts among the members until its row goes, so that removals at one time do not add up to the loss of a quorum.
+/// Checks that the remaining nodes have a quorum.
+///
+/// Peers refuse a node as soon as it is removed, while Raft still counts it as a voter. A leaving node counts as a
+/// member until its row is deleted, so that concurrent removals cannot add up to a lost quorum.
 fn may_go(scope: &Scope<'_>, row: &Node, lost: bool) -> Result<(), Refusal> {
     let node = row.id;
     let stays = |other: &Node| other.id != node && !other.leaving;
     if !scope.state.nodes().any(|other| stays(other)) {
         return Err(Not::LastNode { node }.into());
     }
-    // A recovered node is its own quorum, and who never registered has no vote.
+    // A recovered node is its own quorum, and a node that never registered has no vote.
     let votes = |other: &Node| other.last_epoch.0 != 0;
     if lost || !votes(row) {
         return Ok(());
@@ -48,7 +50,7 @@ fn may_go(scope: &Scope<'_>, row: &Node, lost: bool) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The end of a node: no id is given twice, so an id at or below the last one without a row says that it was removed.
+/// Deletes a node's row. Ids are never reused, so an assigned id without a row identifies a removed node.
 pub(super) fn forget(scope: &mut Scope<'_>, node: NodeId) {
     scope.remove::<Node>(&node);
     scope.effect(Effect::Node(node));

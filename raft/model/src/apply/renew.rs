@@ -1,4 +1,4 @@
-//! Notes one round of renewals; those of epochs that are gone, and older ones, are ignored (`docs/protocol.md` 1.2).
+//! Applies one round of lease renewals. Outdated renewals and those of ended epochs are ignored (protocol rule 1.2).
 
 use super::Scope;
 use crate::command::Renew;

@@ -1,4 +1,4 @@
-//! Replaces what a caller may say of a user; identity, account and cuts stay.
+//! Replaces all of a user's caller-supplied fields. The user's identity and earlier cuts remain.
 
 use super::{Scope, change_user};
 use crate::Reply;

@@ -1,4 +1,4 @@
-//! Seals secrets anew under another cluster key: all of the cluster's own, or a batch of users'.
+//! Stores secrets resealed under a new cluster key: either all of the cluster's own, or a batch of users' secrets.
 
 use super::{Scope, validate};
 use crate::command::ResealSecrets;

@@ -1,5 +1,7 @@
-//! Roots and accounts: no root lies in the root of a limited account, and none contains one unless its users only read
-//! (`docs/protocol.md` 4.1). So nothing is stored in a limited account that it is not charged for.
+//! The rules for nested homes, and the mapping from roots to accounts (protocol rule 4.1).
+//!
+//! No root lies inside the root of a limited account. A root may contain one only if its users are read-only. So a
+//! limited account is charged for everything that users store in it.
 
 use imbl::OrdMap;
 
@@ -9,7 +11,8 @@ use crate::history::LeftHome;
 use crate::index::AccountUsers;
 use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username, rights};
 
-/// Refuses a home that would overlap. `before` is the user's present row: what only that user brings about does not count.
+/// Refuses a home that would overlap another illegally. `before` is the user's current row, which is left out of the
+/// check.
 pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     moves::check_home(state, before, spec)?;
     let members = |account: &AccountId| others(state, before, *account);
@@ -29,7 +32,7 @@ pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Re
     }
 }
 
-/// A home through which another user reaches into `home` to change it, or lives in it.
+/// Returns another user's home that equals `home`, lies inside it, or contains it with write access.
 pub(super) fn shared_with(state: &State, user: &User, home: &Root) -> Option<Root> {
     let same = state.indices.accounts_by_root.get(home).map(|account| (home.clone(), *account));
     let reaches = |(other, account): &(Root, AccountId)| {
@@ -39,7 +42,7 @@ pub(super) fn shared_with(state: &State, user: &User, home: &Root) -> Option<Roo
     same.into_iter().chain(overlapping(state, home)).find(reaches).map(|(other, _)| other)
 }
 
-/// Users of an account besides the one that is being changed.
+/// Counts the users of an account, without the one that is being changed.
 fn others(state: &State, before: Option<&User>, account: AccountId) -> AccountUsers {
     let mut count = state.indices.account_users.get(&account).copied().unwrap_or_default();
     if let Some(user) = before.filter(|user| user.account == account) {
@@ -50,8 +53,10 @@ fn others(state: &State, before: Option<&User>, account: AccountId) -> AccountUs
     count
 }
 
-/// Roots in use above and below a root. Below, the first few decide: any one in use is in the way of a limited account,
-/// and of the limited ones the first is enough.
+/// Returns the roots above `root`, and the first few used and limited roots below it.
+///
+/// A few are enough. Any used root conflicts with a limited account above it, and one limited root decides the reverse
+/// case.
 fn overlapping<'a>(state: &'a State, root: &'a Root) -> impl Iterator<Item = (Root, AccountId)> + 'a {
     let above = root.ancestors().filter_map(|above| {
         let account = *state.indices.accounts_by_root.get(&above)?;
@@ -67,12 +72,17 @@ fn inside<'a>(roots: &'a OrdMap<Root, AccountId>, root: &'a Root) -> impl Iterat
     roots.range(root.first_inside()..).take_while(|(other, _)| root.contains(other))
 }
 
-/// Homes inside one home that are looked at; more are refused.
+/// The maximum number of nested homes that are examined. A home that contains more is refused.
 const MOST_INSIDE: usize = 2_000;
 
-/// Refuses a home that an admin with a role may not give: one that is, contains or lies in a home of users without that role, or
-/// that lies nowhere in what is the role's own. Its own are the homes of its users, all that is inside them, and the folder of the
-/// user's name at the top of a storage, which is where users live of whom nothing else is said: if nothing of others lies there.
+/// Checks that an admin with `role` may assign `home`.
+///
+/// The home must not equal, contain or lie inside the home of a user without that role. It must also belong to the
+/// role, which owns:
+///
+/// - the homes of its users, and every folder inside them;
+/// - the user's default home, unless other users' files may be there. That is the folder with the user's name at the
+///   top of a storage.
 pub(super) fn check_own(
     state: &State,
     role: &Name,
@@ -109,17 +119,19 @@ pub(super) fn check_own(
     check_left(state, role, home, look).or_else(refuse)
 }
 
-/// What is known of the files in a folder in which nobody lives.
+/// The result of inspecting a folder that is no user's home.
 #[derive(Clone, Copy)]
 pub(super) enum Look {
-    /// Nobody looked.
+    /// The folder was not inspected.
     None,
-    /// A node looked: the folder was missing or empty when it had applied this index, or there is something.
+    /// A node inspected the folder. If it was missing or empty, `free_at` is the index that the node had applied.
     Taken { free_at: Option<LogIndex> },
 }
 
-/// Says why what lies in a folder without users may be of others than the role. What the last user there left is of that one's
-/// role. Of the rest the log knows nothing: a node has looked, and since then nobody may have stored anything there.
+/// Checks that an unused folder holds no files from outside `role`. The error is the reason why it may.
+///
+/// Files that the last user left belong to that user's role. The log knows nothing about other files. For those it
+/// relies on a node's inspection, provided that no user can have written there since.
 fn check_left(state: &State, role: &Name, home: &Root, look: Look) -> Result<(), &'static str> {
     const OTHERS: &str = "files of others may lie there: ask an admin without a role";
     let homes = &state.history.homes;
@@ -135,14 +147,14 @@ fn check_left(state: &State, role: &Name, home: &Root, look: Look) -> Result<(),
     }
 }
 
-/// Whether a node may still store something at or inside a folder.
+/// Returns whether a node may still store data in `home` or below it.
 fn is_written(state: &State, home: &Root) -> bool {
     let inside = inside(&state.indices.accounts_by_root, home).map(|(_, account)| account);
     let accounts = state.indices.accounts_by_root.get(home).into_iter().chain(inside);
     accounts.take(MOST_INSIDE).any(|account| state.account(*account).is_some_and(|row| !row.holders.is_empty()))
 }
 
-/// Remembers whose a folder was that a user leaves.
+/// Records the home that a user leaves, with the user's role.
 pub(super) fn left(scope: &mut Scope<'_>, user: &User) {
     if raise_feature_level::remembers(scope.state) {
         let row = LeftHome { root: user.home.clone(), role: user.role.clone(), index: scope.index };
@@ -151,20 +163,20 @@ pub(super) fn left(scope: &mut Scope<'_>, user: &User) {
     }
 }
 
-/// The keys of a user's own storage go when the user leaves that home.
+/// Removes the keys of a user's own storage, when the user leaves that home.
 pub(super) fn forget_filesystem(scope: &mut Scope<'_>, user: &User) {
     if let Some(secret) = scope.state.filesystem(&user.username).cloned() {
         scope.remove::<crate::SealedSecret>(&secret.name);
     }
 }
 
-/// Whether somebody without the role lives there.
+/// Returns whether the account has a user without `role`.
 fn is_shared(state: &State, role: &Name, account: AccountId) -> bool {
     let all = state.indices.account_users.get(&account).map_or(0, |count| count.users);
     all > state.indices.role_users.get(&(account, role.clone())).copied().unwrap_or_default()
 }
 
-/// The account of a root, made at the first use.
+/// Returns the account of a root, creating it on first use.
 pub(super) fn account(scope: &mut Scope<'_>, root: &Root) -> AccountId {
     if let Some(account) = scope.state.indices.accounts_by_root.get(root) {
         return *account;

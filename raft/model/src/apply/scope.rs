@@ -1,4 +1,4 @@
-//! The scope of one entry: the state being changed, the entry's times, and what gathers for the answer.
+//! The context for applying one entry: the mutable state, the entry's times, and the collected events and effects.
 
 use std::sync::Arc;
 
@@ -6,7 +6,8 @@ use crate::event::Fact;
 use crate::table::{self, Meter, Row};
 use crate::{Applied, Effect, Entry, Event, LogIndex, LogTime, Reply, Settings, State, WallTime};
 
-/// Above this many rows, commands of an entry choose the cheap form of what they do (a pointer instead of marks).
+/// The number of touched rows from which an entry's commands take the cheap path. They cut all of a user's sessions
+/// together instead of marking each.
 const HEAVY_ROWS: u64 = 12_000;
 
 pub(super) struct Scope<'a> {
@@ -15,9 +16,9 @@ pub(super) struct Scope<'a> {
     pub index: LogIndex,
     pub time: LogTime,
     pub wall: WallTime,
-    /// Who asked for the current command.
+    /// The actor of the current command.
     pub actor: String,
-    /// Facts are dropped: one event tells of many.
+    /// Suppresses events, when one summary event stands for many.
     is_quiet: bool,
     events: Vec<Event>,
     effects: Vec<Effect>,
@@ -54,7 +55,7 @@ impl<'a> Scope<'a> {
         self.meter.write(11, &(), Some(&settings));
         self.state.settings = Some(Arc::new(settings));
     }
-    /// Whether a command may still touch many rows in this entry.
+    /// Returns whether a command may still touch many rows in this entry.
     pub fn heavy_allowed(&self) -> bool {
         self.meter.rows() < HEAVY_ROWS
     }
@@ -66,7 +67,7 @@ impl<'a> Scope<'a> {
         done
     }
 
-    /// Appends to the public history.
+    /// Appends an event to the public history.
     pub fn event(&mut self, fact: Fact) {
         if self.is_quiet {
             return;

@@ -1,12 +1,14 @@
-//! Removes rows of dead epochs in bounded slices, one after each entry. What they meant ended with the epoch already.
+//! Removes the rows of dead epochs, in one bounded batch after each entry.
+//!
+//! This is only cleanup. The rows lost their meaning when the epoch ended.
 
 use super::{Scope, account, once};
 use crate::event::Fact;
 use crate::{DeadEpoch, Session, SessionId};
 
-/// Sessions swept behind one entry; each touches up to eight rows.
+/// The maximum number of sessions swept after one entry. Each touches up to eight rows.
 const SLICE: usize = 256;
-/// Entries that touched more than this leave the sweep to a later one.
+/// An entry that touched more rows than this leaves the sweep to a later entry.
 const BUSY_ROWS: u64 = 16_000;
 
 pub(super) fn sweep(scope: &mut Scope<'_>) {

@@ -1,14 +1,14 @@
-//! Tokens that belong to an admin: how many there may be, and what ends them.
+//! Limits and revokes an admin's login tokens and API keys.
 
 use super::Scope;
 use crate::{Name, Token, TokenKind};
 
-/// Tokens of logins that one admin may hold; the one that expires first makes room.
+/// The maximum number of login tokens per admin. At the limit, the token that expires first is evicted.
 pub(super) const MAX_LOGINS: usize = 64;
-/// API keys that name one admin.
+/// The maximum number of API keys per admin.
 pub(super) const MAX_KEYS: usize = 64;
 
-/// Names of an admin's tokens, those first that expire first.
+/// Returns an admin's tokens as `(name, expires_at, is_login)`, in order of expiry.
 fn of_admin(scope: &Scope<'_>, admin: &Name) -> Vec<(String, u64, bool)> {
     let from = (admin.clone(), 0, String::new());
     let rows = scope.state.indices.tokens_by_admin.range(from..).take_while(|row| row.0 == *admin);
@@ -30,7 +30,7 @@ pub(super) fn remove_logins(scope: &mut Scope<'_>, admin: &Name) {
     }
 }
 
-/// Removes what has expired, and more if the admin has too many.
+/// Removes an admin's expired login tokens, and further ones until a new token fits.
 pub(super) fn make_room(scope: &mut Scope<'_>, admin: &Name) {
     let logins: Vec<_> = of_admin(scope, admin).into_iter().filter(|(_, _, is_login)| *is_login).collect();
     let surplus = (logins.len() + 1).saturating_sub(MAX_LOGINS);
@@ -42,7 +42,7 @@ pub(super) fn make_room(scope: &mut Scope<'_>, admin: &Name) {
     }
 }
 
-/// How many API keys name the admin.
+/// Counts an admin's API keys.
 pub(super) fn keys(scope: &Scope<'_>, admin: &Name) -> usize {
     of_admin(scope, admin).iter().filter(|(_, _, is_login)| !is_login).count()
 }

@@ -1,4 +1,4 @@
-//! Changes some fields of a user. Merged here, so that two changes of different fields do not undo each other.
+//! Patches a user. Apply merges the patch, so that concurrent changes of different fields do not undo each other.
 
 use super::{Scope, change_user};
 use crate::Reply;

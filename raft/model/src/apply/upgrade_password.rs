@@ -1,4 +1,6 @@
-//! Gives a password a better hash. The password is the same, so no revision moves, no event is written and nothing is cut.
+//! Replaces a password's hash with a stronger one.
+//!
+//! The password is the same, so no revision changes, no event is emitted and no session is cut.
 
 use super::{Scope, validate};
 use crate::command::{PasswordOwner, UpgradePassword};

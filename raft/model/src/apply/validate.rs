@@ -1,4 +1,6 @@
-//! What apply does not believe a proposer: lengths, counts, canonical paths. The edge checks more and says it better.
+//! Validates lengths, counts and paths in a command.
+//!
+//! Apply does not trust the proposer. The API layer checks more, and gives better messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +10,13 @@ use crate::{Filters, MemberOf, Membership, Permission, Refusal, State, UserPatch
 const MAX_KEYS: usize = 64;
 const MAX_KEY: usize = 8_192;
 const MAX_PERMISSION_PATHS: usize = 256;
-/// Each is a row of an index.
+/// The maximum number of groups per user. Each costs an index row.
 const MAX_GROUPS: usize = 8;
 const MAX_PATH: usize = 1_024;
 pub(super) const MAX_LIST: usize = 256;
 pub(super) const MAX_TEXT: usize = 4_096;
 const MAX_SEALED: usize = 64 * 1024;
-/// How hashes of passwords begin.
+/// The prefixes of the known password hash formats.
 const HASHES: [&str; 25] = [
     "$argon2",
     "$2",
@@ -49,7 +51,7 @@ pub(super) fn invalid(field: &str, why: impl std::fmt::Display) -> Refusal {
     Refusal::Invalid(format!("{field}: {why}"))
 }
 
-/// Length bounds in bytes, and no NUL.
+/// Checks that `text` is within the length bounds, in bytes, and contains no NUL.
 pub(super) fn text(field: &str, text: &str, least: usize, most: usize) -> Checked {
     if text.len() < least {
         return Err(invalid(field, "it is empty"));
@@ -60,7 +62,7 @@ pub(super) fn text(field: &str, text: &str, least: usize, most: usize) -> Checke
     if text.contains('\0') {
         return Err(invalid(field, "it contains NUL"));
     }
-    // Of users and admins alike, whoever proposes: no password enters the log itself.
+    // A plain-text password must never enter the log. This covers users and admins, from any proposer.
     if field == "password" && !is_hash(text) {
         return Err(invalid(field, "what is to be stored is no hash of a known kind"));
     }
@@ -72,17 +74,17 @@ fn is_hash(text: &str) -> bool {
     HASHES.iter().any(|head| text.starts_with(head)) || text.strip_prefix('*').is_some_and(of_mysql)
 }
 
-/// The beginning of a text, at most so many bytes, whole characters.
+/// Truncates `text` to at most `most` bytes, at a character boundary.
 pub(super) fn shortened(text: &str, most: usize) -> String {
     text[..text.floor_char_boundary(most)].to_owned()
 }
 
-/// Bounds of a sealed secret.
+/// Checks the size of a sealed secret.
 pub(super) fn sealed(sealed: &[u8]) -> Checked {
     if sealed.len() > MAX_SEALED { Err(invalid("sealed", "it is longer than 64 KiB")) } else { Ok(()) }
 }
 
-/// An admin's name and address.
+/// Validates an actor, which holds an admin's name and address.
 pub(super) fn actor(actor: &str, feature_level: u32) -> Checked {
     text("actor", actor, 0, if feature_level >= crate::command::IMPORTS { 512 } else { 256 })
 }
@@ -103,7 +105,7 @@ pub(super) fn user(spec: &UserSpec) -> Checked {
     groups(&spec.groups)
 }
 
-/// As `user`, of the fields that are there.
+/// Validates the fields that a patch sets, as [`user`] does.
 pub(super) fn patch(patch: &UserPatch) -> Checked {
     patch.password_hash.as_ref().map_or(Ok(()), |hash| password(hash.as_deref()))?;
     patch.public_keys.as_deref().map_or(Ok(()), public_keys)?;
@@ -114,7 +116,7 @@ pub(super) fn patch(patch: &UserPatch) -> Checked {
     patch.groups.as_deref().map_or(Ok(()), groups)
 }
 
-/// What is kept of one.
+/// Validates a password hash.
 pub(super) fn password(hash: Option<&str>) -> Checked {
     hash.map_or(Ok(()), |hash| text("password", hash, 1, 512))
 }
@@ -147,7 +149,7 @@ fn groups(groups: &[MemberOf]) -> Checked {
     Ok(())
 }
 
-/// That the groups and the role of a user are there.
+/// Checks that a user's groups and role exist.
 pub(super) fn references(state: &State, spec: &UserSpec) -> Checked {
     if let Some(one) = spec.groups.iter().find(|one| state.groups.get(&one.group).is_none()) {
         return Err(invalid("groups", format_args!("group {} does not exist", one.group)));
@@ -158,7 +160,7 @@ pub(super) fn references(state: &State, spec: &UserSpec) -> Checked {
     }
 }
 
-/// Two tokens of one text would be one.
+/// Checks that no token has this hash. Two tokens with the same text could not be distinguished.
 pub(super) fn new_hash(scope: &Scope<'_>, hash: &[u8; 32]) -> Checked {
     match scope.state.token_by_hash(hash) {
         Some(_) => Err(invalid("hash", "another token has it")),

@@ -1,4 +1,4 @@
-//! Commands of accounts: grants, settlements, recalls, credits, fences, scans (`docs/protocol.md` 4 to 7).
+//! Account commands: grants, settlements, recalls, credits, fences and scans (protocol sections 4 to 7).
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +6,10 @@ use crate::{
     AccountId, Amount, CreditedInode, Epoch, Limits, LogIndex, NodeId, OpenUpload, UploadOrder, Username, Walked,
 };
 
-/// What a node asks of an account's ledger. `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm` and `ScanReport` are
-/// numbered by `CommandId::Node` and speak for that node's epoch; the others are conditional or idempotent by themselves.
+/// A command on a quota account.
+///
+/// `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` need a
+/// `CommandId::Node`, and act for that node's epoch. The others are conditional or idempotent by themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AccountCommand {
     Grant(Grant),
@@ -24,27 +26,28 @@ pub enum AccountCommand {
     ScanWalked(ScanWalked),
     ScanReport(ScanWord),
     ScanGiveUp(ScanGiveUp),
-    /// An administrator asks for a scan.
+    /// An administrator's request for a scan.
     WantScan {
         account: AccountId,
-        /// Do not wait for processes of dead epochs that may still write: what such a one writes in place meanwhile is not counted.
+        /// Skips the wait for dead epochs' processes that may still write. Their in-place writes during the scan are
+        /// not counted.
         force: bool,
     },
-    /// Of the sender's session with this number.
+    /// A command about an upload. `session` is the session's number in the sender's epoch.
     Upload {
         session: u64,
         command: super::UploadCommand,
     },
-    /// Forgets the account's kept uploads whose time is over. The scan that follows removes their files.
+    /// Removes the account's expired upload notes. The scan that follows removes their files.
     ExpireUploads(AccountId),
-    /// A node's request for a scan that does not wait until the account is idle (7.4).
+    /// A node's request for a scan that does not wait until the account is idle (protocol rule 7.4).
     Recount {
         account: AccountId,
         cause: RecountCause,
     },
 }
 
-/// The sign that another program may have changed a home.
+/// The reason to suspect that another program has changed a home.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RecountCause {
     Refusal,
@@ -53,113 +56,122 @@ pub enum RecountCause {
     Schedule,
 }
 
-/// Asks for room (4.2). With a `need` it becomes a waiter if that does not fit; without, what can be had ahead is given.
+/// Requests quota (protocol rule 4.2).
+///
+/// If `need` does not fit, the request becomes a waiter. With a zero `need` it never waits, and gets the available part
+/// of `ahead`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Grant {
     pub account: AccountId,
     pub username: Username,
-    /// The user's creation index: its current limits are applied.
+    /// The user's creation index. That user's current limits apply.
     pub incarnation: LogIndex,
     pub need: Amount,
-    /// Wanted beyond the need. Apply gives less where room is short, and nothing while somebody waits.
+    /// The quota wanted beyond `need`. Apply grants less when quota is short, and none while an upload waits.
     pub ahead: Amount,
-    /// What the upload holds already, and its order; `None` while it holds nothing or its session's buffer is full.
+    /// The quota that the upload already holds.
     pub holds: Amount,
+    /// `None` while the upload holds no quota or its session's buffer is full.
     pub order: Option<UploadOrder>,
 }
 
-/// One account's part of a settlement. All amounts are changes since the last one.
+/// One account's part of a settlement. All amounts are deltas since the previous settlement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AccountSettlement {
     pub account: AccountId,
-    /// The holder's `since`: a settlement of an earlier row changes nothing and marks.
+    /// The holder's `since`. A settlement for an earlier holder changes no count and marks the account.
     pub since: LogIndex,
-    /// Published: from outstanding to used, per limits of the grant.
+    /// Grants spent on published files, by the grant's limits. They turn from outstanding into used.
     pub spent: Vec<(Limits, Amount)>,
-    /// Unspent: from outstanding back to the account.
+    /// Unspent grants that return to the account.
     pub returned: Vec<(Limits, Amount)>,
-    /// Stored without a grant, in an account without a limit.
+    /// Usage stored without a grant, in an account without a limit.
     pub reported: Amount,
     pub credits: Vec<CreditItem>,
-    /// Every credit that this node measured before having applied this index is settled by now.
+    /// The node has now settled every credit that it measured before it applied this index.
     pub settled_through: LogIndex,
-    /// Something was over-counted that cannot be credited (an in-place shrink, a capture without a measure).
+    /// Marks the account for an over-count that cannot be credited, such as an in-place shrink or an unmeasured
+    /// capture.
     pub mark: bool,
-    /// Since the last settlement a file or folder was renamed, made shorter in place, or removed while it was open here: a walk of that
-    /// time may have missed what is stored.
+    /// Whether a file or folder was renamed, shrunk in place, or removed while open on this node since the previous
+    /// settlement. A concurrent walk may have missed stored data.
     pub disturbed: bool,
-    /// Asks whose outcome the node has taken; of a refused one: after its room came back.
+    /// The numbers of the `Grant` commands whose outcome the node has handled. A refused one is listed only after its
+    /// quota was returned.
     pub seen: Vec<u64>,
 }
 
-/// A removed or replaced file that was caught, synced and measured (6.1).
+/// A removed or replaced file that was captured, synced and measured (protocol rule 6.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CreditItem {
     pub amount: Amount,
     pub inode: CreditedInode,
-    /// The index that the node had applied when it measured.
+    /// The node's applied index when it measured the file.
     pub measured: LogIndex,
 }
 
-/// Settlements of one node, of many accounts. At most `MAX_SETTLED_ACCOUNTS`.
+/// One node's settlements for up to [`MAX_SETTLED_ACCOUNTS`] accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Settle {
     pub accounts: Vec<AccountSettlement>,
 }
 
 pub const MAX_SETTLED_ACCOUNTS: usize = 128;
-/// Credits of one account in one command.
+/// The maximum number of credits per account in one command.
 pub const MAX_CREDITS: usize = 512;
-/// Uploads listed in one answer; a node with more sums the youngest up.
+/// The maximum number of uploads in one recall answer. A node with more sums up the youngest.
 pub const MAX_LISTED_UPLOADS: usize = 512;
 
-/// A node's answer to a recall (5.1): it settles, returns all that is unspent and lists what is unpublished.
+/// A node's answer to a recall. It settles, returns all unspent grants and lists the unpublished uploads (protocol rule
+/// 5.1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecallAnswer {
     pub settlement: AccountSettlement,
-    /// The index that the node had applied when it began.
+    /// The node's applied index when it began the answer.
     pub begun: LogIndex,
     pub uploads: Vec<OpenUpload>,
 }
 
-/// A word of the node about its waiter, and the occasion to decide anew (somebody's epoch ended).
+/// A node's update about one of its waiters. It also makes apply re-evaluate all waiters, as is needed after an epoch
+/// ends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WaitOver {
     pub account: AccountId,
     /// The number of the `Grant` command.
     pub number: u64,
-    /// Its 10 s are over.
+    /// The 10 s wait has expired.
     pub time_over: bool,
-    /// Its session's buffer is full: it counts as the youngest from here on.
+    /// The session's buffer is full, so the upload counts as the youngest from now on.
     pub buffer_full: bool,
-    /// Nobody waits for the answer any more: forget it.
+    /// The request is abandoned, so the waiter is removed.
     pub gone: bool,
 }
 
-/// A node takes grants only from here on, and has reported everything else (4.4).
+/// A node's confirmation that it now spends only grants, and has reported all other usage (protocol rule 4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ConfirmLimited {
     pub settlement: AccountSettlement,
     /// The account's `limited_since` that this confirms.
     pub limited_since: LogIndex,
-    /// What unpublished uploads hold that was written without a grant: outstanding from here on.
+    /// The amount that unpublished uploads wrote without a grant. It becomes an outstanding grant.
     pub held: Amount,
 }
 
-/// A process that outlived its lease settles its dead epoch: all jobs have returned, its staged files are gone (7.1).
+/// The final settlement of a process that outlived its lease. All its jobs have returned, and its staged files are
+/// removed (protocol rule 7.1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SettleDead {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
     pub since: LogIndex,
-    /// Everything that was published or reported in the holder's whole life: what was settled before is subtracted in apply.
+    /// All usage that the holder ever published or reported. Apply subtracts the earlier settlements.
     pub total: Amount,
     pub credits: Vec<CreditItem>,
     pub mark: bool,
 }
 
-/// A dead epoch's staging folder is gone for good (8.5).
+/// Reports that a dead epoch's staging folder is permanently removed (protocol rule 8.5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fenced {
     pub account: AccountId,
@@ -167,27 +179,29 @@ pub struct Fenced {
     pub epoch: Epoch,
 }
 
-/// What lay in a root before it was first used. The first answer counts.
+/// Reports the usage that a root had before its first use. Only the first report counts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Inspected {
     pub account: AccountId,
     pub found: Amount,
-    /// It was not counted (an account without a limit): a scan is wanted.
+    /// The files were not counted, because the account has no limit. It needs a scan.
     pub uncounted: bool,
 }
 
+/// Begins a scan, which `node` runs in `epoch`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanBegin {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
-    /// Do not wait until a dead epoch's process has settled or is known to be gone.
+    /// Skips the wait until each dead epoch's process has settled or is known to be gone.
     pub force: bool,
-    /// The account may be in use: its nodes confirm, then it is walked, then they report (7.3).
+    /// Allows the account to be in use. Its nodes confirm before the walk and report after it (protocol rule 7.3).
     pub live: bool,
 }
 
-/// A node's word about a scan of an account that it uses: that it knows of it, or all that it has stored since. The settlement is both.
+/// A node's settlement for a live scan. It either confirms the scan, or reports all usage stored since the
+/// confirmation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanWord {
     /// Index of the `ScanBegin`.
@@ -195,7 +209,8 @@ pub struct ScanWord {
     pub settlement: AccountSettlement,
 }
 
-/// Staging, the tree and staging again were walked, in this order, from behind the scan's barrier on.
+/// Reports a live scan's walk. It began after the barrier, and covered staging, the tree and staging again, in that
+/// order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanWalked {
     pub account: AccountId,
@@ -204,13 +219,13 @@ pub struct ScanWalked {
     pub walked: Walked,
 }
 
-/// The scanning node ends a scan without a result.
+/// Abandons a scan without a result. The scanning node sends it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanGiveUp {
     pub account: AccountId,
     /// Index of the last `ScanBegin`.
     pub begun: LogIndex,
-    /// For people; at most `MAX_REASON` bytes.
+    /// A human-readable reason of at most [`MAX_REASON`] bytes.
     pub reason: String,
 }
 

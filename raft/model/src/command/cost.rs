@@ -1,35 +1,36 @@
-//! What applying a command costs at most, in rows, judged from the command alone: what a proposer splits entries by.
+//! Upper bounds on the rows that a command touches, computed from the command alone. Proposers split entries by them.
 
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MOST_NODES, MOST_SECRETS};
 
-/// Rows that one command may touch, whatever it is.
+/// The maximum number of rows that any command may touch.
 pub const COMMAND_ROWS: u64 = 2_000;
-/// Rows that one entry may touch: no apply takes longer than 20 ms at a million users.
+/// The maximum number of rows that one entry may touch. This keeps apply within 20 ms at a million users.
 pub const ENTRY_ROWS: u64 = 20_000;
-/// An event, with those that it pushes out of the window.
+/// Rows for an event and those that it evicts from the window.
 const EVENT: u64 = 5;
-/// An account's row with its index and its uploads, and the events of its mark and its end.
+/// Rows for an account, its index, its uploads, and the events of its marking and removal.
 const ACCOUNT: u64 = 3 + 2 * EVENT;
-/// A secret's row and its event.
+/// Rows for a secret and its event.
 const SECRET: u64 = 1 + EVENT;
-/// Answers that a node's command clears away, its own, its node's row.
+/// Rows for deduplicating a node's command: the cleared replies, the new reply and the node.
 const ONCE: u64 = 66;
-/// A request's answer and mark, and those that they push out.
+/// Rows for a request's reply and digest, and those that they evict.
 const REQUEST: u64 = 10;
-/// A record that is kept by name, with what it names.
+/// Rows for an admin, group, folder or role, and its references.
 const KEPT: u64 = 66;
-/// An admin's tokens and API keys, each with its indices.
+/// Rows for an admin's tokens and API keys, with their indices.
 const TOKENS: u64 = 3 * 128;
-/// A few rows of any kind, each with indices and an event.
+/// An allowance for a few rows of any kind, each with indices and an event.
 const FEW: u64 = 40;
 
-// The largest of those that count what they name.
+// The most expensive commands whose cost grows with their item count.
 const _: () = assert!(ONCE + ACCOUNT * MAX_SETTLED_ACCOUNTS as u64 <= COMMAND_ROWS);
 const _: () = assert!(ONCE + FEW + SECRET * MOST_SECRETS as u64 <= COMMAND_ROWS);
 
 impl Envelope {
-    /// An upper bound of the rows that this touches in any state. `State::apply` asserts it in debug builds.
+    /// Returns an upper bound on the rows that the command touches in any state. `State::apply` asserts it in debug
+    /// builds.
     pub fn rows_at_most(&self) -> u64 {
         let once = match self.id {
             CommandId::Request(_) | CommandId::Marked { .. } => REQUEST,
@@ -56,7 +57,7 @@ impl Command {
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
             Command::Account(AccountCommand::Settle(settle)) => ACCOUNT * settle.accounts.len() as u64,
-            // These may end all tokens of an admin.
+            // These may revoke all tokens of an admin.
             Command::PutAdmin(_) | Command::DeleteAdmin(_) | Command::IssueToken(_) => FEW + KEPT + TOKENS,
             Command::PutGroup(_)
             | Command::DeleteGroup(_)
@@ -67,7 +68,7 @@ impl Command {
             | Command::DeleteRole(_) => FEW + KEPT,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,
             Command::Files(super::FilesCommand::Tell { events, .. }) => FEW + EVENT * events.len() as u64,
-            // Looks at every node.
+            // This reads every node.
             Command::AdmitNode(_) => FEW + MOST_NODES as u64,
             _ => FEW,
         }

@@ -1,22 +1,22 @@
-//! Commands about what users did with files (`docs/protocol.md` 12).
+//! Commands for file events and their actions (protocol section 12).
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Epoch, FileEvent, NodeId};
 
-/// Events of one command.
+/// The maximum number of events in one command.
 pub const MAX_FILE_EVENTS: usize = 25;
-/// Actions that the whole cluster owes.
+/// The maximum number of pending actions in the cluster.
 pub const MAX_OWED_ACTIONS: usize = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FilesCommand {
-    /// For the history. The node has left out `lost` further ones.
+    /// Appends events to the history. `lost` counts the events that the node dropped.
     Tell {
         events: Vec<FileEvent>,
         lost: u64,
     },
-    /// For the history, and the session's node owes an action for it.
+    /// Appends an event to the history, and creates a pending action that the session's node must run.
     Owe(Box<FileEvent>),
     /// Takes over an action whose runner's epoch has ended.
     Adopt {

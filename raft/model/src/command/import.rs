@@ -1,24 +1,25 @@
-//! The steps of an import. Each may come twice and does nothing twice, so a tool that was killed sends all of them again.
+//! The steps of an import. Each is idempotent, so an importer that was killed sends them all again.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, Name, PasswordMark, UserSpec, Username};
 
-/// Users of one `Stage`: each touches 19 rows.
+/// The maximum number of users in one [`RunStep::Stage`]. Each touches 19 rows.
 pub const STAGED_AT_ONCE: usize = 100;
 
-/// Opens a run, or finds the one of the same plan.
+/// Begins an import run, or returns the existing run of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginRun {
     pub source: Name,
     pub plan: [u8; 32],
-    /// The source's standing run when the plan was made.
+    /// The run that was in effect for the source when the plan was made.
     pub follows: LogIndex,
     pub to_create: u64,
-    /// The key of the plan's password marks.
+    /// The sealed key of the plan's password digests.
     pub sealed_key: Vec<u8>,
 }
 
+/// Applies one step of an import run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvanceRun {
     pub source: Name,
@@ -28,33 +29,33 @@ pub struct AdvanceRun {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunStep {
-    /// Creates users that nobody sees yet.
+    /// Creates hidden users.
     Stage(Vec<ImportedUser>),
-    /// Shows all of them at one index.
+    /// Makes all staged users visible at one index.
     Show,
     /// Changes a user, if it is still at the revision that the plan saw.
     Change {
         user: Box<ImportedUser>,
         revision: LogIndex,
     },
-    /// Likewise disables one that the source no longer has.
+    /// Disables a user that the source no longer has, on the same condition.
     Disable {
         username: Username,
         revision: LogIndex,
     },
     Finish,
-    /// Undoes the next slice of the run; with `all`, of every run of the source.
+    /// Undoes the next batch of the run. With `all`, it covers every run of the source.
     Undo {
         all: bool,
     },
 }
 
-/// A user as its source has it.
+/// A user as read from an import source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportedUser {
     pub username: Username,
-    /// Its hash may be left out where the mark is the one of the stored password.
+    /// The user's fields. The hash may be omitted if `password` matches the stored password's digest.
     pub spec: UserSpec,
-    /// `None`: no password.
+    /// The password's digest, or `None` if the user has no password.
     pub password: Option<PasswordMark>,
 }

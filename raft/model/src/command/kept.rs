@@ -1,28 +1,28 @@
-//! Commands of the records that administration keeps by name, and of the tokens that belong to admins.
+//! Commands for admins, groups, folders, roles, and admins' tokens.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, Name, NodeId};
 
-/// On which condition a record is written.
+/// The precondition for writing a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expected {
-    /// It is created.
+    /// The record must not exist.
     Absent,
-    /// It is replaced, whatever it holds.
+    /// The record must exist, at any revision.
     Present,
-    /// It is replaced if nobody has changed it since.
+    /// The record must be at this revision.
     Revision(LogIndex),
 }
 
 impl Expected {
-    /// Of a replacement: conditional or not.
+    /// Returns the precondition for a replacement, which is conditional if `revision` is set.
     pub fn of(revision: Option<LogIndex>) -> Self {
         revision.map_or(Expected::Present, Expected::Revision)
     }
 }
 
-/// Creates a record or replaces all that callers say of it.
+/// Creates a record, or replaces all its caller-supplied fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Put<S> {
     pub name: Name,
@@ -36,59 +36,60 @@ pub struct Delete {
     pub expected_revision: Option<LogIndex>,
 }
 
-/// Says in the history what an administrator did beside the log, and answers for it under its request id.
+/// An administrator's action that took place outside the log. The command adds it to the history, and stores a reply
+/// under its request id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Note {
-    /// A dump was loaded to its end.
+    /// A dump was loaded completely.
     DumpLoaded {
         records: u64,
     },
-    /// Leadership is asked to move: to that node, or to any.
+    /// A leadership transfer was requested, to the node `to` or to any node.
     LeadershipMoves {
         to: Option<NodeId>,
     },
     NodeDrains {
         node: NodeId,
     },
-    /// Addresses that nodes held off are let in again. From the feature level `NOTES_RELEASES` on.
+    /// The bans in an address range were lifted. Requires feature level [`NOTES_RELEASES`].
     AddressReleased {
         range: String,
     },
-    /// A storage's marker was written again by command. From the feature level `NOTES_MARKERS` on.
+    /// An operator restored a storage's marker. Requires feature level [`NOTES_MARKERS`].
     MarkerRestored {
         storage: String,
     },
 }
 
-/// From this level on all nodes can read `Note::MarkerRestored`.
+/// The feature level from which all nodes can read [`Note::MarkerRestored`].
 pub const NOTES_MARKERS: u32 = 8;
 
-/// From this level on all nodes can read `Note::AddressReleased`.
+/// The feature level from which all nodes can read [`Note::AddressReleased`].
 pub const NOTES_RELEASES: u32 = 3;
 
-/// Makes the token of a login, after the password verified.
+/// Issues a login token after the admin's password was verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssueToken {
     pub admin: Name,
-    /// The admin's revision at which the password verified.
+    /// The admin's revision at which the password was verified.
     pub revision: LogIndex,
     /// SHA-256 of the token's text.
     pub hash: [u8; 32],
-    /// Milliseconds since the epoch.
+    /// Unix milliseconds.
     pub expires_at: u64,
 }
 
-/// Makes an API key, or changes what is said of one.
+/// Creates an API key or updates its attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutApiKey {
     pub id: Name,
     pub expected: Expected,
-    /// SHA-256 of the key's text; of a new one only.
+    /// SHA-256 of the key's text. Only a new key needs it.
     pub hash: Option<[u8; 32]>,
     pub label: String,
     pub description: String,
-    /// Whom it acts for; `None`: the admin that the caller names with the key, if that one allows it.
+    /// The admin that the key acts for. With `None` the caller names an admin, which must allow API keys.
     pub admin: Option<Name>,
-    /// Milliseconds since the epoch, 0 = never.
+    /// Unix milliseconds; 0 = never.
     pub expires_at: u64,
 }

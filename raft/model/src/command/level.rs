@@ -1,16 +1,17 @@
-//! Gives the feature level that a command needs. An older member could not read the command, or would apply it
+//! Computes the feature level that a command requires. An older member could not read the command, or would apply it
 //! differently.
 //!
 //! Each change to apply begins at a new level. Nodes register as `VERSION+level.N`, and a logged command raises the
-//! level once all members know it. So two versions decide alike, and old entries keep their meaning.
+//! level once all members support it. So different versions make the same decisions, and old entries keep their
+//! meaning.
 
 use super::{Command, IMPORTS, UserChange, is_argon2id};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 
-/// From this level on a folder may be without a path.
+/// The feature level from which a folder may have no path.
 const BARE_FOLDERS: u32 = 4;
 
-/// The level, and what asks for it. `None`: every version takes it.
+/// The required level and the feature that requires it, or `None` if every version accepts the command.
 type Need = Option<(u32, &'static str)>;
 
 impl Command {

@@ -1,18 +1,18 @@
-//! Commands of membership: who is let in, who is put out, and what they knew.
+//! Commands that admit and remove nodes, and reseal the secrets that a removed node knew.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, NodeId};
 
-/// Makes a join token known by its hash.
+/// Stores the hash of a new join token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MakeJoinToken {
     pub hash: [u8; 32],
-    /// Milliseconds of replicated time from now.
+    /// The token's lifetime, in milliseconds of replicated time.
     pub life_ms: u64,
 }
 
-/// Lets a node in that showed the token's secret; gives it an id. Membership of Raft follows from the row.
+/// Admits a node that presented a join token's secret, and assigns it an id. Raft membership follows the node's row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdmitNode {
     pub token_hash: [u8; 32],
@@ -24,17 +24,17 @@ pub struct AdmitNode {
     pub sftp_address: String,
 }
 
-/// Puts a node out: its peers refuse it from now on, its slots come free when its lease is over.
+/// Removes a node. Its peers refuse it from now on, and its slots are freed when its lease ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveNode {
     pub node: NodeId,
-    /// Known to be gone for good (`cluster recover`): its epoch ends at once.
+    /// The node is known to be permanently lost (`cluster recover`), so its epoch ends immediately.
     pub lost: bool,
 }
 
-/// Seals secrets anew, all or none: those that changed since they were read refuse the whole.
+/// Replaces secrets with resealed ones, atomically. It is refused if any of them changed since it was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealSecrets {
-    /// Name, revision that was read, sealed bytes.
+    /// Each secret's name, the revision that was read, and the resealed bytes.
     pub secrets: Vec<(String, LogIndex, Vec<u8>)>,
 }

@@ -1,4 +1,4 @@
-//! Commands of moves (`docs/protocol.md` 15).
+//! Commands that move a user's files to another home (protocol section 15).
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub struct MoveCommand {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveStep {
-    /// `sealed`: the new home is a storage of the user's own.
+    /// Begins a move. `sealed` is set if the new home is the user's own storage.
     Begin {
         to: Root,
         sealed: Option<Vec<u8>>,
@@ -22,11 +22,11 @@ pub enum MoveStep {
     Resume {
         bandwidth: Option<u64>,
     },
-    /// `keeps_files` also ends a removal that has begun.
+    /// Cancels the move. `keeps_files` also stops a removal that has begun.
     Cancel {
         keeps_files: bool,
     },
-    /// A node's own, under one of its numbers.
+    /// A step of the runner. It must be sent as a node's numbered command.
     Run(RunnerStep),
 }
 
@@ -35,23 +35,24 @@ pub enum RunnerStep {
     /// The node becomes the runner.
     Adopt,
     Report(MoveProgress),
-    /// The new home was empty, and is no part of the old one.
+    /// Records that the new home was empty and is not part of the old one.
     Claim,
     /// Cuts the user's sessions, and refuses new ones.
     Lock,
-    /// The new home holds all files, and this is their sum.
+    /// Switches to the new home, which now holds all files. The amount is their total.
     Switch(Amount),
-    /// The home that is given up is cleared.
+    /// Ends the move, after the abandoned home was cleaned up.
     Finish,
-    /// The node lets go.
+    /// The node stops being the runner.
     Release(Option<MoveFailure>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveFailure {
     pub why: String,
-    /// Another attempt would end alike.
+    /// Whether a retry would fail in the same way.
     pub is_lasting: bool,
-    /// Files were copied before it. So a long move outlasts any number of short faults.
+    /// Whether files were copied before the failure. That resets the failure count, so a long move survives any number
+    /// of transient faults.
     pub has_advanced: bool,
 }

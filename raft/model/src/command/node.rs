@@ -1,29 +1,31 @@
-//! Commands of nodes and leases (`docs/protocol.md` 1).
+//! Commands for nodes and leases (protocol section 1).
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Epoch, NodeId};
 
-/// Adds a node to the records, or changes its addresses. Administration; membership of Raft itself is the engine's.
+/// Adds a node's record or changes its addresses. The consensus layer manages Raft membership itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutNode {
     pub node: NodeId,
     pub name: String,
-    /// DER SubjectPublicKeyInfo; empty leaves a known node's as it is.
+    /// DER SubjectPublicKeyInfo. If empty, an existing node's key is unchanged.
     pub public_key: Vec<u8>,
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
 }
 
-/// A process asks for a new epoch. Taken only if `replaces` is still the node's last epoch; it is renewal 0.
-/// At most one registration per entry is taken, since the epoch is the entry's index.
+/// Requests a new epoch for a process, and counts as renewal 0.
+///
+/// Apply accepts it only if `replaces` is still the node's last epoch. It accepts at most one registration per entry,
+/// because the epoch is the entry's index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterNode {
     pub node: NodeId,
-    /// Random identity of the node's store; once registered, another one is refused.
+    /// The random id of the node's store. After the first registration, any other id is refused.
     pub store: u128,
-    /// Process start counter of the node's store, and a random number of this start.
+    /// The store's count of process starts. `nonce` is a random number for this start.
     pub start: u64,
     pub nonce: u128,
     /// The epoch that the node last saw as its own in the state, `Epoch(0)` if none.
@@ -34,14 +36,15 @@ pub struct RegisterNode {
 /// One renewal round for all nodes, proposed by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renew {
-    /// The leader's term and the smaller of its two clocks in ms, for the stopped-clock test (1.4).
+    /// The leader's term. `leader_clock_ms` is the smaller of its two clocks. Nodes use both to detect stopped clocks
+    /// (protocol rule 1.4).
     pub term: u64,
     pub leader_clock_ms: u64,
-    /// Node, epoch, renewal number.
+    /// The node, epoch and number of each renewal.
     pub renewals: Vec<(NodeId, Epoch, u64)>,
 }
 
-/// Ends an epoch whose lease is over. Dropped by apply if a later renewal than `last_renewal` stands before it.
+/// Ends an epoch whose lease has expired. Apply ignores it if a renewal later than `last_renewal` came first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expire {
     pub node: NodeId,

@@ -1,4 +1,4 @@
-//! The command that gives a password a better hash.
+//! The command that upgrades a password's hash.
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -11,7 +11,7 @@ pub enum PasswordOwner {
     Admin(Name),
 }
 
-/// Puts another hash of the same password in the place of one that a login has opened, if that still stands there.
+/// Replaces the hash that a login verified with another hash of the same password, if the old one is still stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradePassword {
     pub of: PasswordOwner,
@@ -30,7 +30,7 @@ impl UpgradePassword {
     }
 }
 
-/// Whether a stored hash is of the kind that new ones have.
+/// Returns whether a hash uses argon2id, the algorithm for new passwords.
 pub fn is_argon2id(hash: &str) -> bool {
     hash.starts_with("$argon2id$")
 }

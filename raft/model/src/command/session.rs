@@ -1,41 +1,43 @@
-//! Commands of sessions and slots (`docs/protocol.md` 2).
+//! Commands for sessions and slots (protocol section 2).
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Amount, LogIndex, SessionId, Username};
 
-/// Takes a slot: the one commit of a login. Proposed by a node under its epoch, after the credential verified.
-/// Its id is `CommandId::Node` and its number is the session's.
+/// Opens a session and takes its slot. This is a login's only commit.
+///
+/// A node proposes it after verifying the credential. The number in its `CommandId::Node` becomes the session's number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenSession {
     pub username: Username,
-    /// As read when the credential was verified; refused as stale if either moved.
+    /// The user's incarnation when the credential was verified. Apply refuses if it or `credential_revision` has
+    /// changed.
     pub incarnation: LogIndex,
     pub credential_revision: LogIndex,
     pub remote: String,
     pub protocol: String,
     pub method: String,
-    /// Room wanted with the session where the account is limited: saves the first upload a round trip. Zero: none.
+    /// The quota to grant with the open, or zero. In a limited account it saves the first upload a round trip.
     pub ahead: Amount,
 }
 
-/// One more slot for a further file-transfer channel of the connection.
+/// Takes a slot for an additional file-transfer channel of the connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddSlot {
     pub session: SessionId,
 }
 
-/// Gives all slots of a connection back. Remembered if it comes before its open.
+/// Releases all slots of a connection. It is remembered if it arrives before its open.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloseSession {
     pub session: SessionId,
-    /// For the event: why it ended and what it moved.
+    /// Why the session ended. This and the byte counts go into the event.
     pub reason: String,
     pub bytes_uploaded: u64,
     pub bytes_downloaded: u64,
 }
 
-/// Ends a session by an administrator's wish.
+/// Cuts a session at an administrator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KillSession {
     pub session: SessionId,

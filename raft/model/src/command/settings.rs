@@ -1,4 +1,4 @@
-//! Commands of settings, storages, secrets and tokens.
+//! Commands for settings, storages, secrets and tokens.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub struct InitCluster {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutSecret {
     pub name: String,
-    /// `Some(0)`: only if absent.
+    /// Makes the write conditional. `Some(0)` requires that the secret does not exist.
     pub expected_revision: Option<LogIndex>,
     pub sealed: Vec<u8>,
 }
@@ -31,11 +31,11 @@ pub struct PutToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteToken {
     pub name: String,
-    /// Only the token of this revision.
+    /// If set, the token is deleted only at this revision.
     pub expected_revision: Option<LogIndex>,
 }
 
-/// A node found no marker on a storage that the cluster does not know yet. The first one wins and writes the marker.
+/// Registers an unknown storage on which a node found no marker. The first node to propose it writes the marker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdoptStorage {
     pub name: StorageName,

@@ -1,42 +1,43 @@
-//! Commands about uploads that are kept or that borrow room (`docs/protocol.md` 10, 11).
+//! Commands for uploads that borrow quota or can be resumed (protocol sections 10 and 11).
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Amount, CreditedInode, UploadTarget};
 
-/// What a session says about a noted upload.
+/// A session's change to the note of an upload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum NoteStep {
-    /// The session writes it. Nothing of it can be kept yet.
+    /// Creates the note of an upload that the session is writing. No data can be resumed yet.
     Begin(UploadTarget),
-    /// This much is whole and synced. `is_over`: it lies among the parts now.
+    /// The first `length` bytes are complete and synced. With `is_over`, the file has become a part.
     Synced {
         length: u64,
         keep_ms: u64,
         is_over: bool,
     },
-    /// The session goes on in a kept upload of this length.
+    /// The session resumes an interrupted upload of this length.
     Resume {
         length: u64,
     },
     Forget,
-    /// As `Begin`, for an upload over a stored file. This note lasts for `keep_ms` even without a part.
+    /// Like `Begin`, for an upload that replaces a stored file. This note lasts for `keep_ms` even without a part.
     Replace {
         target: UploadTarget,
         keep_ms: u64,
     },
-    /// The note stays without a writer or a part. `has_failed`: its client was answered with an error.
+    /// Retains the note without a writer or a part. `has_failed` means that the client received an error.
     DropPart {
         has_failed: bool,
     },
 }
 
-/// What a session says about the file that one of its uploads replaces.
+/// A step in borrowing the quota of the file that an upload replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LoanStep {
-    /// Nodes stop renaming the file, and answer a recall.
+    /// Claims the file. Nodes stop renaming it, and answer a recall.
     Claim,
-    /// After those answers the file was still at its name, with this `size`. The upload gets what it lacks of that.
+    /// Borrows the quota of a file that was still at its name after those answers. The upload is granted the part of
+    /// `size` that it does not hold yet.
     Borrow {
         size: Amount,
         holds: Amount,

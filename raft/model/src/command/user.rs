@@ -1,4 +1,4 @@
-//! Commands of users.
+//! Commands that create, change and delete users.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ pub struct UpdateUser {
     pub patch: UserPatch,
 }
 
-/// Replaces the whole record, as REST's PUT does; `password_hash: None` in the spec keeps the stored one if `keep_password`.
+/// Replaces the whole record, as REST's PUT does. With `keep_password`, a spec without a hash retains the stored one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceUser {
     pub username: Username,
@@ -33,7 +33,7 @@ pub struct DeleteUser {
     pub expected_revision: Option<LogIndex>,
 }
 
-/// What can be done to a user.
+/// Any of the commands on a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserChange {
     Create(CreateUser),
@@ -64,25 +64,25 @@ impl From<UserChange> for super::Command {
     }
 }
 
-/// A change that also stores the settings and secrets of the user's own storage: both, or neither.
+/// A user change that atomically also stores the settings and secrets of the user's own storage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WithFilesystem {
     pub change: UserChange,
     pub sealed: Vec<u8>,
 }
 
-/// A change by an admin with a role: of that role's users alone, in homes that are the role's own.
+/// A user change by an admin with a role. It is limited to that role's users, and to homes that the role owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeOfRole {
     pub role: Name,
     pub change: UserChange,
 }
 
-/// The same by a node that looked into the home folder that the change gives: only a node can see what lies there.
+/// A [`ChangeOfRole`] with the proposing node's inspection of the new home. Apply cannot read the folder itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeOfRoleSeen {
     pub change: ChangeOfRole,
-    /// The folder is missing or empty, and the node had applied this index before it looked. `None`: there is something in it, or the
-    /// node cannot tell.
+    /// The node's applied index before it found the folder missing or empty. `None` if the folder has content or could
+    /// not be inspected.
     pub free_at: Option<LogIndex>,
 }

@@ -1,4 +1,4 @@
-//! What administrators changed outlives the window: kept by age, however many logins come behind it.
+//! Retains administrative changes beyond the event window. They expire by age, however many logins follow them.
 
 use std::sync::Arc;
 
@@ -8,28 +8,29 @@ use super::EventsBefore;
 use crate::event::Fact;
 use crate::{CutReason, Event, RecordKind, Token, WallTime};
 
-/// Changes kept beyond the window, whatever their age: a load of many users must not end the memory of the others.
+/// The maximum number of changes retained beyond the window. It is large, so that loading many users does not evict all
+/// other changes.
 const MOST: usize = 50_000;
-/// How long a change is kept, by the leaders' wall clocks: a year and the time to notice.
+/// How long a change is retained, by the leaders' wall clocks: a year, plus time to notice.
 const KEPT_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 
-/// Changes that have left the window, by number.
+/// The change events that have left the window, by number.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Changes {
-    /// The last change that is no longer kept; at first the last event before any was kept.
+    /// The last evicted change. Initially, the last event evicted before retention began.
     pub before: EventsBefore,
     pub rows: OrdMap<u64, Arc<Event>>,
 }
 
 impl Changes {
-    /// Takes an event that leaves the window, if it is a change.
+    /// Retains an event that leaves the window, if it is a change.
     pub fn take(&mut self, event: &Arc<Event>) {
         if event.fact.is_change() {
             self.rows.insert(event.number, Arc::clone(event));
         }
     }
 
-    /// Forgets the oldest if it is too old, or one too many.
+    /// Evicts the oldest change if it has expired or there are too many. Returns whether it did.
     pub fn forget_one(&mut self, now: WallTime) -> bool {
         let Some((number, event)) = self.rows.get_min() else { return false };
         if self.rows.len() <= MOST && now.0.saturating_sub(event.wall.0) < KEPT_MS {
@@ -43,7 +44,7 @@ impl Changes {
 }
 
 impl Fact {
-    /// Whether somebody changed something. The others come with each login, or by themselves.
+    /// Returns whether the event records an administrative change, as opposed to a login or automatic activity.
     pub fn is_change(&self) -> bool {
         use Fact::*;
         match self {
@@ -61,7 +62,7 @@ impl Fact {
             | Import { .. }
             | Move { .. }
             | Noted(_) => true,
-            // Every admin may end their own login, as often as they log in.
+            // A logout is not a change, because any admin can cause one per login.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_made_name(name),
             SessionCut { reason, .. } => *reason == CutReason::Killed,
             NodeUp { .. }

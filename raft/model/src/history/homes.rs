@@ -1,20 +1,20 @@
-//! Whose a folder was that nobody lives in any more: what lies there is still theirs.
+//! Records the role of each former home's last user. The files there still belong to that role.
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, Name, Root};
 
-/// Folders that are remembered. Who makes more of them than that makes the oldest unknown.
+/// The maximum number of former homes. Beyond it, the oldest is evicted and its owner becomes unknown.
 const MOST: usize = 100_000;
 
-/// A home that a user left, by deletion or for another one.
+/// A home whose user was deleted or given another home.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeftHome {
     pub root: Root,
-    /// Of the last user there.
+    /// The role of its last user.
     pub role: Option<Name>,
-    /// When it was left.
+    /// The index at which that user left.
     pub index: LogIndex,
 }
 
@@ -33,13 +33,14 @@ impl LeftHomes {
         self.rows.get(root)
     }
 
-    /// Those inside a folder.
+    /// Returns the former homes strictly inside `root`.
     pub fn inside<'a>(&'a self, root: &'a Root) -> impl Iterator<Item = &'a LeftHome> {
         let rows = self.rows.range(root.first_inside()..).map(|(_, row)| row);
         rows.take_while(|row| root.contains(&row.root))
     }
 
-    /// The last one counts. A user who lives there again is asked first.
+    /// Records a former home, replacing any earlier row for it. A current user of the folder takes precedence over this
+    /// row.
     pub fn put(&mut self, row: LeftHome) {
         self.by_age.insert((row.index, row.root.clone()));
         if let Some(before) = self.rows.insert(row.root.clone(), row.clone())

@@ -1,4 +1,4 @@
-//! An account is somebody's home, or somebody holds something of it.
+//! Every account has a user or a holder.
 
 use super::{Violation, holds};
 use crate::State;

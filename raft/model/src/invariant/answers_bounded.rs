@@ -1,4 +1,4 @@
-//! Kept replies stay within their windows, and none lies where the floor says that none is kept.
+//! Retained replies stay within their windows, and no request's reply is at or below the floor.
 
 use super::{Violation, holds};
 use crate::State;

@@ -1,10 +1,10 @@
-//! Rows of ended epochs do not gather in an account without a bound.
+//! An account has a bounded number of holders from ended epochs.
 
 use super::{Violation, holds};
 use crate::State;
 use crate::apply::MAX_ENDED;
 
-/// Those that are alive at the bound may end too: one per node.
+/// Checks the bound. It allows one more per node, because epochs that are alive at the limit may end too.
 pub fn ended_epochs_bounded(state: &State) -> Result<(), Violation> {
     let most = MAX_ENDED + state.nodes().count();
     state.accounts().try_for_each(|row| {

@@ -1,4 +1,4 @@
-//! Every session and kept number belongs to a living epoch or to a dead one that waits to be swept.
+//! Every session and numbered reply belongs to a live epoch, or to a dead one that awaits its sweep.
 
 use super::{Violation, holds};
 use crate::{Epoch, State};

@@ -1,4 +1,4 @@
-//! P6 in the state: events are numbered without a gap and each carries the hash of all before it.
+//! Events are numbered without gaps, and each hash covers all earlier events (protocol promise P6).
 
 use super::{Violation, holds};
 use crate::State;

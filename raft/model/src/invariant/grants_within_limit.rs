@@ -1,10 +1,10 @@
-//! What is granted under a limit is within it: used + outstanding grants + what dead epochs may have spent (`docs/protocol.md` 4.1).
+//! Usage + outstanding grants + the possible spending of dead epochs stays within the limit (protocol rule 4.1).
 
 use super::{Violation, holds};
 use crate::{Account, Amount, State};
 
-/// Of every account, in each dimension of which the last grant came after whatever else may have raised what is taken, or lowered a
-/// limit.
+/// Checks every account. A dimension is checked only if its last grant came after `Account::excused`, the last time
+/// that usage may have risen without a grant or a limit was lowered.
 pub fn grants_within_limit(state: &State) -> Result<(), Violation> {
     state.accounts().try_for_each(|row| within(state, row))
 }

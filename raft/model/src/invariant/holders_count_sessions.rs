@@ -1,4 +1,4 @@
-//! The holders of living epochs count the sessions that are open on their account, and every open session has one.
+//! Each live holder counts exactly its open sessions, and every open session has a holder.
 
 use std::collections::BTreeMap;
 

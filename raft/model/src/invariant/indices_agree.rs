@@ -1,11 +1,11 @@
-//! Indices say what the tables say.
+//! The indices agree with the tables.
 
 use super::{Violation, holds};
 use crate::State;
 use crate::index::Indices;
 use crate::table::Row;
 
-/// Builds all indices anew and compares.
+/// Rebuilds all indices and compares them with the state's.
 pub fn indices_agree(state: &State) -> Result<(), Violation> {
     let mut anew = Indices::default();
     state.accounts.rows().for_each(|row| anew.account(None, Some(row)));

@@ -1,4 +1,4 @@
-//! An account knows how many of its users have a limit: by it nodes know whether grants are needed.
+//! An account's count of limited users is correct. Nodes use it to decide whether they need grants.
 
 use super::{Violation, holds};
 use crate::State;

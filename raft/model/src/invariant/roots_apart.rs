@@ -1,9 +1,10 @@
-//! No root lies in the root of a limited account, and none contains one unless its users only read (`docs/protocol.md` 4.1).
+//! No root lies inside the root of a limited account. A root contains one only if its users are read-only (protocol
+//! rule 4.1).
 
 use super::{Violation, holds};
 use crate::{AccountId, State, rights};
 
-/// Of roots that are some user's home. In order of names a root's descendants follow it without a gap.
+/// Checks the roots that are a user's home. It relies on a root's descendants being contiguous in sort order.
 pub fn roots_apart(state: &State) -> Result<(), Violation> {
     let used = &state.indices.used_roots;
     let is_written =

@@ -1,4 +1,4 @@
-//! A live scan awaits only rows that are there, walks only behind its barrier, and is nobody's but a node's whose epoch it names.
+//! A live scan awaits only existing holders, walks only after its barrier, and advances once no holder is awaited.
 
 use super::{Violation, holds};
 use crate::State;

@@ -1,11 +1,11 @@
-//! P1 in the state: sessions that may go on never hold more slots than their user's limit.
+//! A user's uncut sessions never hold more slots than the user's limit (protocol promise P1).
 
 use std::collections::BTreeMap;
 
 use super::{Violation, holds};
 use crate::{State, Username};
 
-/// Counts sessions that are not cut. Those that are cut keep their slots until closed, but acknowledge nothing.
+/// Checks the slots of uncut sessions. Cut sessions retain their slots until they close, but acknowledge nothing.
 pub fn sessions_within_limit(state: &State) -> Result<(), Violation> {
     let mut slots: BTreeMap<&Username, u64> = BTreeMap::new();
     for session in state.live_sessions().filter(|session| state.session_cut(session).is_none()) {

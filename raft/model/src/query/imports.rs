@@ -1,4 +1,4 @@
-//! What others may ask of sources and imported users.
+//! Queries on import sources and imported users.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ impl State {
     pub fn origin(&self, username: &Username) -> Option<&Arc<Origin>> {
         self.origins.get(username)
     }
-    /// Of all sources, in order of name.
+    /// Returns the origins of all sources in order of user name, starting after `after` if given.
     pub fn origins_after<'a>(&'a self, after: Option<&Username>) -> impl Iterator<Item = &'a Arc<Origin>> + use<'a> {
         self.origins.range((after.cloned().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
     }
-    /// Names that a source has brought, those deleted by hand included.
+    /// Counts the users imported from a source, including those deleted manually since.
     pub fn imported_count(&self, source: &Name) -> u32 {
         self.indices.source_users.get(source).copied().unwrap_or_default()
     }
 
-    /// Whether a source's last run has created or changed this user.
+    /// Returns whether the source's last run created or changed this user.
     pub fn has_written(&self, source: &Source, username: &Username) -> bool {
         self.origin(username).is_some_and(|origin| origin.run == source.run && origin.source == source.name)
     }
 
-    /// The source that has staged this user and not shown it.
+    /// Returns the source that has staged this user but not yet shown it.
     pub(crate) fn hidden_by(&self, username: &Username) -> Option<&Arc<Source>> {
         let origin = self.origin(username)?;
         self.source(&origin.source).filter(|source| source.counts.hidden > 0 && source.run == origin.run)

@@ -1,4 +1,4 @@
-//! What others may ask about moves.
+//! Queries on moves.
 
 use std::sync::Arc;
 
@@ -9,12 +9,13 @@ impl State {
         self.moves.rows()
     }
 
-    /// The user's last move.
+    /// Returns the user's latest move.
     pub fn move_of(&self, username: &Username) -> Option<&Arc<Move>> {
         self.moves.get(username)
     }
 
-    /// The settings and secrets of the move's home in which the user does not live, if that is a storage of the user's own.
+    /// Returns the sealed settings of the move's other home, if that is the user's own storage. This is the new home
+    /// before the switch, and the old home after it.
     pub fn other_filesystem(&self, username: &Username) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&SealedSecret::name_for_move(username))
     }
@@ -23,12 +24,13 @@ impl State {
         row.runner.filter(|runner| self.epoch_alive(runner.node, runner.epoch))
     }
 
-    /// Whether a node may take it up now.
+    /// Returns whether a node may become the move's runner now.
     pub fn move_is_due(&self, row: &Move) -> bool {
         row.is_open() && !row.is_paused && self.living_runner(row).is_none() && row.retry_at <= self.time()
     }
 
-    /// A lock ends with its runner's epoch, so a dead node keeps nobody out.
+    /// Returns whether the move locks its user out. The lock ends with the runner's epoch, so a dead node blocks no
+    /// login.
     pub fn move_locks(&self, row: &Move) -> bool {
         row.stage == MoveStage::Switching && self.living_runner(row).is_some()
     }

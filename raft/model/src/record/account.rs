@@ -1,4 +1,4 @@
-//! A quota account: the ledger of one root. Owned by the escrow rules (`docs/protocol.md` 4 to 7).
+//! Quota accounts, each of which tracks the usage of one root (protocol sections 4 to 7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Add, AddAssign, Neg, Sub, SubAssign};
@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AccountId, CreditedInode, Epoch, LogIndex, NodeId, Root, Username, WallTime};
 
-/// Bytes and files, signed: usage may pass below zero while reports overtake each other and is shown as max(0, used).
+/// A number of bytes and files. Both are signed, because usage may fall below zero while reports overtake each other.
+/// Negative usage is displayed as 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Amount {
     pub bytes: i64,
@@ -21,29 +22,29 @@ impl Amount {
     pub fn new(bytes: i64, files: i64) -> Self {
         Amount { bytes, files }
     }
-    /// From what a client asks for; absurd sizes saturate and so never fit a limit.
+    /// Converts the sizes in a client's request. Huge values saturate, and so never fit a limit.
     pub fn of(bytes: u64, files: u64) -> Self {
         Amount { bytes: clamp(bytes), files: clamp(files) }
     }
     pub fn is_zero(self) -> bool {
         self == Amount::ZERO
     }
-    /// Whether something is left in either dimension.
+    /// Returns whether either dimension is above zero.
     pub fn is_positive(self) -> bool {
         self.bytes > 0 || self.files > 0
     }
     pub fn is_negative(self) -> bool {
         self.bytes < 0 || self.files < 0
     }
-    /// Whether both dimensions are within `other`.
+    /// Returns whether both dimensions are within `other`.
     pub fn fits(self, other: Amount) -> bool {
         self.bytes <= other.bytes && self.files <= other.files
     }
-    /// The smaller of each dimension.
+    /// Returns the minimum in each dimension.
     pub fn min_each(self, other: Amount) -> Amount {
         Amount { bytes: self.bytes.min(other.bytes), files: self.files.min(other.files) }
     }
-    /// The larger of each dimension.
+    /// Returns the maximum in each dimension.
     pub fn max_each(self, other: Amount) -> Amount {
         Amount { bytes: self.bytes.max(other.bytes), files: self.files.max(other.files) }
     }
@@ -90,7 +91,7 @@ impl std::iter::Sum for Amount {
     }
 }
 
-/// A user's limits of an account; `i64::MAX` where there is none. A grant is tagged with those under which it was given.
+/// A user's quota limits, where `i64::MAX` means unlimited. Each grant is tagged with the limits it was issued under.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Limits {
     pub bytes: i64,
@@ -100,7 +101,7 @@ pub struct Limits {
 impl Limits {
     pub const NONE: Limits = Limits { bytes: i64::MAX, files: i64::MAX };
 
-    /// From the user record's fields, where 0 is no limit.
+    /// Converts a user record's fields, where 0 means unlimited.
     pub fn of(quota_size: u64, quota_files: u64) -> Self {
         let limit = |value| if value == 0 { i64::MAX } else { clamp(value) };
         Limits { bytes: limit(quota_size), files: limit(quota_files) }
@@ -108,11 +109,11 @@ impl Limits {
     pub fn is_none(self) -> bool {
         self == Limits::NONE
     }
-    /// Whether a user held to these limits may spend what was granted under `tag` (4.2).
+    /// Returns whether a user with these limits may spend a grant issued under `tag` (protocol rule 4.2).
     pub fn may_spend(self, tag: Limits) -> bool {
         tag.bytes <= self.bytes && tag.files <= self.files
     }
-    /// What is left when `taken` is taken; unlimited dimensions stay unlimited.
+    /// Returns the quota that remains after `taken`. Unlimited dimensions stay unlimited.
     pub fn room(self, taken: Amount) -> Amount {
         let left = |limit: i64, taken: i64| if limit == i64::MAX { i64::MAX } else { limit.saturating_sub(taken) };
         Amount { bytes: left(self.bytes, taken.bytes), files: left(self.files, taken.files) }
@@ -120,13 +121,15 @@ impl Limits {
 }
 
 impl crate::User {
-    /// The limits of this user's account for this user.
+    /// Returns this user's quota limits.
     pub fn limits(&self) -> Limits {
         Limits::of(self.quota_size, self.quota_files)
     }
 }
 
-/// The order of an upload (5.1): the index of the grant it first spent from, then node, then local number. Smaller is older.
+/// The age of an upload, where smaller is older (protocol rule 5.1).
+///
+/// Uploads sort by the index of the first grant that they spent from, then by node and local number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct UploadOrder {
     pub grant: LogIndex,
@@ -138,44 +141,48 @@ pub struct UploadOrder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OpenUpload {
     pub order: UploadOrder,
-    /// The room it holds.
+    /// The quota that the upload holds.
     pub room: Amount,
-    /// It failed and its room is on the way back.
+    /// The upload has failed, and its quota is about to be returned.
     pub failed: bool,
 }
 
-/// A node's last answer to a recall: what it has that is not published.
+/// A node's latest answer to a recall, which lists its unpublished uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The index that the node had applied when it began to answer.
+    /// The node's applied index when it began the answer.
     pub begun: LogIndex,
     pub uploads: Vec<OpenUpload>,
 }
 
-/// One node's epoch in an account: its sessions, its grants, its last answer. It stays after the epoch's end until it is settled
-/// and fenced, or scanned; its outstanding grants are then what a dead epoch may have spent.
+/// One epoch's share of an account: its sessions, its grants and its latest recall answer.
+///
+/// After the epoch ends, the holder remains until it is settled and fenced, or until a scan. Its outstanding grants
+/// then bound the dead epoch's possible spending.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// Index of the open that made this row: tells it from an earlier one of the same epoch.
+    /// The index of the open that created this holder. It distinguishes holders of the same epoch.
     pub since: LogIndex,
-    /// The process's start number: a later one means that no thread of this holder runs any more.
+    /// The process's start number. Once the node registers a later one, no thread of this holder is running.
     pub start: u64,
     pub sessions: u32,
-    /// Granted and neither settled nor returned, per limits under which it was given.
+    /// The grants that are neither settled nor returned, by the limits that they were issued under.
     pub outstanding: BTreeMap<Limits, Amount>,
-    /// All that was ever settled or reported here: a dead epoch's last settlement is a total, so that it counts once.
+    /// All usage that this holder has settled or reported. It is subtracted from the total in a dead epoch's final
+    /// settlement, so that nothing counts twice.
     pub settled_total: Amount,
-    /// Index of the last grant: an answer counts only if it began later (5.3).
+    /// The index of the last grant. A recall answer counts only if it began after that grant (protocol rule 5.3).
     pub last_grant: LogIndex,
-    /// The account's `limited_since` up to which this node takes grants only and has reported all else (4.4).
+    /// The latest `limited_since` that the node has confirmed. It spends only grants, and has reported all other usage
+    /// (protocol rule 4.4).
     pub confirmed: LogIndex,
-    /// It may have written without grants: its death leaves the account uncertain.
+    /// The holder may have written without grants, so the end of its epoch makes the account uncertain.
     pub unlimited: bool,
     pub answer: Option<Answer>,
     /// Credits measured before this index have been settled.
     pub settled_through: LogIndex,
     pub fenced: bool,
-    /// Dead and settled by its own process.
+    /// The epoch has ended, and its own process has sent the final settlement.
     pub settled: bool,
 }
 
@@ -185,7 +192,7 @@ impl Holder {
     }
 }
 
-/// Names one ask for room: the number of the `Grant` command within its node's epoch.
+/// The id of a quota request: the node, epoch and number of its `Grant` command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WaiterId {
     pub node: NodeId,
@@ -193,49 +200,50 @@ pub struct WaiterId {
     pub number: u64,
 }
 
-/// Where an ask that did not fit stands.
+/// The state of a quota request that did not fit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WaiterState {
     Waiting,
-    /// Its need was granted at this index under these limits.
+    /// The need was granted at this index, under these limits.
     Granted {
         index: LogIndex,
         limits: Limits,
     },
-    /// Refused. While it `holds` room it is a failed upload that is not credited yet.
+    /// The request was refused. While the waiter `holds` quota, it counts as a failed upload that is not yet credited.
     Refused(Shortage),
 }
 
-/// An upload that asks for more than there is room for (5).
+/// An upload that requested more quota than is free (protocol section 5).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiter {
     pub username: Username,
     pub incarnation: LogIndex,
     pub need: Amount,
-    /// What it held when it asked.
+    /// The quota that the upload held when it made the request.
     pub holds: Amount,
-    /// `None`: it holds nothing, or its session's buffer is full: the youngest of all.
+    /// `None` if the upload holds no quota or its session's buffer is full. It then counts as the youngest.
     pub order: Option<UploadOrder>,
-    /// Its 10 s are over.
+    /// The 10 s wait has expired.
     pub time_over: bool,
     pub state: WaiterState,
 }
 
-/// Why there was no room, with numbers (5.4): taken, in use, or held by nodes out of reach.
+/// The details of a quota refusal. The quota is used, reserved by uploads, or held by unreachable nodes (protocol rule
+/// 5.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Shortage {
     pub limits: Limits,
     pub need: Amount,
     pub used: Amount,
-    /// Granted to living nodes: being written right now.
+    /// The quota granted to live nodes for running uploads.
     pub in_use: Amount,
-    /// What dead epochs may have spent, until they are settled or scanned.
+    /// The possible spending of dead epochs, which stays charged until they are settled or scanned.
     pub dead: Amount,
-    /// Living nodes that hold room and have not answered.
+    /// The live nodes that hold quota and have not answered the recall.
     pub out_of_reach: Vec<NodeId>,
-    /// The account's use is not known before a scan.
+    /// The account's usage is unknown until a scan.
     pub uncertain: bool,
-    /// The user is gone or changed.
+    /// The user was deleted, recreated or given another home.
     pub user_gone: bool,
 }
 
@@ -270,97 +278,101 @@ impl std::fmt::Display for Shortage {
     }
 }
 
-/// A scan under way. One per account.
+/// A running scan. An account has at most one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scan {
     pub begun: LogIndex,
     pub node: NodeId,
     pub epoch: Epoch,
-    /// The entry's wall clock at the begin, for people.
+    /// The wall-clock time of the begin, for display.
     pub begun_wall: WallTime,
-    /// Of an account in use; `None`: it is refused if anything of the account lives before its commit.
+    /// The progress of a live scan. `None` for an idle scan, whose commit is refused after any activity in the account.
     pub live: Option<LiveScan>,
 }
 
-/// What is known of the scan of an account in use (7.3). Its rows confirm, then comes the barrier, then the walk, then they report.
+/// The progress of a scan of an account in use (protocol rule 7.3).
+///
+/// The holders confirm, which sets the barrier. The walk follows, and then the holders report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveScan {
-    /// Epochs that had ended when it began; all are fenced.
+    /// The epochs that had ended when the scan began. All are fenced.
     pub ended: BTreeSet<(NodeId, Epoch)>,
-    /// Rows that have to confirm; once it was walked: those that have to report. A row that goes has settled all.
+    /// The holders that have yet to confirm or, after the walk, to report. A removed holder has settled everything.
     pub awaited: BTreeSet<(NodeId, Epoch)>,
-    /// Where the last one had confirmed: the walk begins behind it, and counts what is settled from there on.
+    /// The index of the last confirmation. The walk begins after it, and later settlements are added to the result.
     pub barrier: Option<LogIndex>,
-    /// Settled behind the barrier: the walk may have seen it or not.
+    /// The usage settled after the barrier. The walk may or may not have counted it.
     pub added: Amount,
-    /// Credited behind the barrier: the walk may have seen it.
+    /// The usage credited after the barrier. The walk may have counted it.
     pub credited: Amount,
-    /// Something was renamed or made shorter in place: the walk may have missed what is stored.
+    /// A file was renamed or shrunk in place, so the walk may have missed stored data.
     pub disturbed: bool,
     pub walked: Option<Walked>,
 }
 
-/// What a walk of staging, the tree and staging again found, each inode once with its largest size.
+/// The totals of a walk of staging, the tree and staging again. Each inode counts once, with its largest size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Walked {
     pub found: Amount,
-    /// Of it in staging: uploads that hold their room still, and files whose credit is on its way.
+    /// The part of `found` in staging: uploads that still hold their quota, and files whose credit is in flight.
     pub staged: Amount,
 }
 
-/// Index of the last grant of each dimension: right behind it no more of it was taken than the limit of its user. A grant of the
-/// other one says nothing of it.
+/// The index of the last grant in each dimension.
+///
+/// Directly after a grant, that dimension was within the user's limit. The grant implies nothing about the other one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastGrants {
     pub bytes: LogIndex,
     pub files: LogIndex,
 }
 
-/// The ledger of one root. Every user whose home is this root shares it, each held to its own limit.
+/// The usage and grants of one root. All users with this home share the account, and each is held to its own limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     pub id: AccountId,
     pub root: Root,
     pub used: Amount,
-    /// Whether some node has looked what lay in the root when it was first used. No grants before.
+    /// Whether a node has inspected the root's initial content. No grants are issued before that.
     pub inspected: bool,
-    /// What is stored may be less than `used`: a scan is wanted.
+    /// The account may store less than `used`, and needs a scan.
     pub marked: bool,
-    /// The wall clock when it was marked, for people.
+    /// The wall-clock time when the account was marked, for display.
     pub marked_wall: WallTime,
-    /// An administrator said not to wait for processes of dead epochs that may still write: until the next scan.
+    /// An administrator has forced the next scan, so it does not wait for dead epochs' processes that may still write.
     pub forced: bool,
-    /// An administrator asked for a scan: it does not wait until the account is idle.
+    /// A scan was requested, so it does not wait until the account is idle.
     pub asked: bool,
-    /// What is stored may be more than `used`: a limited account takes no grants before a scan.
+    /// The account may store more than `used`. If it is limited, it issues no grants before a scan.
     pub uncertain: bool,
-    /// Users of this root with a limit. The account is limited if there is one.
+    /// The number of users with a limit. The account is limited if there is one.
     pub limited_users: u32,
     /// Index at which the account last became limited.
     pub limited_since: LogIndex,
     pub holders: BTreeMap<(NodeId, Epoch), Holder>,
     pub waiters: BTreeMap<WaiterId, Waiter>,
-    /// Every holder must answer with a beginning at or after this index.
+    /// The index of the latest recall. Every holder must send an answer that began at or after it.
     pub recall: LogIndex,
-    /// Inodes that were credited, with the index, until every holder has settled past it.
+    /// The credited inodes, each with the index of its credit. They are retained until every holder has settled past
+    /// it.
     pub credited: Arc<BTreeMap<CreditedInode, LogIndex>>,
-    /// Index of the last sign of life: a session or grant existed up to here.
+    /// The index of the last open, close, grant or settlement.
     pub activity: LogIndex,
     pub scan: Option<Scan>,
     pub scan_committed: LogIndex,
-    /// Scans in a row that were disturbed.
+    /// The number of consecutive disturbed scans.
     pub scan_tries: u8,
-    /// Why the last scan was given up, until one is committed.
+    /// The reason why the last scan was abandoned. The next commit clears it.
     pub scan_given_up: Option<String>,
     pub granted: LastGrants,
-    /// Index at which more may have come to be taken than any limit: a limit fell or its user left, a scan found more, something was
-    /// reported that had no grant.
+    /// The last index at which usage may have legitimately come to exceed every limit. That happens when a limit is
+    /// lowered, its user leaves, a scan finds more, or usage is reported without a grant.
     pub excused: LogIndex,
     pub revision: LogIndex,
 }
 
 impl Account {
-    /// A root's ledger at its first use.
+    /// Creates the account of a root at its first use.
     pub fn new(id: AccountId, root: Root, index: LogIndex) -> Self {
         Account {
             id,
@@ -392,15 +404,15 @@ impl Account {
     pub fn is_limited(&self) -> bool {
         self.limited_users > 0
     }
-    /// All grants that are neither settled nor returned, dead epochs' too.
+    /// Returns the sum of all grants that are neither settled nor returned, including those of dead epochs.
     pub fn outstanding(&self) -> Amount {
         self.holders.values().map(Holder::outstanding).sum()
     }
-    /// used + outstanding grants + what dead epochs may have spent: what a limit is held against.
+    /// Returns the amount that counts against a limit, before loans: the usage plus all outstanding grants.
     pub fn taken(&self) -> Amount {
         self.used + self.outstanding()
     }
-    /// Whether some upload waits for room.
+    /// Returns whether an upload is waiting for quota.
     pub fn has_waiting(&self) -> bool {
         self.waiters.values().any(|waiter| waiter.state == WaiterState::Waiting)
     }

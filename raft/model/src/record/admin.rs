@@ -1,4 +1,4 @@
-//! An admin: who administers the cluster, by a password or an API key of their own.
+//! Administrators of the cluster. Each authenticates with a password or an API key.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,20 +10,20 @@ use crate::{Kept, Name, RecordKind, Spec, State, Status};
 
 pub type Admin = Kept<AdminSpec>;
 
-/// What a caller says of an admin.
+/// The caller-supplied fields of an admin.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminSpec {
     pub status: Status,
-    /// PHC string; argon2id. `None` in a change: the stored one stays.
+    /// An argon2id PHC string. In an update, `None` retains the stored hash.
     pub password_hash: Option<String>,
-    /// SFTPGo's names; `*` = all.
+    /// The permissions, by SFTPGo's names. `*` grants all.
     pub permissions: Vec<String>,
     pub email: String,
     pub description: String,
     pub additional_info: String,
-    /// Only users of this role are seen and changed.
+    /// If set, the admin can see and change only users of this role.
     pub role: Option<Name>,
-    /// Addresses and networks that the admin may come from; empty: all.
+    /// The addresses and networks that the admin may connect from. An empty list allows all.
     pub allow_list: Vec<String>,
     /// Whether an API key that names no admin may act for this one.
     pub allow_api_key_auth: bool,

@@ -1,17 +1,17 @@
-//! What has been answered, so that a repeated command answers the same and does nothing twice; and epochs whose rows wait to be swept.
+//! Stored replies, which make repeated commands idempotent, and ended epochs whose rows await their sweep.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Epoch, NodeId, Reply, RequestId, RequestMark};
 
-/// The reply to an outside caller's command.
+/// The reply to an external caller's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnsweredRequest {
     pub id: RequestId,
     pub reply: Reply,
 }
 
-/// What an outside caller asked under an id whose reply is kept.
+/// The digest of an external request whose reply is retained.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedRequest {
     pub id: RequestId,
@@ -26,7 +26,7 @@ pub struct AnsweredNumber {
     pub reply: Reply,
 }
 
-/// Why an epoch is over.
+/// The reason why an epoch ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EpochEnd {
     LeaseExpired,
@@ -44,7 +44,7 @@ impl EpochEnd {
     }
 }
 
-/// An epoch that is over, while rows of it remain. They are dead already; the sweep removes them in slices.
+/// An ended epoch that still has rows. They no longer have any effect, and the sweep removes them in batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadEpoch {
     pub epoch: Epoch,

@@ -1,4 +1,5 @@
-//! What a change did to a record's fields, for the history: values as JSON text, bounded, secrets redacted.
+//! Field-by-field differences of records, for the history. Values are JSON text of bounded length, and secrets are
+//! redacted.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Filters, MemberOf, Membership, Mount, Name, Permission, Root, Status, Username};
 
-/// Bytes of a shown value.
+/// The length in bytes at which a value is truncated.
 const LONGEST: usize = 512;
 const REDACTED: &str = "\"[redacted";
 
-/// One field before and after. Empty: the record was not there.
+/// A field's value before and after a change. An empty string means that the record did not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldChange {
     pub field: String,
@@ -18,10 +19,10 @@ pub struct FieldChange {
     pub after: String,
 }
 
-/// Fields of a record with their shown values. Only `changes` reads them: secrets are still in there.
+/// A record's field names with their JSON values. They still contain secrets, so only [`changes`] may read them.
 pub(crate) type Fields = Vec<(&'static str, String)>;
 
-/// What tells `after` from `before`; of a new or deleted record, what is set.
+/// Returns the fields that differ. For a new or deleted record, these are the fields that are set.
 pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>) -> Vec<FieldChange> {
     let value = |fields: Option<&Fields>, at: usize| fields.map_or_else(String::new, |fields| fields[at].1.clone());
     let named = before.or(after).into_iter().flatten().enumerate();
@@ -35,7 +36,7 @@ pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>) -> Vec<Fi
     .collect()
 }
 
-/// Whether a shown value is what nobody set.
+/// Returns whether a JSON value is an empty default.
 fn is_unset(shown: &str) -> bool {
     matches!(shown, "" | "0" | "\"\"" | "[]" | "{}" | "null" | "false")
 }
@@ -50,12 +51,12 @@ fn shortened(text: String) -> String {
     format!("{}…", &text[..text.floor_char_boundary(LONGEST)])
 }
 
-/// A secret for `changes`, which tells two of them apart and shows neither.
+/// Encodes a secret so that [`changes`] can compare it, and then redacts it.
 pub(crate) fn secret(hash: &Option<String>) -> String {
     hash.as_ref().map_or_else(|| "null".to_owned(), |hash| format!("{REDACTED} {hash}"))
 }
 
-/// A value as JSON text.
+/// Formats a value as JSON text.
 pub(crate) trait Shown {
     fn shown(&self) -> String;
 }
@@ -180,7 +181,7 @@ impl Shown for Mount {
     }
 }
 
-/// The fields that are set.
+/// Formats the fields that are set as a JSON object.
 fn object<const N: usize>(fields: [(&str, String); N]) -> String {
     let set = fields.iter().filter(|(_, value)| !is_unset(value));
     let items: Vec<String> = set.map(|(name, value)| format!("\"{name}\":{value}")).collect();

@@ -1,17 +1,17 @@
-//! How removed files are named, so that each is credited once (`docs/protocol.md` 6.2).
+//! Identifies removed files, so that each is credited once (protocol rule 6.2).
 
 use serde::{Deserialize, Serialize};
 
 use crate::Account;
 
-/// From this feature level on nodes name removed files on NFS by their handles.
+/// The feature level from which nodes identify removed files on NFS by their handles.
 pub const CREDITS_BY_HANDLE: u32 = 4;
 
-/// Names an inode for ever within a root: inode numbers are reused, so the birth time belongs to it.
+/// The permanent identity of a file within a root. It includes the birth time, because inode numbers are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CreditedInode {
     pub inode: u64,
-    /// 0: not known. Below 0: a digest of the file's handle stands in for it.
+    /// The birth time, or 0 if it is unknown. A negative value is a digest of the file handle instead.
     pub birth_ns: i64,
 }
 
@@ -20,23 +20,25 @@ impl CreditedInode {
         CreditedInode { inode, birth_ns: handle.cast_signed() | i64::MIN }
     }
 
-    /// Whether both may name one file. Only two known births tell files of one number apart here.
+    /// Returns whether both may identify the same file. Equal inode numbers are distinguished only by two known birth
+    /// times.
     pub fn may_be(self, other: CreditedInode) -> bool {
         self.inode == other.inode && (self.birth_ns == other.birth_ns || self.birth_ns.min(other.birth_ns) <= 0)
     }
 }
 
-/// Whether a file has had its credit.
+/// Whether a file has been credited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Credited {
     No,
     Yes,
-    /// This file, or an earlier one with its inode number.
+    /// Either this file or an earlier one with the same inode number was credited.
     Perhaps,
 }
 
 impl Account {
-    /// Nodes may name one file in two ways: one by its handle, and one that may not ask for handles by its birth.
+    /// Returns whether `file` has been credited. One node may identify a file by its handle, and another, which may not
+    /// request handles, by its birth time.
     pub fn was_credited(&self, file: CreditedInode) -> Credited {
         if self.credited.contains_key(&file) {
             return if file.birth_ns == 0 { Credited::Perhaps } else { Credited::Yes };

@@ -1,4 +1,4 @@
-//! What users did with files, and the actions that are owed for it (`docs/protocol.md` 12).
+//! Users' file operations, and the pending actions that they trigger (protocol section 12).
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub enum FileVerb {
 }
 
 impl FileVerb {
-    /// SFTPGo's name of the action, where it has one.
+    /// Returns the action's name, which is SFTPGo's where it has one.
     pub fn name(self) -> &'static str {
         match self {
             FileVerb::Upload => "upload",
@@ -36,7 +36,7 @@ impl FileVerb {
     }
 }
 
-/// With SFTPGo's numbers.
+/// The outcome of a file operation, numbered as in SFTPGo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileStatus {
     Ok = 1,
@@ -44,6 +44,7 @@ pub enum FileStatus {
     QuotaExceeded = 3,
 }
 
+/// A user's file operation, as the history and the hooks see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileEvent {
     pub verb: FileVerb,
@@ -54,28 +55,28 @@ pub struct FileEvent {
     pub address: String,
     pub protocol: String,
     pub home: Root,
-    /// As the client sees them, from `/` on. Empty where the verb has none.
+    /// The absolute path as the client sees it, like `target`. Each is empty if the verb has none.
     pub path: Vec<u8>,
     pub target: Vec<u8>,
     pub command: String,
     /// The file's size after an upload, and the bytes sent in a download.
     pub size: u64,
     pub elapsed_ms: u64,
-    /// By its node's clock, since 1970.
+    /// Unix milliseconds, by the node's clock.
     pub at_ms: u64,
 }
 
-/// A hook that has yet to run to its end.
+/// A hook call that has not completed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwedAction {
-    /// That of its event in the history.
+    /// The number of its event in the history.
     pub number: u64,
     pub runner: (NodeId, Epoch),
     pub event: FileEvent,
 }
 
 impl State {
-    /// Oldest first.
+    /// Returns the pending actions, oldest first.
     pub fn owed_actions(&self) -> impl ExactSizeIterator<Item = &Arc<OwedAction>> {
         self.owed_actions.rows()
     }

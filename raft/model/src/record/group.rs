@@ -1,4 +1,4 @@
-//! Groups, folders and roles: kept and named here, their effect on sessions is the session core's.
+//! The records of groups, folders and roles. Their effect on sessions is up to the session core.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,23 @@ pub type Group = Kept<GroupSpec>;
 pub type Folder = Kept<FolderSpec>;
 pub type Role = Kept<RoleSpec>;
 
-/// How a user belongs to a group; SFTPGo's `type` 1, 2, 3.
+/// The kind of a group membership. These are SFTPGo's `type` 1, 2 and 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Membership {
     Primary,
     Secondary,
-    /// Without any effect on settings.
+    /// A membership that has no effect on settings.
     Plain,
 }
 
-/// A group that a user names.
+/// A user's membership in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberOf {
     pub group: Name,
     pub membership: Membership,
 }
 
-/// What a caller says of a group.
+/// The caller-supplied fields of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSpec {
     pub description: String,
@@ -38,10 +38,10 @@ pub struct GroupSpec {
     pub virtual_folders: Vec<Mount>,
 }
 
-/// What members inherit. Zero and empty: nothing.
+/// The settings that members inherit. Zero and empty values are not inherited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSettings {
-    /// May hold `%username%` and `%role%`.
+    /// A template that may contain `%username%` and `%role%`.
     pub home_dir: String,
     pub max_sessions: u32,
     pub quota_size: u64,
@@ -50,22 +50,22 @@ pub struct GroupSettings {
     /// KB/s.
     pub upload_bandwidth: u64,
     pub download_bandwidth: u64,
-    /// Days from the creation of a member.
+    /// The days from a member's creation to its expiry.
     pub expires_in: u32,
     pub filters: Filters,
 }
 
-/// A folder shown at a path.
+/// A folder mounted at a virtual path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {
     pub folder: Name,
     pub virtual_path: String,
-    /// −1 (both): counted in the user's quota.
+    /// If this and `quota_files` are −1, the folder counts towards the user's quota.
     pub quota_size: i64,
     pub quota_files: i64,
 }
 
-/// What a caller says of a folder.
+/// The caller-supplied fields of a folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FolderSpec {
     /// Absolute path on the nodes.
@@ -73,7 +73,7 @@ pub struct FolderSpec {
     pub description: String,
 }
 
-/// What a caller says of a role.
+/// The caller-supplied fields of a role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleSpec {
     pub description: String,

@@ -1,5 +1,6 @@
-//! Records of administration that are kept by name: what they have in common. `Kept<S>` is what callers say (`S`) with what the
-//! cluster adds.
+//! The common form of the named administrative records: admins, groups, folders and roles.
+//!
+//! A [`Kept`] combines the caller-supplied [`Spec`] with the metadata that the cluster adds.
 
 use std::fmt::Debug;
 
@@ -11,7 +12,7 @@ use crate::index::{Indices, Referrer};
 use crate::table::{Row, Table};
 use crate::{LogIndex, Name, State};
 
-/// The kinds of records of administration, users and tokens included.
+/// The kinds of administrative records, including users and tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RecordKind {
     User,
@@ -34,7 +35,7 @@ impl RecordKind {
         RecordKind::ApiKey,
     ];
 
-    /// SFTPGo's word for the type.
+    /// Returns SFTPGo's name for the kind.
     pub fn word(self) -> &'static str {
         match self {
             RecordKind::User => "user",
@@ -48,15 +49,15 @@ impl RecordKind {
     }
 }
 
-/// What a caller says of a record.
+/// The caller-supplied fields of a record.
 pub trait Spec: Clone + PartialEq + Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     const KIND: RecordKind;
-    /// Number of the table.
+    /// The table's number in hashes and snapshots.
     const TABLE: u8;
 
-    /// Field names with values as `change::Shown` shows them, for `change::changes` alone: it redacts the secrets.
+    /// Returns the field names with their JSON values. Pass them only to `change::changes`, which redacts the secrets.
     fn fields(&self) -> Vec<(&'static str, String)>;
-    /// Records that this one names: they cannot be deleted meanwhile.
+    /// Returns the records that this one references. They cannot be deleted while it does.
     fn references(&self) -> Vec<(RecordKind, Name)>;
     fn referrer(name: &Name) -> Referrer;
     fn put(put: Put<Self>) -> Command;
@@ -65,15 +66,15 @@ pub trait Spec: Clone + PartialEq + Debug + Serialize + DeserializeOwned + Send 
     fn table_mut(state: &mut State) -> &mut Table<Kept<Self>>;
 }
 
-/// A record as the log holds it.
+/// A stored admin, group, folder or role.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept<S> {
     pub name: Name,
-    /// Log index of the creation: tells it from an earlier one of the same name.
+    /// Log index of the creation. It distinguishes the record from an earlier one of the same name.
     pub incarnation: LogIndex,
     /// Log index of the last change.
     pub revision: LogIndex,
-    /// Milliseconds since the epoch.
+    /// Unix milliseconds.
     pub created_at: u64,
     pub updated_at: u64,
     pub spec: S,
@@ -82,7 +83,7 @@ pub struct Kept<S> {
 impl<S: Spec> Row for Kept<S> {
     type Key = Name;
     const TABLE: u8 = S::TABLE;
-    /// What it names at most: a group's folders.
+    /// The largest number of references, which is that of a group's folders.
     const INDEX_ROWS: u64 = 64;
 
     fn key(&self) -> Name {

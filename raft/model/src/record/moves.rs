@@ -1,24 +1,25 @@
-//! The move of a user's files to another home (`docs/protocol.md` 15). Its row stays for a while after its end.
+//! Moves of a user's files to another home (protocol section 15).
 
 use serde::{Deserialize, Serialize};
 
 use crate::{AccountId, Amount, Epoch, LogIndex, LogTime, NodeId, Root, Username, WallTime};
 
+/// The state of a move. The row is retained for a while after the move ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
     pub username: Username,
-    /// Its drafts are staged under this number. No account has it.
+    /// The id under which the move stages its drafts. No account has it.
     pub number: AccountId,
     pub from: Root,
     pub to: Root,
     pub options: MoveOptions,
     pub stage: MoveStage,
-    /// The new home was found empty and apart from the old one. Only then may anything in it be removed.
+    /// The new home was found empty and separate from the old one. Only then may files in it be removed.
     pub owns_target: bool,
     pub runner: Option<Runner>,
-    /// No node takes it up until it is resumed.
+    /// No node runs the move until it is resumed.
     pub is_paused: bool,
-    /// Attempts in a row that have failed, and why the last one did.
+    /// The number of consecutive failed attempts. `error` describes the last one.
     pub failures: u32,
     pub error: String,
     pub retry_at: LogTime,
@@ -29,11 +30,11 @@ pub struct Move {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveOptions {
-    /// KB/s; 0 = unlimited.
+    /// KiB/s; 0 = unlimited.
     pub bandwidth: u64,
     /// How long the switch waits for a moment without sessions, before it cuts them.
     pub grace_seconds: u32,
-    /// The files in the home that is given up stay there.
+    /// Whether the files in the abandoned home are left in place.
     pub keeps_files: bool,
 }
 
@@ -45,18 +46,18 @@ pub enum MoveStage {
     Switching,
     /// The user has the new home. The old files are being removed.
     Removing,
-    /// It was cancelled. The copies are being removed.
+    /// The move was cancelled. The copies are being removed.
     Undoing,
     Done,
     Cancelled,
 }
 
-/// The one epoch that works on a move. No other does until it has let go, or has ended.
+/// The epoch that runs a move. No other can take over until this one releases the move or ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Runner {
     pub node: NodeId,
     pub epoch: Epoch,
-    /// An administrator has changed the move, so all that it may still do is let go.
+    /// An administrator has changed the move, so the runner may only release it.
     pub is_recalled: bool,
 }
 
@@ -64,7 +65,7 @@ pub struct Runner {
 pub struct MoveProgress {
     pub done: Amount,
     pub total: Amount,
-    /// Empty: nothing.
+    /// The condition that the move is waiting for, or an empty string.
     pub waits_for: String,
 }
 
@@ -77,7 +78,7 @@ impl Move {
         matches!(self.stage, MoveStage::Copying | MoveStage::Switching)
     }
 
-    /// The homes whose files it may read or remove. Nobody else lives there.
+    /// Returns the homes whose files the move may read or remove. No other user may have a home there.
     pub(crate) fn reserved(&self) -> impl Iterator<Item = &Root> {
         let is = |stage| self.is_before_switch() || self.stage == stage;
         [is(MoveStage::Removing).then_some(&self.from), is(MoveStage::Undoing).then_some(&self.to)]

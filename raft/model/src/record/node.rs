@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use crate::command::FEATURE_LEVEL;
 use crate::{Epoch, LogIndex, LogTime, NodeId};
 
-/// A node as the log holds it.
+/// A node's replicated record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     pub id: NodeId,
     pub name: String,
-    /// DER SubjectPublicKeyInfo of the key in the node's certificate: peers accept this one for the id and no other.
-    /// Empty only in tests that have no peers.
+    /// DER SubjectPublicKeyInfo of the key in the node's certificate. Peers accept only this key for the id. It is
+    /// empty only in tests without peers.
     pub public_key: Vec<u8>,
     /// `address:port` for peers, administration and SFTP, as the node announces them.
     pub peer_address: String,
@@ -21,38 +21,40 @@ pub struct Node {
     pub last_epoch: Epoch,
     /// Whether `last_epoch` is alive: neither expired nor replaced.
     pub alive: bool,
-    /// It was removed: refused by its peers, and its row goes when its epoch is over.
+    /// The node was removed. Its peers refuse it, and its row is deleted when its epoch ends.
     pub leaving: bool,
-    /// Random identity of its store, 0 before the first registration.
+    /// The random id of the node's store, or 0 before the first registration.
     pub store: u128,
-    /// Process start counter of the last registration, and that start's random number.
+    /// The process start counter of the last registration. `nonce` is that start's random number.
     pub start: u64,
     pub nonce: u128,
     /// Number of the last renewal applied in this epoch; the registration is renewal 0.
     pub renewal: u64,
     pub renewed_index: LogIndex,
     pub renewed_at: LogTime,
-    /// Node-numbered commands: numbers at or below the floor have been taken and answered.
+    /// The node's command numbers up to and including this one have been answered.
     pub floor: u64,
-    /// As the node registered: see `registered_as`.
+    /// The version that the node registered with. See [`registered_as`].
     pub version: String,
 }
 
 const LEVEL: &str = "+level.";
 
-/// What a node of this program registers as: its version and the highest feature level that it knows, in the form of semantic versions.
-/// Builds of one version may know different levels.
+/// Returns the version string that a node registers with.
+///
+/// It appends the highest supported feature level as semver build metadata, because builds of one version may support
+/// different levels.
 pub fn registered_as(version: &str) -> String {
     format!("{version}{LEVEL}{FEATURE_LEVEL}")
 }
 
 impl Node {
-    /// The version of the node's program.
+    /// Returns the version of the node's program, without the feature level.
     pub fn program(&self) -> &str {
         self.version.split_once(LEVEL).map_or(&self.version, |(version, _)| version)
     }
 
-    /// The highest feature level that the node's program knows. One that says nothing knows the first.
+    /// Returns the highest feature level that the node supports, or 1 if its version states none.
     pub fn known_level(&self) -> u32 {
         self.version.split_once(LEVEL).and_then(|(_, level)| level.parse().ok()).unwrap_or(1)
     }

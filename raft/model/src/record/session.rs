@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AccountId, Amount, Limits, LogIndex, LogTime, SessionId, Username, WallTime};
 
-/// Why a session was ended by a command. Shown to the client, in events and in logs.
+/// The reason why a session was cut. It is shown to the client, in events and in logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CutReason {
     UserDisabled,
@@ -19,7 +19,7 @@ pub enum CutReason {
     FilesMoving,
 }
 
-/// A session as the log holds it. It is live while its epoch is its node's current one.
+/// A session's replicated record. The session is live while its epoch is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     pub id: SessionId,
@@ -35,37 +35,42 @@ pub struct Session {
     pub remote: String,
     /// `SFTP`, `SCP` …
     pub protocol: String,
-    /// `password` or `publickey`; from `PRECISE_CUTS` on `publickey:` and the key's mark. See `login_method`.
+    /// `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, the latter is `publickey:` and the key's
+    /// suffix. See [`Session::login_method`].
     pub method: String,
-    /// At least 1; one more for each file-transfer channel beyond the first that was open at the same time.
+    /// The slots held: 1, plus one for each additional file-transfer channel that was open concurrently.
     pub slots: u32,
-    /// Set by a command of its own (kill, lowered limit); `User::sessions_cut_through` cuts too.
+    /// Set if this session was cut individually, as by a kill or a lowered limit. `User::sessions_cut_through` cuts
+    /// sessions without setting it.
     pub cut: Option<CutReason>,
-    /// Granted with the open, at its index: the node takes it up when it sees this row.
+    /// The grant issued at `opened_index`. The node starts using it when it sees this row.
     pub first_grant: Option<FirstGrant>,
 }
 
-/// Room that came with a session.
+/// Quota granted with a session's open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstGrant {
     pub limits: Limits,
     pub amount: Amount,
 }
 
-/// The feature level from which on a credential that is taken away ends the sessions that it opened, and no others. A new owner of files
-/// ends all from there on, and so does what takes over from a pattern in the paths of permissions.
+/// The feature level from which revoking a credential ends only the sessions that it opened.
+///
+/// From this level on, a new file owner ends all of a user's sessions. So does a permission entry that may narrow an
+/// entry with a pattern.
 pub const PRECISE_CUTS: u32 = 2;
 
-/// Characters of a key's mark: those of 32 bytes.
+/// The length of the suffix that identifies a key: 32 bytes in base64.
 const MARK: usize = 43;
 
 impl Session {
-    /// How its client logged in, as filters name it.
+    /// Returns the login method, as filters name it.
     pub fn login_method(&self) -> &str {
         self.method.split_once(':').map_or(&self.method, |(method, _)| method)
     }
 
-    /// Whether one of these credentials may have opened it. What does not say by what it was opened counts for all.
+    /// Returns whether one of these credentials may have opened the session. If the session does not record its
+    /// credential, any may have.
     pub(crate) fn is_opened_by(&self, password: bool, keys: &[&str]) -> bool {
         match self.method.split_once(':') {
             Some(("publickey", mark)) => keys.iter().any(|line| key_mark(line).is_none_or(|taken| taken == mark)),
@@ -76,18 +81,18 @@ impl Session {
     }
 }
 
-/// The method of a session that the key of this `authorized_keys` line opened.
+/// Returns the [`Session::method`] for a login with the key in this `authorized_keys` line.
 pub fn method_of_key(line: &str) -> String {
     key_mark(line).map_or_else(|| "publickey".into(), |mark| format!("publickey:{mark}"))
 }
 
-/// The end of a key's base64 text. Another key may have the same, made so on purpose: then it counts as that one, too.
+/// Returns the suffix of a key's base64 text. A key crafted to have the same suffix is treated as the same key.
 fn key_mark(line: &str) -> Option<&str> {
     let text = key_text(line).trim_end_matches('=');
     text.get(text.len().checked_sub(MARK)?..)
 }
 
-/// A line without type and comment.
+/// Returns the base64 text of an `authorized_keys` line, without the type and the comment.
 pub(crate) fn key_text(line: &str) -> &str {
     line.split_ascii_whitespace().nth(1).unwrap_or(line)
 }

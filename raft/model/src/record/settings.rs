@@ -5,41 +5,41 @@ use serde::{Deserialize, Serialize};
 use super::change::{self, Fields, Shown};
 use crate::{LogIndex, LogTime, Name, NodeId, StorageName};
 
-/// Identity and switches of the cluster. Exists from the first entry on.
+/// The cluster's identity and settings. They exist from the first entry on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// A random UUID as text: old peers and foreign storages are told apart by it.
+    /// A random UUID as text. It distinguishes this cluster from old peers and foreign storages.
     pub cluster_id: String,
-    /// What `apply` does is a function of this level, never of the binary.
+    /// The level that determines apply's behaviour. The program's version never does.
     pub feature_level: u32,
-    /// Events kept for watchers.
+    /// The number of events retained for watchers.
     pub event_window: u64,
-    /// Replies kept for repeated requests.
+    /// The number of replies retained for repeated requests.
     pub request_window: u64,
-    /// The largest node id ever given: ids are not reused, so one at or below it without a row was removed.
+    /// The largest node id ever assigned. Ids are not reused, so an id up to this one without a row was removed.
     pub last_node: NodeId,
-    /// Bounded; those that are over go when a new one is made.
+    /// A bounded list. Expired tokens are removed when a new one is created.
     pub join_tokens: Vec<JoinToken>,
     pub revision: LogIndex,
 }
 
-/// Lets one new node in, once. Only its hash is known to the cluster.
+/// A token that admits one new node. The cluster stores only its hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinToken {
     /// SHA-256 of the token's secret.
     pub hash: [u8; 32],
     pub expires: LogTime,
-    /// The node that it let in, with its key: the same key may ask again.
+    /// The node that the token admitted, with its key. The same key may retry.
     pub redeemed: Option<(NodeId, Vec<u8>)>,
 }
 
-/// A storage that some node has asked the cluster to adopt.
+/// A storage that the cluster has adopted at a node's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
     pub name: StorageName,
-    /// Random UUID as text, written into the storage's marker beside the cluster id.
+    /// A random UUID as text. The storage's marker holds it together with the cluster id.
     pub storage_id: String,
-    /// The one node that may write the marker; it says when it has.
+    /// The only node that may write the marker. It reports when it has done so.
     pub marker_by: NodeId,
     pub marker_written: bool,
     pub revision: LogIndex,
@@ -54,19 +54,20 @@ pub struct SealedSecret {
 }
 
 impl SealedSecret {
-    /// Sorts behind the names of the cluster's own secrets.
+    /// The name prefix of users' secrets. It sorts after the names of the cluster's own secrets.
     pub(crate) const OF_USERS: &str = "~";
 
     pub fn name_for(username: &crate::Username) -> String {
         format!("{}{username}", SealedSecret::OF_USERS)
     }
 
-    /// No user's name holds a slash.
+    /// Returns the secret's name for a move's other home. It cannot collide, because no user name contains a slash.
     pub(crate) fn name_for_move(username: &crate::Username) -> String {
         format!("{}/move", SealedSecret::name_for(username))
     }
 
-    /// The name that its seal is bound to. A user's two have the same, since apply swaps them and cannot seal.
+    /// Returns the name that the seal is bound to. A user's two secrets share it, because apply swaps them and cannot
+    /// reseal.
     pub fn sealed_as(&self) -> &str {
         let of_move = self.name.strip_suffix("/move").filter(|_| self.name.starts_with(SealedSecret::OF_USERS));
         of_move.unwrap_or(&self.name)
@@ -87,10 +88,10 @@ pub struct Token {
     pub hash: [u8; 32],
     /// Admin permissions, SFTPGo's names; `*` = all.
     pub permissions: Vec<String>,
-    /// Milliseconds since the epoch, 0 = never.
+    /// Unix milliseconds; 0 = never.
     pub expires_at: u64,
     pub kind: TokenKind,
-    /// Milliseconds since the epoch.
+    /// Unix milliseconds.
     pub created_at: u64,
     pub updated_at: u64,
     pub revision: LogIndex,
@@ -99,14 +100,14 @@ pub struct Token {
 const LOGIN: &str = "login:";
 const API_KEY: &str = "key:";
 
-/// What a token is for and whose permissions it carries.
+/// The kind of a token, which determines the source of its permissions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenKind {
-    /// Made by name, with permissions of its own.
+    /// A named token with its own permissions.
     Standing,
-    /// Of a login by an admin's password: what the admin may do at each call.
+    /// A token from an admin's password login. Each call has the admin's current permissions.
     Login { admin: Name },
-    /// SFTPGo's API key: what an admin who allows it may do at each call.
+    /// An API key as in SFTPGo. Each call has the current permissions of an admin that allows it.
     ApiKey { id: Name, label: String, description: String, admin: Option<Name> },
 }
 
@@ -120,7 +121,7 @@ impl Token {
         format!("{API_KEY}{id}")
     }
 
-    /// Whether a name is one of those that are made here.
+    /// Returns whether `name` is a generated name of a login token or an API key.
     pub(crate) fn is_made_name(name: &str) -> bool {
         name.starts_with(LOGIN) || name.starts_with(API_KEY)
     }
@@ -135,7 +136,7 @@ impl Token {
         fields
     }
 
-    /// The admin that it belongs to.
+    /// Returns the admin that the token belongs to.
     pub fn admin(&self) -> Option<&Name> {
         match &self.kind {
             TokenKind::Standing | TokenKind::ApiKey { admin: None, .. } => None,

@@ -1,34 +1,35 @@
-//! Where imported users came from: a row for each source with its last run, and one for each user.
+//! The provenance of imported users: a [`Source`] for each table or file, and an [`Origin`] for each user.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, Name, UserSpec, Username};
 
-/// A table or a file that users are imported from, again and again.
+/// A table or file that users are imported from, possibly many times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
     pub name: Name,
-    /// Log index at which the last run began. All below is of that run.
+    /// Log index at which the last run began. The following fields describe that run.
     pub run: LogIndex,
-    /// The run whose result it began from; 0: none.
+    /// The run whose result this one started from, or 0 if there is none.
     pub follows: LogIndex,
-    /// SHA-256 of its plan.
+    /// SHA-256 of the run's plan.
     pub plan: [u8; 32],
-    /// Milliseconds since the epoch.
+    /// Unix milliseconds.
     pub begun_at: u64,
     pub phase: Phase,
     pub to_create: u64,
     pub counts: RunCounts,
 }
 
+/// The phase of an import run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// New users are written, hidden.
+    /// New users are being created, and are still hidden.
     Staging,
-    /// The new users are shown; existing ones are changed.
+    /// The new users are visible, and existing users are being changed.
     Changing,
     Done,
-    /// `all`: what earlier runs did too. Users up to `after` are done.
+    /// The run is being undone, and with `all` the earlier runs too. Users up to `after` are finished.
     Undoing {
         all: bool,
         after: Option<Username>,
@@ -36,16 +37,16 @@ pub enum Phase {
     Undone,
 }
 
-/// Users, by what a run did with them.
+/// The numbers of users that an import run has affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCounts {
     pub created: u64,
-    /// Of those created, how many are there and not shown.
+    /// Created users that exist but are not visible yet.
     pub hidden: u64,
     pub changed: u64,
-    /// Deleted or put back by an undo.
+    /// Users that an undo deleted or restored.
     pub undone: u64,
-    /// Left by an undo: edited by hand, or what was there before does not fit any more.
+    /// Users that an undo skipped, because they were edited manually or their former record is no longer valid.
     pub left: u64,
 }
 
@@ -54,41 +55,43 @@ impl Source {
         !matches!(self.phase, Phase::Done | Phase::Undone)
     }
 
-    /// The run whose result stands. A plan holds for one such run only.
+    /// Returns the run whose result is in effect. A plan is valid for only one such run.
     pub fn standing_run(&self) -> LogIndex {
         if self.phase == Phase::Undone { self.follows } else { self.run }
     }
 
-    /// The sealed secret under which a source's passwords are marked.
+    /// Returns the name of the secret that keys a source's password digests.
     pub fn key_name(source: &Name) -> String {
         format!("import:{source}")
     }
 }
 
-/// A keyed digest of the password's text at the source. It tells whether that text has changed, after the stored hash was upgraded.
-/// A digest without a key could be guessed at as fast as the weak hash that it stands for.
+/// A keyed digest of a password's text at the source.
+///
+/// It detects a change of that text even after the stored hash was upgraded. An unkeyed digest could be brute-forced as
+/// fast as the weak hash that it stands for.
 pub type PasswordMark = [u8; 16];
 
-/// What an import wrote last of a user. It outlives a deletion by hand, so that no run brings the user back.
+/// The record of a user's last import. It outlives a manual deletion, so that no run recreates the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub username: Username,
     pub source: Name,
-    /// The run that wrote it; 0 behind an undo.
+    /// The run that wrote this row, or 0 after an undo.
     pub run: LogIndex,
-    /// The incarnation that the source created; 0: it took over a user that was made by hand.
+    /// The incarnation that the source created, or 0 if it took over a manually created user.
     pub created: LogIndex,
-    /// The user's revision then. Any other means an edit by hand.
+    /// The user's revision after the import. Any other revision means a manual edit.
     pub revision: LogIndex,
     pub password: Option<PasswordMark>,
-    /// `None`: the run created the user.
+    /// The undo record, or `None` if the run created the user.
     pub before: Option<Box<Before>>,
 }
 
-/// What an undo puts back.
+/// A user's state before an import run, which an undo restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Before {
-    /// Without a hash where the run kept the password.
+    /// The former fields. The hash is omitted if the run did not change the password.
     pub spec: UserSpec,
     pub kept_password: bool,
     pub password: Option<PasswordMark>,
@@ -96,7 +99,7 @@ pub struct Before {
 }
 
 impl Before {
-    /// What somebody had made by hand before the source took the user over.
+    /// Returns the manually created record that the source took over, if there was one.
     pub(crate) fn made_by_hand(&self) -> Option<&Before> {
         match &self.standing {
             Standing::MadeByHand => Some(self),
@@ -106,22 +109,22 @@ impl Before {
     }
 }
 
-/// What a name is to a source.
+/// The state of a user name in relation to an import source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     Free,
-    /// As the source's last word on it left it.
+    /// The user is unchanged since the source last wrote it.
     InStep,
     EditedByHand,
     DeletedByHand,
     MadeByHand,
     OfSource(Name),
-    /// Only in a `Before`: it was `InStep`, and this is what somebody had made by hand before an earlier run took it over.
+    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a [`Before`].
     TakenOver(Box<Before>),
 }
 
 impl Standing {
-    /// Why an import leaves the user alone.
+    /// Returns the reason why an import must skip the user, if there is one.
     pub fn conflict(&self) -> Option<String> {
         match self {
             Standing::Free | Standing::InStep | Standing::TakenOver(_) => None,

@@ -1,29 +1,30 @@
-//! Uploads that the log knows: those that may be kept when they are cut, and those that borrow room (`docs/protocol.md` 10, 11).
+//! The replicated records of uploads that borrow quota or can be resumed (protocol sections 10 and 11).
 
 use serde::{Deserialize, Serialize};
 
 use crate::command::REPLACEMENTS;
 use crate::{Account, AccountId, Amount, CreditedInode, LogIndex, LogTime, SessionId, State, Username, WallTime};
 
-/// From this feature level on the log knows uploads, and what users do with files.
+/// The feature level from which the log records uploads and file events.
 pub const TRANSFERS: u32 = 5;
 
-/// An account has this row while it holds something.
+/// An account's upload notes and loans. The row exists only while there are any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uploads {
     pub account: AccountId,
-    /// Oldest first.
+    /// The notes, oldest first.
     pub noted: Vec<NotedUpload>,
     pub loans: Vec<Loan>,
 }
 
-/// A name in a folder. It stays the same when the folder is moved.
+/// An upload's destination: a folder's inode and a name. It stays the same when the folder is moved.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct UploadTarget {
     pub folder: CreditedInode,
     pub name: Vec<u8>,
 }
 
+/// The note of an upload that can be resumed or that replaces a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotedUpload {
     /// The file's name in its writer's staging folder, or among the account's parts.
@@ -31,15 +32,15 @@ pub struct NotedUpload {
     pub username: Username,
     pub incarnation: LogIndex,
     pub target: UploadTarget,
-    /// `None`: it is kept among the parts.
+    /// The session that writes the file, or `None` once the upload is interrupted.
     pub writer: Option<SessionId>,
-    /// So many bytes from its beginning are whole and synced.
+    /// The number of leading bytes that are complete and synced.
     pub length: u64,
     pub modified: WallTime,
     pub expires: LogTime,
 }
 
-/// An upload's claim on the room of the file that it replaces. That file keeps its name meanwhile.
+/// An upload's claim on the quota of the file that it replaces. The file cannot be renamed meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loan {
     pub file: CreditedInode,
@@ -52,22 +53,23 @@ pub struct Loan {
 pub enum LoanStage {
     Claimed,
     Lent(Amount),
-    /// The file was credited, so its room is free by itself.
+    /// The file was credited, so its quota is free without the loan.
     Repaid,
 }
 
 impl UploadTarget {
-    /// Stands for every folder. A move gives it to the notes that it carries over, since the new home has other inodes.
+    /// A wildcard for the folder. A move sets it in the notes that it carries over, because the new home has other
+    /// inodes.
     pub(crate) const ANY_FOLDER: CreditedInode = CreditedInode { inode: 0, birth_ns: 0 };
 
-    /// Returns whether a note of this target concerns `other`.
+    /// Returns whether a note with this target applies to `other`.
     pub fn covers(&self, other: &UploadTarget) -> bool {
         self.name == other.name && [other.folder, Self::ANY_FOLDER].contains(&self.folder)
     }
 }
 
 impl NotedUpload {
-    /// Begins `file` in the note of a failed replacement. The stored record has no room for another field.
+    /// The prefix of `file` in the note of a failed replacement. The stored format cannot take another field.
     const FAILED: &str = "failed:";
 
     /// Returns whether the note only prevents a resume. Its user is shown the stored file.
@@ -89,7 +91,7 @@ impl NotedUpload {
 }
 
 impl Uploads {
-    /// Room that is counted twice, for a file and for the upload that replaces it.
+    /// Returns the lent quota. It is counted twice, for a file and for the upload that replaces it.
     pub fn lent(&self, row: &Account) -> Amount {
         let lent = |loan: &Loan| if let LoanStage::Lent(amount) = loan.stage { amount } else { Amount::ZERO };
         self.loans.iter().filter(|loan| loan.is_backed(row)).map(lent).sum()
@@ -97,7 +99,7 @@ impl Uploads {
 }
 
 impl Loan {
-    /// A loan lasts no longer than its epoch's grants.
+    /// Returns whether the borrower's epoch still has its grants. A loan does not outlast them.
     pub(crate) fn is_backed(&self, row: &Account) -> bool {
         row.holders.get(&(self.borrower.node, self.borrower.epoch)).is_some_and(|holder| !holder.settled)
     }
@@ -116,21 +118,21 @@ impl State {
         self.uploads.get(&account).map_or(&[], |row| &row.loans)
     }
 
-    /// What a limit is held against.
+    /// Returns the amount that counts against a limit: usage plus outstanding grants, minus loans.
     pub fn committed(&self, row: &Account) -> Amount {
         row.taken() - self.uploads.get(&row.id).map_or(Amount::ZERO, |uploads| uploads.lent(row))
     }
 
-    /// Its writer, unless that one's epoch has ended.
+    /// Returns the upload's writer, unless the writer's epoch has ended.
     pub fn living_writer(&self, noted: &NotedUpload) -> Option<SessionId> {
         noted.writer.filter(|writer| self.epoch_alive(writer.node, writer.epoch))
     }
 
-    /// Whether no thread can write to it any more, not even a frozen one.
+    /// Returns whether no thread can write to the upload any more, not even a frozen one.
     pub fn is_at_rest(&self, account: AccountId, noted: &NotedUpload) -> bool {
         let Some(SessionId { node, epoch, .. }) = noted.writer else { return true };
         let holder = self.account(account).and_then(|row| row.holders.get(&(node, epoch)));
-        // A forced scan ends the row of a process that may only be frozen.
+        // A forced scan removes the holder of a process that may only be frozen.
         let is_back = || self.node(node).is_none_or(|row| row.last_epoch > epoch);
         !self.epoch_alive(node, epoch) && holder.map_or_else(is_back, |holder| self.process_is_over(node, holder))
     }
@@ -142,14 +144,14 @@ impl State {
         self.living_writer(noted).is_none() && (is_useless || noted.expires <= self.time())
     }
 
-    /// Whether an upload may still publish over this file with its room.
+    /// Returns whether an upload that claimed this file's quota may still publish over it.
     pub fn is_lent(&self, account: AccountId, file: CreditedInode) -> bool {
         let holder = |by: SessionId| self.account(account)?.holders.get(&(by.node, by.epoch));
         let may_publish = |loan: &Loan| holder(loan.borrower).is_some_and(|holder| !holder.fenced);
         self.loans(account).iter().any(|loan| loan.file.may_be(file) && may_publish(loan))
     }
 
-    /// Whether each living holder has answered a recall at this index, or came later.
+    /// Returns whether each live holder has answered the recall at this index, or was created after it.
     pub fn all_answered(&self, row: &Account, recall: LogIndex) -> bool {
         let mut living = row.holders.iter().filter(|((node, epoch), _)| self.epoch_alive(*node, *epoch));
         living.all(|(_, holder)| holder.answer.as_ref().map_or(holder.since, |answer| answer.begun) >= recall)

@@ -1,4 +1,4 @@
-//! A user: credentials, limits, permissions. Cold: changed only by administration.
+//! A user's credentials, limits and permissions. These records change rarely, through administration.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub enum Status {
     Enabled,
 }
 
-/// What a user may do in a folder. Wire names are SFTPGo's.
+/// An operation that a user may perform in a folder. The wire names are SFTPGo's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Permission {
     Any,
@@ -68,7 +68,7 @@ impl Permission {
     }
 }
 
-/// Restrictions of a user beyond permissions. CIDR strings were checked at the edge; deny wins over allow.
+/// A user's restrictions beyond permissions. The API layer has validated the CIDR strings. Deny wins over allow.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filters {
     pub allowed_ip: Vec<String>,
@@ -81,23 +81,23 @@ pub struct Filters {
     pub max_upload_file_size: u64,
 }
 
-/// A user as the log holds it.
+/// A user's replicated record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
     pub username: Username,
-    /// Log index of the creation: tells a user from an earlier one of the same name.
+    /// Log index of the creation. It distinguishes the user from an earlier one of the same name.
     pub incarnation: LogIndex,
     /// Log index of the last change.
     pub revision: LogIndex,
     /// Log index of the last change that concerns logins (credentials, status, filters, expiry).
     pub credential_revision: LogIndex,
-    /// Sessions opened at or before this index are cut. Only grows. One pointer instead of a mark per session.
+    /// Sessions opened at or before this index are cut. It only grows, and saves marking each session.
     pub sessions_cut_through: LogIndex,
     pub cut_reason: Option<crate::CutReason>,
     pub status: Status,
-    /// Milliseconds since the epoch, 0 = never.
+    /// Unix milliseconds; 0 = never.
     pub expiration_date: u64,
-    /// argon2id, or another server's hash until the first login. Its head says its kind.
+    /// An argon2id hash, or another server's hash until the first login. The prefix identifies the format.
     pub password_hash: Option<String>,
     /// `authorized_keys` lines, one key each.
     pub public_keys: Vec<String>,
@@ -112,7 +112,7 @@ pub struct User {
     pub quota_size: u64,
     /// Files and symlinks; 0 = unlimited.
     pub quota_files: u64,
-    /// Virtual folder path (absolute, canonical) to permissions; `/` is always there.
+    /// The permissions by virtual folder. Paths are absolute and canonical, and `/` is always present.
     pub permissions: BTreeMap<String, Vec<Permission>>,
     /// KB/s; 0 = unlimited.
     pub upload_bandwidth: u64,
@@ -122,14 +122,14 @@ pub struct User {
     pub description: String,
     pub additional_info: String,
     pub groups: Vec<MemberOf>,
-    /// Admins of a role see and change only the users of it.
+    /// The user's tenant. An admin with a role can see and change only that role's users.
     pub role: Option<Name>,
-    /// Milliseconds since the epoch.
+    /// Unix milliseconds.
     pub created_at: u64,
     pub updated_at: u64,
 }
 
-// What a caller may say, in stored order, with the names that the history uses.
+// The caller-supplied fields, in stored order, with the names that the history uses.
 fields! {
     status: Status = "status",
     expiration_date: u64 = "expiration_date",
@@ -153,7 +153,7 @@ fields! {
 }
 
 impl UserSpec {
-    /// An enabled user with all permissions, no limits and no credentials.
+    /// Returns an enabled user with all permissions, no limits and no credentials.
     pub fn new(home: Root) -> Self {
         UserSpec {
             status: Status::Enabled,
@@ -178,7 +178,7 @@ impl UserSpec {
         }
     }
 
-    /// Whether the user is held to a quota.
+    /// Returns whether the user has a quota.
     pub fn is_limited(&self) -> bool {
         self.quota_size != 0 || self.quota_files != 0
     }
@@ -189,7 +189,7 @@ impl User {
         self.role.is_some() || !self.groups.is_empty()
     }
 
-    /// Groups and role that the user names.
+    /// Returns the user's groups and role.
     pub(crate) fn references(&self) -> Vec<(RecordKind, Name)> {
         let groups = self.groups.iter().map(|one| (RecordKind::Group, one.group.clone()));
         groups.chain(self.role.iter().map(|role| (RecordKind::Role, role.clone()))).collect()

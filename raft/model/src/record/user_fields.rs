@@ -1,14 +1,15 @@
-//! All that follows from the list of a user's fields in `user.rs`.
+//! The macro that generates `UserSpec`, `UserPatch` and their conversions from the field list in `user.rs`.
 
 macro_rules! fields {
     ($($field:ident: $type:ty = $name:literal),+ $(,)?) => {
-        /// What a caller says of a user: creation and full replacement. Server-made fields are absent.
+        /// The caller-supplied fields of a user, for creation and full replacement.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub struct UserSpec {
             $(pub $field: $type),+
         }
 
-        /// A partial change: absent fields stay. Merged in apply, so that two changes of different fields do not undo each other.
+        /// A partial update that leaves absent fields unchanged. Apply merges it, so that concurrent changes of
+        /// different fields do not undo each other.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         pub struct UserPatch {
             $(pub $field: Option<$type>),+
@@ -21,7 +22,7 @@ macro_rules! fields {
         }
 
         impl User {
-            /// A user as created at an index.
+            /// Creates a user at log index `index`.
             pub fn create(username: Username, spec: UserSpec, account: AccountId, index: LogIndex, wall: WallTime) -> Self {
                 User {
                     username,
@@ -37,19 +38,19 @@ macro_rules! fields {
                 }
             }
 
-            /// What a caller may say of this user.
+            /// Returns the user's caller-supplied fields.
             pub fn spec(&self) -> UserSpec {
                 UserSpec { $($field: self.$field.clone()),+ }
             }
 
-            /// This user with all that a caller may say taken from `spec`.
+            /// Returns a copy of the user with the caller-supplied fields of `spec`.
             pub(crate) fn with(&self, spec: UserSpec, account: AccountId) -> User {
                 User { account, $($field: spec.$field),+, ..self.clone() }
             }
         }
 
         impl UserSpec {
-            /// All fields with their values, for `change::changes`.
+            /// Returns all field names with their values, for `change::changes`.
             pub(crate) fn fields(&self) -> Fields {
                 let mut fields = vec![$(($name, self.$field.shown())),+];
                 for (name, value) in &mut fields {

@@ -1,4 +1,4 @@
-//! The rules of accounts, one by one.
+//! Tests each rule of quota accounts separately.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -152,7 +152,7 @@ fn nobody_is_refused_while_a_failed_upload_holds_room_that_comes_back() {
     assert!(matches!(row.waiters.values().next().unwrap().state, WaiterState::Granted { .. }), "{row:?}");
 }
 
-/// Node 1's upload is older than node 2's; together they take all.
+/// Starts two uploads that together hold the whole quota. Node 1's is the older.
 fn two_uploads(desk: &mut Desk) -> [OpenUpload; 2] {
     [(1, 60), (2, 40)].map(|(node, room)| {
         granted(desk.ask(node, room, 0));

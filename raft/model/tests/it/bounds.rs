@@ -85,7 +85,7 @@ fn an_entry_of_many_heavy_commands_stays_within_its_bound() {
     assert!(world.state.live_sessions().all(|session| world.state.session_cut(session).is_some()));
 }
 
-/// Fills the window of events, so that each further one pushes one out.
+/// Fills the event window, so that each further event evicts one.
 fn fill_the_window(world: &mut World) {
     let window = world.state.settings().unwrap().event_window;
     let put =
@@ -95,7 +95,7 @@ fn fill_the_window(world: &mut World) {
     }
 }
 
-/// The one command of an entry, taken by its full width; what it touches is within what it was judged at.
+/// Applies a command of maximum size in its own entry, and checks the touched rows against its estimate.
 fn widest(world: &mut World, id: CommandId, command: Command, least: u64) {
     let one = Envelope { id, actor: "test".into(), command };
     let judged = one.rows_at_most();

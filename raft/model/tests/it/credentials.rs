@@ -1,4 +1,4 @@
-//! A credential that is taken away ends the sessions that it opened; those of the others go on (`docs/protocol.md` 3.1).
+//! Revoking a credential ends only the sessions that it opened (protocol rule 3.1).
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ fn open_by(world: &mut World, node: u64, method: String) -> SessionId {
     }
 }
 
-/// By the first key, the second one, the password, and by a key that is not said.
+/// Opens four sessions: with the first key, the second key, the password and an unrecorded key.
 fn sessions(world: &mut World) -> [SessionId; 4] {
     let methods = [method_of_key(KEY), method_of_key(OTHER), "password".into(), "publickey".into()];
     let mut node = 0;
@@ -99,7 +99,7 @@ fn another_owner_of_files_ends_the_sessions_that_make_them_under_the_old_one() {
     }
 }
 
-/// Which folders a pattern is for is not searched through.
+/// Apply does not work out which folders a pattern matches.
 #[test]
 fn an_entry_that_may_take_over_from_a_pattern_that_allowed_more_ends_sessions() {
     let entries = |entries: &[(&str, &[Permission])]| -> BTreeMap<String, Vec<Permission>> {

@@ -1,4 +1,4 @@
-//! What an account keeps of epochs that ended, when it goes away, and in which order accounts are scanned.
+//! Tests the holders of ended epochs, the removal of accounts, and the order of scans.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -11,7 +11,7 @@ struct Home {
 }
 
 impl Home {
-    /// A user with a quota of 1,000 bytes whose empty folder was looked at.
+    /// Creates a user with a quota of 1,000 bytes and an empty, inspected home.
     fn new() -> Self {
         let mut world = World::new(3);
         world.create("demo", UserSpec { quota_size: 1_000, ..spec("demo") });
@@ -43,7 +43,7 @@ impl Home {
         let id = self.world.id(node);
         self.world.run_as(id, Command::Account(AccountCommand::Grant(grant)))
     }
-    /// One life of a node: a session, a grant of one byte, a crash.
+    /// Opens a session on a node, takes a grant of one byte, and crashes the node.
     fn live_and_crash(&mut self, node: u64) -> Result<Epoch, Refusal> {
         let epoch = self.world.epoch(node);
         let opened = self.world.open(node, "demo");
@@ -176,7 +176,7 @@ fn a_new_user_of_a_forgotten_root_begins_with_what_lies_there() {
     let found = Amount::new(990, 3);
     home.say(AccountCommand::Inspected(Inspected { account, found, uncounted: false })).unwrap();
     assert_eq!(home.row().used, found);
-    // A home that moves away leaves its account too.
+    // A user that gets another home leaves its account too.
     let moved = UserPatch { home: Some(root("elsewhere")), ..UserPatch::default() };
     let session = home.world.state.live_sessions().next().unwrap().id;
     home.world.update("demo", moved).unwrap();

@@ -1,7 +1,8 @@
-//! Random games of the quota escrow: nodes that write, fail, die, thaw and scan, against the truth of what is stored.
+//! Random simulations ("games") of quota accounting, in which nodes write, fail, die, thaw and scan.
 //!
-//! The reference is not the ledger: it is a set of files with sizes, the staged bytes of each process, and the limit. At every index
-//! of a limited account: what is stored is at most the limit, and at most what is counted. When all is quiet: exactly what is counted.
+//! The reference is independent of the account. It consists of the files with their sizes, each process's staged bytes,
+//! and the limit. At every index, a limited account stores at most its limit and at most its count. Once all activity
+//! has ended, it stores exactly its count.
 
 mod game;
 mod process;
@@ -63,7 +64,8 @@ fn scans_of_an_account_in_use_leave_nothing_uncounted() {
     assert!(seen.live_scans > 5_000 && seen.exact > 1_000, "{seen:?}");
 }
 
-/// A rule that nothing catches when it is broken is not shown to be needed. Some need a rare chain of steps: their games begin near one.
+/// Shows that each rule is needed, by catching its violation. Some violations need a rare sequence of steps, so their
+/// search starts near a known seed.
 #[test]
 fn every_broken_rule_of_the_live_scan_is_caught() {
     for (broken, first) in BROKEN {

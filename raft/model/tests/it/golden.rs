@@ -1,7 +1,7 @@
-//! The bytes of entries as they stand in logs, and the hashes of the states that they lead to: a change of format or of what apply
-//! does is noticed here, and needs a version and a `migrate`.
+//! Golden files of encoded log entries and the resulting state hashes.
 //!
-//! `FLOTILLA_WRITE_GOLDEN=1` writes the files anew.
+//! They detect a change of the format or of apply's behaviour, which needs a new version and a migration.
+//! `FLOTILLA_WRITE_GOLDEN=1` rewrites the files.
 
 mod accounts;
 mod hashes;

@@ -1,4 +1,4 @@
-//! Events: dense, chained, bounded, resumable.
+//! Tests that the event history is gapless, chained, bounded and resumable.
 
 use flotilla_model::command::*;
 use flotilla_model::event::Fact;
@@ -94,7 +94,7 @@ fn sessions_of_an_ended_epoch_are_told_closed_with_the_reason() {
     assert!(told);
 }
 
-/// What consensus writes for itself bears no date, and may sweep all the same.
+/// Raft's own entries have no timestamp, but may still sweep.
 #[test]
 fn what_an_entry_without_commands_sweeps_is_dated_like_the_last_event() {
     let mut world = World::new(3);
@@ -115,7 +115,7 @@ fn changes(world: &World, after: u64) -> Vec<u64> {
     world.state.changes_after(after).unwrap().map(|event| event.number).collect()
 }
 
-/// Whoever can log in pushes events out of the window, but no change out of the memory.
+/// Logins evict events from the window, but never evict retained changes.
 #[test]
 fn changes_outlive_any_number_of_logins() {
     let mut world = World::new(1);

@@ -1,4 +1,4 @@
-//! Imports: all or none is seen, steps may come twice, an undo puts back what was there.
+//! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -38,7 +38,7 @@ impl World {
         }))
     }
 
-    /// Behind each step the invariants hold, and a node that starts from a snapshot has the same state.
+    /// Applies a step, and checks the invariants and a snapshot round trip.
     fn step(&mut self, step: RunStep) -> Reply {
         let reply = self.run(Command::AdvanceRun(AdvanceRun { source: kept("old"), run: self.source().run, step }));
         invariant::check_all(&self.state).unwrap();
@@ -145,7 +145,7 @@ fn an_undo_puts_back_what_was_there_and_leaves_edits_by_hand() {
         &["cid"],
         vec![ImportedUser { spec: spec("moved"), password: Some([2; 16]), ..user("ann") }, user("own")],
     );
-    // As many as are cut one by one: apply asserts the bound on rows.
+    // This is the most sessions that are cut individually. Apply asserts the bound on rows.
     ["ann", "cid"].into_iter().for_each(|user| open_many(&mut world, user, 360, |_| {}));
     world.undo(false);
     assert_eq!(world.specs(), before);
@@ -176,7 +176,7 @@ fn only_a_reader_without_a_quota_stands_above_a_quota() {
     for picks in (0..12 * 12 * 12).map(|n| [n / 144, n / 12 % 12, n % 12]) {
         let (mut world, mut there) = (world(), Vec::new());
         for (username, kind) in ["x", "y", "z"].into_iter().zip(picks.map(|pick| kinds[pick])) {
-            // As a reader first, where that fits: a later right or quota is judged too.
+            // Create the user without rights or quota first, to test that adding them later is checked too.
             let made = world.run(Command::CreateUser(CreateUser {
                 username: name(username),
                 spec: spec_of((kind.0, false, false)),

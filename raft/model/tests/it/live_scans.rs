@@ -1,4 +1,4 @@
-//! The rules of scans of accounts in use, one by one (`docs/protocol.md` 7.3). The games of `escrow` play them together.
+//! Tests each rule of live scans separately (protocol rule 7.3). The simulations in `escrow` combine them.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -72,7 +72,7 @@ impl Desk {
         let walked = Walked { found: bytes(found), staged: bytes(staged) };
         self.say(AccountCommand::ScanWalked(ScanWalked { account: self.account, begun, walked }))
     }
-    /// Both confirm, it is walked, both report.
+    /// Runs a whole scan: both confirmations, the walk and both reports.
     fn scan(&mut self, found: i64, disturbed: bool) {
         let begun = self.begin(false).unwrap();
         self.confirm(1, begun);

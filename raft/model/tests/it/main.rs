@@ -1,4 +1,4 @@
-//! Tests of the replicated model through its public face.
+//! Tests of the replicated model through its public API.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod accounts;

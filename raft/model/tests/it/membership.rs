@@ -1,4 +1,4 @@
-//! Who is let in, who is put out: tokens, ids, names, stores.
+//! Tests the admission and removal of nodes: tokens, ids, names and stores.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -52,7 +52,7 @@ fn an_expired_token_lets_nobody_in_but_still_answers_whom_it_let_in() {
     );
 }
 
-/// Lets time pass.
+/// Returns a command that only lets time pass.
 fn put_user_nothing() -> Command {
     Command::DeleteToken(DeleteToken { name: "nobody".into(), expected_revision: None })
 }
@@ -119,13 +119,13 @@ fn a_node_that_is_down_or_lost_goes_at_once_and_the_last_one_stays() {
 #[test]
 fn a_removal_leaves_a_majority_of_todays_members_alive_or_is_refused() {
     let no_majority = |node, alive, members| not(MembershipRefusal::NoMajority { node: NodeId(node), alive, members });
-    // One of three is dead: it may go, a live one may not.
+    // With one of three nodes dead, only the dead one may be removed.
     let mut world = World::new(3);
     world.expire(3).unwrap();
     assert_eq!(remove(&mut world, 2, false), no_majority(2, 1, 3));
     assert!(world.last.events.is_empty() && !world.state.node(NodeId(2)).unwrap().leaving);
     remove(&mut world, 3, false).unwrap();
-    // Of two each is needed, dead or alive.
+    // With two nodes, the quorum needs both, dead or alive.
     assert_eq!(remove(&mut world, 2, false), no_majority(2, 1, 2));
     world.expire(2).unwrap();
     assert_eq!(remove(&mut world, 2, false), no_majority(2, 1, 2));

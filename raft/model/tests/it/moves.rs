@@ -1,4 +1,4 @@
-//! A move has one runner, switches only behind an unbroken lock, and has its homes for itself.
+//! Tests that a move has one runner, switches only under an unbroken lock, and has exclusive use of its homes.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

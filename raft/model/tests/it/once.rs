@@ -1,4 +1,4 @@
-//! Every command once: repeated ids, floors, windows.
+//! Tests the deduplication of commands: repeated ids, floors and windows.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -56,7 +56,7 @@ fn a_request_below_the_floor_is_expired_and_that_is_not_definite() {
     invariant::check_all(&world.state).unwrap();
 }
 
-/// At the feature level from which requests are marked.
+/// Returns a world whose feature level allows request digests.
 fn marking() -> World {
     let mut world = World::new(1);
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
@@ -87,7 +87,7 @@ fn another_request_under_a_used_id_is_refused_and_does_nothing() {
     invariant::check_all(&world.state).unwrap();
 }
 
-/// A node of an older version took it, or the mark would have given away a password.
+/// A request has no digest if an older node received it, or if the digest would reveal a password.
 #[test]
 fn a_request_without_a_mark_is_judged_by_its_id_alone() {
     let mut world = marking();
@@ -99,7 +99,7 @@ fn a_request_without_a_mark_is_judged_by_its_id_alone() {
     assert!(world.state.user(&name("demo")).is_none());
 }
 
-/// Requests that are refused, which are remembered too, `per_entry` in one millisecond.
+/// Applies `count` refused requests, `per_entry` in each millisecond. Refusals are retained too.
 fn refused_requests(world: &mut World, count: u128, per_entry: u128) {
     for first in (0..count).step_by(per_entry as usize) {
         let one =
@@ -145,7 +145,7 @@ fn a_program_says_at_its_registration_which_level_it_knows() {
     assert_eq!((node(&world).program(), node(&world).known_level()), ("1.2.3", FEATURE_LEVEL));
 }
 
-/// A node's number as a command of that number.
+/// Returns the id of node 1's command with this number.
 fn numbered(world: &World, number: u64, answered_below: u64) -> CommandId {
     CommandId::Node { node: NodeId(1), epoch: world.epoch(1), number, answered_below }
 }
@@ -167,7 +167,7 @@ fn a_number_at_or_below_the_floor_is_forgotten_and_that_is_not_definite() {
     assert_eq!(world.state.slots_in_use(&name("demo")), 5);
 }
 
-/// The open that is not repeated: the floor must stand still for it.
+/// The floor must not pass an open that has yet to be retried.
 #[test]
 fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     let mut world = World::new(1);
@@ -179,7 +179,7 @@ fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     assert!(matches!(world.run_as(lost, open), Ok(Done::Opened { .. })));
 }
 
-/// The close that comes first and is not remembered: the open would leak its slot.
+/// If a close arrived first and was then forgotten, its open would leak a slot.
 #[test]
 fn a_forgotten_close_cannot_leak_a_slot_across_the_floor() {
     let mut world = World::new(1);

@@ -1,4 +1,4 @@
-//! A seeded random run of a million commands against the reference: delayed, repeated, reordered, grouped as it comes.
+//! Checks a million seeded random commands against the reference. They are delayed, repeated, reordered and batched.
 
 mod driver;
 mod generate;
@@ -43,7 +43,7 @@ fn replay_from_the_log_equals_what_was_live_at_every_index() {
         let applied: Applied = state.apply(index, &Entry::decode(bytes).unwrap());
         assert_eq!(applied, *live);
         assert_eq!(state.hash(), *hash);
-        // A node that restarts from its snapshot goes on alike.
+        // A node that restarts from its snapshot must behave the same.
         if index % 2_003 == 0 {
             let restored = State::from_snapshot(state.to_snapshot()).unwrap();
             assert!(restored == state);

@@ -1,4 +1,4 @@
-//! Admins with their tokens and keys, groups, folders and roles: kept by name, conditional, never dangling.
+//! Tests admins, their tokens and keys, groups, folders and roles, including conditional writes and references.
 
 use flotilla_model::command::*;
 use flotilla_model::event::Fact;

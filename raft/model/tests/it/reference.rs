@@ -1,7 +1,7 @@
-//! A reference written from the promises, not from the commands: who may log in, whose sessions live, which of them are over.
+//! A reference model of logins and sessions, written from the protocol's promises and not from the commands.
 //!
-//! It knows no log indices, tables or pointers: users are what an administrator sees of them, sessions are a set, a node's process
-//! is alive or not. What it says of a change is asked of every path, permission and address there is in its small world.
+//! It has no log indices or tables. Users are as an administrator sees them, sessions are a set, and a process is alive
+//! or not. It evaluates a change by trying every path, permission and address in a small, fixed world.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +21,9 @@ pub const KEYS: [&str; 3] = [
 #[derive(Clone, Debug)]
 pub struct RefUser {
     pub spec: UserSpec,
-    /// Tells this user from an earlier one of the name.
+    /// Distinguishes this user from an earlier one of the same name.
     pub identity: u64,
-    /// Moves with everything that a login is judged by.
+    /// Changes with every field that a login depends on.
     pub login_state: u64,
     /// The entry in which sessions of this user were last cut together.
     pub cut_in_entry: u64,
@@ -39,7 +39,7 @@ pub struct RefSession {
     pub entry: u64,
 }
 
-/// What a node had read when it verified a credential.
+/// The version of a user against which a node verified a credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct View {
     pub identity: u64,
@@ -56,11 +56,11 @@ pub enum Verdict {
     Full(u32),
 }
 
-/// What a change of a user must do to the sessions.
+/// The sessions that a user change must cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CutAll {
     Must,
-    /// Those that a credential opened which the user has no more.
+    /// Only the sessions opened with a revoked credential.
     OfCredentials,
     May,
     MustNot,
@@ -90,7 +90,7 @@ impl Reference {
         self.sessions.values().filter(|session| session.username == *username).map(|session| session.slots).sum()
     }
 
-    /// Whether a login that was verified against `view` may go on.
+    /// Returns the expected outcome of a login that was verified against `view`.
     pub fn judge(&self, username: &Username, view: View, wall: u64) -> Verdict {
         let Some(user) = self.users.get(username) else { return Verdict::NoUser };
         if self.view(username) != Some(view) {
@@ -111,7 +111,7 @@ impl Reference {
         limit != 0 && self.slots_of(username) >= limit
     }
 
-    /// The process of a node is gone: so are its sessions.
+    /// Removes the sessions of a node whose process has ended.
     pub fn end_node(&mut self, node: NodeId) {
         self.sessions.retain(|id, _| id.node != node);
         self.closed_before.retain(|id| id.node != node);
@@ -132,13 +132,13 @@ impl Reference {
         nodes
     }
 
-    /// Cuts what the old password opened, or a key that is gone; by which key is not always known.
+    /// Cuts the sessions opened with the old password or a removed key. A session's key is not always known.
     pub fn cut_of_credentials(&mut self, username: &Username, before: &UserSpec, after: &UserSpec) -> BTreeSet<NodeId> {
         let gone: Vec<&String> = before.public_keys.iter().filter(|key| !after.public_keys.contains(key)).collect();
         let is_gone = |method: &str| match method {
             "password" => before.password_hash.is_some() && before.password_hash != after.password_hash,
             "publickey" => !gone.is_empty(),
-            // The key that every user is made with is too short to tell.
+            // Every user's initial key is too short to be identified.
             by_key => gone.iter().any(|key| [by_key, "publickey"].contains(&method_of_key(key).as_str())),
         };
         let mut nodes = BTreeSet::new();
@@ -165,7 +165,7 @@ impl Reference {
         }
     }
 
-    /// Whether that home could not be given to that user.
+    /// Returns whether the user's home would overlap another illegally.
     pub fn overlaps(&self, username: &Username, spec: &UserSpec) -> bool {
         let others = || self.users.iter().filter(|(name, _)| *name != username).map(|(_, user)| &user.spec);
         let limited_root = |root: &Root| {
@@ -207,14 +207,14 @@ pub fn takes_away(before: &UserSpec, after: &UserSpec, wall: u64, feature_level:
     } else if password || key {
         if is_precise { CutAll::OfCredentials } else { CutAll::Must }
     } else if before.filters != after.filters {
-        // Address lists may be compared by their words: ending too much there is allowed.
+        // Address lists may be compared as text, so an unnecessary cut is allowed.
         CutAll::May
     } else {
         CutAll::MustNot
     }
 }
 
-/// Whether a login is judged by something that changed.
+/// Returns whether a field that logins depend on has changed.
 pub fn concerns_logins(before: &UserSpec, after: &UserSpec) -> bool {
     before.status != after.status
         || before.password_hash != after.password_hash

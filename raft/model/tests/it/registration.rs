@@ -1,4 +1,4 @@
-//! Registration, renewal and expiry: the schedules that break weaker rules, and their neighbours.
+//! Tests registration, renewal and expiry with the schedules that break weaker rules, and similar ones.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -17,7 +17,7 @@ fn world() -> World {
     world
 }
 
-/// Without the condition, the late copy ended the epoch under which a session still passed its checks.
+/// Without the `replaces` condition, the duplicate would end an epoch under which a session still passes its checks.
 #[test]
 fn a_registration_delivered_twice_ends_nothing() {
     let mut world = world();
@@ -31,7 +31,7 @@ fn a_registration_delivered_twice_ends_nothing() {
     assert!(world.state.epoch_alive(NodeId(1), epoch));
 }
 
-/// Request ids instead of the condition did not help: two tries of one process have two ids.
+/// Request ids cannot replace the condition, because two attempts of one process have different ids.
 #[test]
 fn a_second_try_of_the_same_process_ends_nothing() {
     let mut world = world();

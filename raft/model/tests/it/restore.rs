@@ -1,4 +1,4 @@
-//! A saved state becomes the beginning of another cluster.
+//! Tests restoring a saved state as a new cluster.
 
 use std::collections::BTreeMap;
 

@@ -148,7 +148,7 @@ fn a_killed_session_keeps_its_slot_until_its_node_closes_it() {
     world.open(1, "demo").unwrap();
 }
 
-/// What nodes ask for does not depend on how the leader groups it.
+/// Outcomes do not depend on how the leader batches the commands.
 #[test]
 fn the_split_into_entries_changes_no_outcome() {
     let outcomes = |group: usize| {

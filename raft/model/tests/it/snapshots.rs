@@ -1,4 +1,4 @@
-//! Snapshots: what goes in comes out, in bounded chunks.
+//! Tests that snapshots round-trip, in bounded chunks.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -40,7 +40,7 @@ fn a_restored_state_equals_the_original_and_goes_on_alike() {
     invariant::check_all(&restored).unwrap();
 }
 
-/// What the feature levels added stands beside records of every kind.
+/// Combines the sections of later feature levels with records of every kind.
 #[test]
 fn a_state_with_all_that_it_can_hold_is_restored() {
     let mut world = World::new(1);
@@ -59,7 +59,7 @@ fn a_state_with_all_that_it_can_hold_is_restored() {
     assert!(sections.is_sorted(), "earlier programs read no other order: {sections:?}");
     let restored = State::from_snapshot(&chunks).unwrap();
     assert!(restored == world.state);
-    // As some builds wrote them: records of administration before the history.
+    // Some builds wrote the administrative records before the history.
     let (history, records): (Vec<_>, Vec<_>) = chunks.iter().partition(|chunk| (17..20).contains(&chunk[1]));
     assert!(State::from_snapshot(records.into_iter().chain(history)).unwrap() == world.state);
     assert_eq!(restored.mark_of(RequestId(u128::from(world.wall - 1) << 80)), Some(RequestMark([7; 16])));

@@ -1,4 +1,4 @@
-//! What an admin with a role may do to users: theirs alone, in homes that are their role's own. Decided in apply.
+//! Tests that apply confines an admin with a role to that role's users and homes.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -23,7 +23,7 @@ fn move_to(world: &mut World, username: &str, home: &str) -> Reply {
     by_east(world, UserChange::Update(update))
 }
 
-/// Two tenants, and users of nobody. `acme` is what was given to the east.
+/// Creates two tenants and some users without a role. The role `east` owns `acme`.
 fn tenants() -> World {
     let mut world = World::new(1);
     for role in ["east", "west"] {
@@ -45,7 +45,7 @@ fn a_home_is_the_roles_own_or_refused() {
         ("acme/x", true),
         ("acme/x/y", true),
         ("new", true),
-        // Of others, above them, inside them.
+        // Other users' homes, and folders above and inside them.
         ("", false),
         ("deep", false),
         ("deep/west", false),
@@ -55,7 +55,7 @@ fn a_home_is_the_roles_own_or_refused() {
         ("none/x", false),
         ("mixed", false),
         ("mixed/x", false),
-        // Of nobody, and not the folder of the user's name either.
+        // Unowned folders that are not the user's default home.
         ("other", false),
         ("deep/east", false),
         ("deep/new", false),
@@ -103,7 +103,7 @@ fn who_lives_with_others_already_may_stay_and_be_changed() {
     let patch = UserPatch { description: Some("d".into()), ..UserPatch::default() };
     let update = UpdateUser { username: name("mixed-e"), expected_revision: None, patch };
     assert!(by_east(&mut world, UserChange::Update(update)).is_ok());
-    // What the role owns ends with its last user there.
+    // A role owns a folder only while it has a user there.
     world.update("mixed-n", UserPatch { home: Some(root("elsewhere")), ..UserPatch::default() }).unwrap();
     assert!(create(&mut world, "x", of(Some("east"), "mixed/x")).is_ok());
     world.update("e", UserPatch { role: Some(Some(kept("west"))), ..UserPatch::default() }).unwrap();
@@ -155,7 +155,7 @@ fn delete(world: &mut World, username: &str) {
     world.run(Command::DeleteUser(delete)).unwrap();
 }
 
-/// What an admin of the east asks for through a node that looked into the folder.
+/// Creates a user as an admin of `east`, through a node that inspected the folder.
 fn create_seen(world: &mut World, username: &str, free_at: Option<LogIndex>) -> Reply {
     let create = CreateUser { username: name(username), spec: of(Some("east"), username) };
     let change = ChangeOfRole { role: kept("east"), change: UserChange::Create(create) };
@@ -166,7 +166,7 @@ fn is_of_others(reply: Reply) -> bool {
     matches!(reply, Err(Refusal::HomeOfOthers { .. }))
 }
 
-/// Two tenants of whom each had a user, and nobody one; all are deleted.
+/// Creates and deletes users of both tenants, and one without a role.
 fn deserted() -> World {
     let mut world = tenants();
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
@@ -188,7 +188,7 @@ fn what_a_deleted_user_left_goes_to_no_other_role_with_the_name() {
         let patch = UserPatch { home: Some(root(user)), ..UserPatch::default() };
         let update = UpdateUser { username: name("temp"), expected_revision: None, patch };
         assert!(is_of_others(by_east(&mut world, UserChange::Update(update))), "not the folder of its name");
-        // Who has no role may give it, and whom it was given to is then its last owner.
+        // An admin without a role may assign the home. The new user's role then becomes its last owner.
         world.create(user, of(Some("east"), user));
         delete(&mut world, user);
         assert_eq!(create(&mut world, user, of(Some("east"), user)).is_ok(), user != "outer", "{user} made again");

@@ -1,4 +1,4 @@
-//! Users: conditional changes, what cuts and what only adds, homes and accounts, what apply does not believe.
+//! Tests user commands: conditional changes, cuts, homes, accounts and validation.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ fn patch() -> UserPatch {
     UserPatch::default()
 }
 
-/// A world with a session of `demo`, whose user `change` made.
+/// Returns a world with a session of `demo`, whose spec `change` has adjusted.
 fn with_session(change: impl FnOnce(&mut UserSpec)) -> (World, SessionId) {
     let mut world = World::new(2);
     let mut spec = spec("demo");
@@ -21,7 +21,7 @@ fn with_session(change: impl FnOnce(&mut UserSpec)) -> (World, SessionId) {
     (world, session)
 }
 
-/// Why a session of a user is cut by a patch.
+/// Applies `patch`, and returns the reason why it cuts the user's session, if it does.
 fn cut_by(change: impl FnOnce(&mut UserSpec), patch: UserPatch) -> Option<CutReason> {
     let (mut world, session) = with_session(change);
     let reply = world.update("demo", patch).unwrap();

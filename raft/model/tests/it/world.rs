@@ -1,4 +1,4 @@
-//! A cluster's log in small: applies commands one entry at a time and keeps what a test asks for.
+//! A miniature cluster log for tests. It applies one entry at a time and retains the last result.
 
 use std::collections::BTreeMap;
 
@@ -110,7 +110,7 @@ impl World {
         self.register_as(node, self.epoch(node).0 + 1)
     }
 
-    /// Registers a process by its start number: a new one, or again the one that runs.
+    /// Registers a process with this start number, which may be new or that of the running process.
     pub fn register_as(&mut self, node: u64, start: u64) -> Epoch {
         let replaces = self.epoch(node);
         let command = RegisterNode { store: 1, nonce: 1, node: NodeId(node), start, replaces, version: "test".into() };
@@ -178,7 +178,7 @@ pub fn envelope(command: Command) -> Envelope {
     Envelope { id: CommandId::Unnumbered, actor: "test".into(), command }
 }
 
-/// Three nodes, `users` users; `crowd` has `sessions` sessions over the nodes. `seen` looks at the world behind each entry.
+/// Builds three nodes with `users` users, and opens `sessions` sessions of `crowd`. Calls `seen` after each entry.
 pub fn crowded(users: u64, sessions: u64, seen: impl Fn(&World)) -> World {
     let mut world = World::new(3);
     for first in (0..users).step_by(256) {
@@ -195,7 +195,7 @@ pub fn crowded(users: u64, sessions: u64, seen: impl Fn(&World)) -> World {
     world
 }
 
-/// Sessions of a user over three nodes, many in an entry.
+/// Opens sessions of a user across three nodes, many per entry.
 pub fn open_many(world: &mut World, user: &str, sessions: u64, seen: impl Fn(&World)) {
     for first in (0..sessions).step_by(256) {
         let mut commands = Vec::new();
@@ -229,7 +229,7 @@ pub fn close_command(session: SessionId) -> Command {
     })
 }
 
-/// The key, name and addresses of a node that asks to be let in.
+/// Returns an admission command with a new node's key, name and addresses.
 pub fn admit_node(token_hash: [u8; 32], number: u8) -> AdmitNode {
     AdmitNode {
         token_hash,

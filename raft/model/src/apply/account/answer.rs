@@ -1,4 +1,6 @@
-//! A node's answer to a recall (`docs/protocol.md` 5.1): it settles, gives back what is unspent and lists what is unpublished.
+//! Applies a node's answer to a recall (protocol rule 5.1).
+//!
+//! The node settles, returns its unspent grants and lists its unpublished uploads.
 
 use super::decide::decide;
 use super::settle::{check, settle};
@@ -13,7 +15,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &RecallAnswe
         return Err(Refusal::Account(AccountRefusal::TooLarge));
     }
     edit(scope, command.settlement.account, |sheet| {
-        // Before the settlement, which may end the row.
+        // Record the answer first, because the settlement may remove the holder.
         if let Some(holder) = sheet.row.holders.get_mut(&(sender.node, sender.epoch))
             && holder.since == command.settlement.since
             && holder.answer.as_ref().is_none_or(|answer| answer.begun <= command.begun)

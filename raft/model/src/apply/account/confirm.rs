@@ -1,4 +1,6 @@
-//! A node confirms a new limit: deltas reported, grants only from here (`docs/protocol.md` 4.4).
+//! Applies a node's confirmation of a new limit (protocol rule 4.4).
+//!
+//! The node has reported its deltas, and spends only grants from now on.
 
 use super::decide::decide;
 use super::settle::{check, settle};
@@ -17,7 +19,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &ConfirmLimi
         if holder.since != command.settlement.since {
             return Err(AccountRefusal::NoSession);
         }
-        // Held first: the settlement would drop a row that holds nothing.
+        // Add the held quota first, because the settlement would remove a holder that has none.
         *holder.outstanding.entry(Limits::NONE).or_default() += command.held;
         if !command.held.is_zero() {
             sheet.row.excused = sheet.index;

@@ -1,4 +1,4 @@
-//! Credits caught files, each inode once (`docs/protocol.md` 6.1, 6.2).
+//! Credits captured files, each inode once (protocol rules 6.1 and 6.2).
 
 use std::sync::Arc;
 
@@ -7,7 +7,8 @@ use super::{loan, scan_live};
 use crate::Credited;
 use crate::command::CreditItem;
 
-/// Names kept per account. Beyond it a credit is not given and the account is marked: over-counted, never under.
+/// The maximum number of credited inodes that an account retains. Further credits are dropped and mark the account, so
+/// usage is over-counted but never under-counted.
 const MAX_NAMES: usize = 4096;
 
 pub(super) fn credit_all(sheet: &mut Sheet<'_>, credits: &[CreditItem]) {
@@ -18,7 +19,8 @@ pub(super) fn credit_all(sheet: &mut Sheet<'_>, credits: &[CreditItem]) {
 }
 
 fn credit(sheet: &mut Sheet<'_>, item: &CreditItem) {
-    // What was measured before a scan's commit may not be counted by it, or may be: then too much is counted until the next one.
+    // A scan that committed after the measurement may or may not have counted the file. If it did, dropping the credit
+    // over-counts until the next scan.
     if item.measured < sheet.row.scan_committed {
         sheet.mark("a credit was measured before a scan");
         return;
@@ -42,7 +44,7 @@ fn credit(sheet: &mut Sheet<'_>, item: &CreditItem) {
     }
 }
 
-/// Forgets the names that every holder, alive or unsettled, has settled past.
+/// Removes the credited inodes that every live or unsettled holder has settled past.
 pub(super) fn forget_settled(sheet: &mut Sheet<'_>) {
     let through =
         sheet.row.holders.values().filter(|holder| !holder.settled).map(|holder| holder.settled_through).min();

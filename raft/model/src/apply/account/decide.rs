@@ -1,25 +1,28 @@
-//! Who gets room, who waits, who is refused (`docs/protocol.md` 5.2, 5.3).
+//! Decides whether each waiting upload gets quota, keeps waiting or is refused (protocol rules 5.2 and 5.3).
 //!
-//! Freed room goes to those that wait, oldest first. Only one that asks is ever refused: when no room is left for it, every living
-//! holder has answered since its last grant, and neither a younger upload nor a failed one holds room that may come back.
+//! Freed quota goes to the waiters, oldest first. Only an upload that requests quota can be refused. That happens when:
+//!
+//! - too little quota is left for it,
+//! - every live holder has answered the recall since its last grant, and
+//! - no younger or failed upload holds quota that may be returned.
 
 use super::sheet::Sheet;
 use crate::{
     Amount, Epoch, Limits, LogIndex, NodeId, OpenUpload, Shortage, UploadOrder, Waiter, WaiterId, WaiterState,
 };
 
-/// Whether a need fits: a dimension in which nothing is needed is not looked at.
+/// Returns whether `need` fits into `room`. A dimension in which nothing is needed is ignored.
 pub(super) fn fits(need: Amount, room: Amount) -> bool {
     (need.bytes <= 0 || need.bytes <= room.bytes) && (need.files <= 0 || need.files <= room.files)
 }
 
-/// Whether room in `held` would help a need that does not fit into `room`.
+/// Returns whether `held` has quota in a dimension in which `need` exceeds `room`.
 fn helps(held: Amount, need: Amount, room: Amount) -> bool {
     (need.bytes > room.bytes && need.bytes > 0 && held.bytes > 0)
         || (need.files > room.files && need.files > 0 && held.files > 0)
 }
 
-/// Gives and refuses as far as the rules allow now.
+/// Serves and refuses as many waiters as the rules currently allow.
 pub(super) fn decide(sheet: &mut Sheet<'_>) {
     if sheet.row.waiters.is_empty() {
         return;
@@ -32,7 +35,8 @@ pub(super) fn decide(sheet: &mut Sheet<'_>) {
 }
 
 impl Sheet<'_> {
-    /// Whether grants are given at all: what lay in the root is known, nothing is uncertain, and every living holder takes grants only (4.4).
+    /// Returns whether the account can issue grants. Its root must be inspected and its usage certain. If it is
+    /// limited, every live holder must have confirmed the limit (protocol rule 4.4).
     pub fn takes_grants(&self) -> bool {
         let confirmed = self.living().all(|(_, holder)| holder.confirmed >= self.row.limited_since);
         self.row.inspected && !self.is_uncertain() && (confirmed || !self.row.is_limited())
@@ -64,7 +68,7 @@ impl Sheet<'_> {
         }
     }
 
-    /// Those that wait, oldest first. One without an order is the youngest.
+    /// Returns the undecided waiters, oldest first. A waiter without an order counts as the youngest.
     fn waiting(&self) -> Vec<WaiterId> {
         let mut waiting: Vec<(bool, Option<UploadOrder>, WaiterId)> = self
             .row
@@ -77,7 +81,7 @@ impl Sheet<'_> {
         waiting.into_iter().map(|(_, _, id)| id).collect()
     }
 
-    /// Gives what fits, oldest first.
+    /// Grants quota to each waiter whose need fits, oldest first.
     pub fn serve(&mut self) {
         if !self.takes_grants() {
             return;
@@ -100,7 +104,7 @@ impl Sheet<'_> {
         }
     }
 
-    /// Refuses the youngest that may be refused. `false`: none may.
+    /// Refuses the youngest waiter that may be refused. Returns `false` if there is none.
     fn refuse_one(&mut self) -> bool {
         for id in self.waiting().into_iter().rev() {
             let Some(waiter) = self.row.waiters.get(&id) else { continue };
@@ -124,7 +128,7 @@ impl Sheet<'_> {
         }
         let room = self.room(limits);
         if fits(waiter.need, room) {
-            // Others must first take grants only: wait for them, or for the end of the wait.
+            // Other holders have yet to confirm the limit. Wait for them until the timeout.
             return waiter.time_over;
         }
         let hopeful = |held: Amount| helps(held, waiter.need, room);
@@ -137,25 +141,26 @@ impl Sheet<'_> {
         self.all_have_answered() && !self.younger_rooms(waiter.order).any(hopeful)
     }
 
-    /// Room of failed uploads that is on its way back: refused ones not yet credited, and those that nodes report.
+    /// Returns the quota that failed uploads are about to release. These are the refused uploads that are not yet
+    /// credited, and the failures that nodes report.
     fn failed_rooms(&self) -> impl Iterator<Item = Amount> {
         let refused = self.row.waiters.values().filter(|waiter| matches!(waiter.state, WaiterState::Refused(_)));
         let reported = self.reported_uploads().filter(|upload| upload.failed).map(|upload| upload.room);
         refused.map(|waiter| waiter.holds).chain(reported)
     }
 
-    /// Room of uploads younger than this one. One without an order is the youngest: none is younger.
+    /// Returns the quota held by each upload younger than `order`. No upload is younger than `None`.
     fn younger_rooms(&self, order: Option<UploadOrder>) -> impl Iterator<Item = Amount> {
         let uploads = self.reported_uploads().filter(move |upload| order.is_some_and(|mine| upload.order > mine));
         uploads.map(|upload| upload.room)
     }
 
-    /// Unpublished uploads of living epochs; those of dead ones count as taken room.
+    /// Returns the unpublished uploads of live epochs. Those of dead epochs count as used quota.
     fn reported_uploads(&self) -> impl Iterator<Item = &OpenUpload> {
         self.living().filter_map(|(_, holder)| holder.answer.as_ref()).flat_map(|answer| answer.uploads.iter())
     }
 
-    /// Whether every living holder has answered the recall, and no grant went to it since its answer began.
+    /// Returns whether every live holder has answered the recall, and has received no grant since its answer began.
     fn all_have_answered(&self) -> bool {
         self.living().all(|(_, holder)| self.has_answered(holder.last_grant, holder.answer.as_ref().map(|a| a.begun)))
     }

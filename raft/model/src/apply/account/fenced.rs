@@ -1,4 +1,4 @@
-//! A dead epoch's staging folder of an account is gone for good (`docs/protocol.md` 8.5).
+//! Records that a dead epoch's staging folder in an account is permanently removed (protocol rule 8.5).
 
 use super::presence::sum_up_ended;
 use super::{Scope, edit};

@@ -1,4 +1,6 @@
-//! Gives room (4.2): what is needed and, while nobody waits, some ahead. A need that does not fit waits and wants a recall (`docs/protocol.md` 5.1).
+//! Grants the needed quota, and some in advance while no upload is waiting (protocol rule 4.2).
+//!
+//! A request that does not fit becomes a waiter and triggers a recall (protocol rule 5.1).
 
 use super::decide::{decide, fits};
 use super::sheet::Sheet;
@@ -7,11 +9,11 @@ use crate::command::Grant;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{Amount, FirstGrant, Limits, Reply, Session, Waiter, WaiterId, WaiterState};
 
-/// The smallest grant ahead of need, where there is room for it.
+/// The smallest share that is granted in advance, if that much quota is free.
 const LEAST_AHEAD: Amount = Amount { bytes: 1 << 20, files: 1 };
-/// The largest.
+/// The largest grant in advance.
 const MOST_AHEAD: Amount = Amount { bytes: 256 << 20, files: 1024 };
-/// Asks that may wait in one account.
+/// The maximum number of waiters in one account.
 const MAX_WAITING: usize = 1024;
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Grant) -> Reply {
@@ -33,7 +35,8 @@ fn grant(sheet: &mut Sheet<'_>, sender: Sender, command: &Grant) -> Result<Accou
     Ok(AccountDone::Granted { index: sheet.index, limits, amount })
 }
 
-/// Room that comes with a session's open: only where nobody waits and grants are given.
+/// Issues the grant that accompanies a session's open. There is none while an upload waits or the account issues no
+/// grants.
 pub(super) fn first(sheet: &mut Sheet<'_>, sender: Sender, session: &Session, wanted: Amount) -> Option<FirstGrant> {
     if wanted.is_zero() || !sheet.row.is_limited() || sheet.row.has_waiting() || !sheet.takes_grants() {
         return None;
@@ -49,7 +52,8 @@ fn nothing(sheet: &Sheet<'_>, limits: Limits) -> AccountDone {
     AccountDone::Granted { index: sheet.index, limits, amount: Amount::ZERO }
 }
 
-/// A share of what is left, so that several nodes find room; exact near the limit.
+/// Returns the amount to grant in advance. It is a share of `left`, so that other nodes get quota too. Near the limit
+/// it may be all of `left`.
 fn ahead(sheet: &Sheet<'_>, sender: Sender, wanted: Amount, limits: Limits, left: Amount) -> Amount {
     let busy = |(node, holder): (_, &crate::Holder)| node == sender.node || holder.outstanding().is_positive();
     let shares = 2 * sheet.living().filter(|each| busy(*each)).count().max(1) as i64;
@@ -83,7 +87,7 @@ fn wait(sheet: &mut Sheet<'_>, sender: Sender, command: &Grant) -> Result<Accoun
     sheet.row.waiters.insert(id, waiter);
     sheet.serve();
     if sheet.row.waiters.get(&id).is_some_and(|waiter| waiter.state == WaiterState::Waiting) {
-        // Answers that began before this ask do not count any more: every holder answers anew.
+        // Answers that began before this request no longer count, so every holder must answer again.
         sheet.row.recall = sheet.index;
         decide(sheet);
     }

@@ -1,4 +1,6 @@
-//! What lay in a root before its first use. The first answer counts; before it no grant is given (`docs/protocol.md` 7.2).
+//! Records the usage that a root had before its first use (protocol rule 7.2).
+//!
+//! Only the first report counts. The account issues no grant before it.
 
 use super::decide::decide;
 use super::{Scope, edit};

@@ -1,4 +1,4 @@
-//! Lends an upload the room of the file that it replaces (`docs/protocol.md` 10).
+//! Lends an upload the quota of the file that it replaces (protocol section 10).
 
 use super::decide::{decide, fits};
 use super::sheet::Sheet;
@@ -6,7 +6,7 @@ use crate::command::LoanStep;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{Amount, CreditedInode, Loan, LoanStage, Session};
 
-/// Of one account.
+/// The maximum number of loans in one account.
 const MAX_LOANS: usize = 256;
 
 type Outcome = Result<AccountDone, AccountRefusal>;
@@ -33,7 +33,8 @@ fn claim(sheet: &mut Sheet<'_>, session: &Session, file: CreditedInode) -> Outco
     Ok(AccountDone::Nothing)
 }
 
-/// The upload gets the room in the same step. Otherwise others would be given it while the old file still stands.
+/// Lends the file's quota and grants it in the same step. Otherwise other uploads could get that quota while the old
+/// file still exists.
 fn lend(sheet: &mut Sheet<'_>, session: &Session, at: usize, size: Amount, holds: Amount) -> Outcome {
     if size.is_negative() || holds.is_negative() {
         return Err(AccountRefusal::Negative);
@@ -49,7 +50,7 @@ fn lend(sheet: &mut Sheet<'_>, session: &Session, at: usize, size: Amount, holds
     Ok(AccountDone::Granted { index: sheet.index, limits, amount })
 }
 
-/// Whether the file is still counted as it was measured, and nobody can rename it: no living node, and no frozen thread.
+/// Returns whether the file is still counted as measured, and neither a live node nor a frozen thread can rename it.
 fn stays_in_place(sheet: &Sheet<'_>, loan: &Loan) -> bool {
     let (state, row) = (sheet.state(), &sheet.row);
     let is_counted = loan.stage == LoanStage::Claimed && row.scan_committed < loan.claimed && sheet.takes_grants();
@@ -57,7 +58,7 @@ fn stays_in_place(sheet: &Sheet<'_>, loan: &Loan) -> bool {
     is_counted && none_is_frozen && state.all_answered(row, loan.claimed)
 }
 
-/// Any credit of the file ends its loans, or its room would be free twice.
+/// Ends the loans of a credited file. Otherwise its quota would be freed twice.
 pub(super) fn repay(sheet: &mut Sheet<'_>, file: CreditedInode) {
     sheet
         .uploads

@@ -1,11 +1,12 @@
-//! The two accounts of a user whose files are moved (`docs/protocol.md` 15.4).
+//! Switches a moving user from the old account to the new one (protocol rule 15.4).
 
 use super::{Scope, edit, inspected};
 use crate::command::{Inspected, REPLACEMENTS};
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{AccountId, Amount, NotedUpload, Refusal, State, UploadTarget};
 
-/// Refuses unless nothing can be stored in the account any more: no session, no grant, no dead epoch that may write or publish.
+/// Checks that no more data can be stored in the account. It must have no session, no grant, and no dead epoch that may
+/// still write or publish.
 pub(in crate::apply) fn check_left_alone(state: &State, account: AccountId) -> Result<(), Refusal> {
     let row = state.account(account).ok_or(Refusal::Account(AccountRefusal::NotFound))?;
     let mut unfenced = state.dead_holders(row).filter(|(_, _, holder)| !holder.fenced);
@@ -14,7 +15,8 @@ pub(in crate::apply) fn check_left_alone(state: &State, account: AccountId) -> R
     obstacle.map_or(Ok(()), |obstacle| Err(Refusal::Account(obstacle)))
 }
 
-/// The old account goes, since no scan will clear its dead epochs. The new one is counted, so the first upload need not wait.
+/// Removes the old account, because no scan would clear its dead epochs. Sets the new account's usage, so that the
+/// first upload need not wait.
 pub(in crate::apply) fn hand_over(
     scope: &mut Scope<'_>,
     old: AccountId,
@@ -28,7 +30,7 @@ pub(in crate::apply) fn hand_over(
     });
     let _ = inspected::apply(scope, &Inspected { account: new, found, uncounted: false });
     if scope.state.feature_level() >= REPLACEMENTS {
-        // The lock has cut these uploads, and their clients will try to resume in the new home (11.7).
+        // The lock has cut these uploads, and their clients will try to resume in the new home (protocol rule 11.7).
         let _ = edit(scope, new, |sheet| {
             for mut noted in notes {
                 noted.drop_part(true);

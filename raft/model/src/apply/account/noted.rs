@@ -1,16 +1,16 @@
-//! Notes uploads that may be kept, and gives a kept one to one session (`docs/protocol.md` 11).
+//! Records the notes of resumable uploads, and lets only one session resume each (protocol section 11).
 
 use super::sheet::Sheet;
 use crate::command::{NoteStep, REPLACEMENTS};
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{LogTime, NotedUpload, Session, UploadTarget};
 
-/// Running and kept ones of one account.
+/// The maximum number of notes in one account, for running and interrupted uploads together.
 const MAX_NOTED: usize = 64;
-/// The same from `REPLACEMENTS` on, where a replacement cannot begin without its note.
+/// The same limit from feature level `REPLACEMENTS` on, where a replacement cannot begin without its note.
 const MAX_WITH_REPLACEMENTS: usize = 1_024;
 const MAX_NAME: usize = 255;
-/// A name in an object store may be as long as a key.
+/// The maximum length of a replaced file's name. In an object store, a name may be as long as a key.
 const MAX_KEY: usize = 1_024;
 
 pub(super) fn apply(
@@ -40,7 +40,7 @@ pub(super) fn apply(
     Ok(AccountDone::Nothing)
 }
 
-/// Any session of the account may evict a part, unless another has resumed it meanwhile.
+/// Evicts a note's part. Any session of the account may do so, unless another session has resumed the upload.
 fn drop_part(sheet: &mut Sheet<'_>, session: &Session, file: &str, has_failed: bool) -> Result<(), AccountRefusal> {
     let state = sheet.state();
     let Some(noted) = sheet.uploads.noted.iter_mut().find(|noted| noted.file == file) else { return Ok(()) };
@@ -51,7 +51,7 @@ fn drop_part(sheet: &mut Sheet<'_>, session: &Session, file: &str, has_failed: b
     Ok(())
 }
 
-/// Returns whether another note fits. The oldest one without a writer or a part makes way.
+/// Returns whether another note fits. At the limit, evicts the oldest note that has neither a writer nor a part.
 fn make_way(sheet: &mut Sheet<'_>) -> bool {
     let (state, all) = (sheet.state(), &mut sheet.uploads.noted);
     if state.feature_level() < REPLACEMENTS {
@@ -61,7 +61,8 @@ fn make_way(sheet: &mut Sheet<'_>) -> bool {
     all.len() < MAX_WITH_REPLACEMENTS || all.iter().position(is_idle).map(|at| all.remove(at)).is_some()
 }
 
-/// A replacement has `keep_ms`. Its note may join earlier ones of its name, so that the name is never without one.
+/// Adds a note. `keep_ms` is set for a replacement. Its note may coexist with earlier ones for the same name, so that
+/// the name is never without a note.
 fn begin(
     sheet: &mut Sheet<'_>,
     session: &Session,

@@ -1,4 +1,4 @@
-//! Who uses an account: sessions opened and closed, users placed and limited (`docs/protocol.md` 4.1, 4.4).
+//! Updates an account when its sessions, its users or their limits change (protocol rules 4.1 and 4.4).
 
 use std::collections::BTreeSet;
 
@@ -8,16 +8,17 @@ use super::{Scope, grant, scan_live};
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{AccountId, Amount, Epoch, FirstGrant, Holder, Limits, NodeId, Refusal, Session, SessionId, State, User};
 
-/// Ended epochs that an account keeps apart. Beyond it those whose processes are over and whose staging is gone are summed into what
-/// is used: over-counted until a scan, never under.
+/// The number of ended epochs that an account tracks individually. Beyond it, fenced epochs whose processes have
+/// stopped writing are folded into the usage. That may over-count until a scan, but never under-counts.
 const MAX_KEPT_APART: usize = 64;
-/// Ended epochs that cannot be summed up yet; at this many no further epoch begins to use the account.
+/// The maximum number of ended epochs that cannot be folded into the usage yet. At this number, no new epoch may begin
+/// to use the account.
 pub(crate) const MAX_ENDED: usize = 256;
 
-/// Refuses a session that would let rows of ended epochs gather without a bound.
+/// Refuses a session that would let the holders of ended epochs accumulate without bound.
 pub(in crate::apply) fn may_open(state: &State, account: AccountId, node: NodeId, epoch: Epoch) -> Result<(), Refusal> {
     let Some(row) = state.account(account) else { return Ok(()) };
-    // The others are summed up as the session opens.
+    // The other dead holders can be folded into the usage when the session opens.
     let count = state.dead_holders(row).filter(|(node, _, holder)| !is_over(state, *node, holder)).count();
     if count < MAX_ENDED || row.holders.contains_key(&(node, epoch)) {
         return Ok(());
@@ -25,12 +26,12 @@ pub(in crate::apply) fn may_open(state: &State, account: AccountId, node: NodeId
     Err(Refusal::Account(AccountRefusal::TooManyEnded { count: count as u64 }))
 }
 
-/// Whether a dead holder's epoch can store or publish nothing any more.
+/// Returns whether a dead holder can no longer store or publish anything.
 fn is_over(state: &State, node: NodeId, holder: &Holder) -> bool {
     holder.fenced && state.process_is_over(node, holder)
 }
 
-/// Sums the oldest of too many ended epochs into what is used. None of them can store or publish anything any more.
+/// Folds the oldest ended epochs beyond [`MAX_KEPT_APART`] into the usage, if they can no longer store or publish.
 pub(super) fn sum_up_ended(sheet: &mut Sheet<'_>) {
     let mut over: Vec<(Epoch, NodeId)> = Vec::new();
     let mut kept = 0;
@@ -51,7 +52,7 @@ pub(super) fn sum_up_ended(sheet: &mut Sheet<'_>) {
     }
 }
 
-/// A session of an epoch is opened on its user's account. Returns the room that it gets with its open, of what it wants.
+/// Adds a new session to its epoch's holder. Returns the session's first grant, which is at most `wanted`.
 pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session, wanted: Amount) -> Option<FirstGrant> {
     let SessionId { node, epoch, number } = session.id;
     let start = scope.state.node(node).map_or(0, |node| node.start);
@@ -83,7 +84,7 @@ pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session,
     first
 }
 
-/// A session of a living epoch was closed; its deltas and credits were settled before.
+/// Removes a closed session from its holder, if the epoch is alive. Its deltas and credits are already settled.
 pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session) {
     let (node, epoch) = (session.id.node, session.id.epoch);
     if !scope.state.epoch_alive(node, epoch) {
@@ -100,11 +101,13 @@ pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session)
     });
 }
 
-/// The row of a session whose epoch is over was swept. Its holder stays: it was told nothing when the epoch ended, and is told nothing now.
+/// Does nothing when a dead epoch's session is swept. The holder stays unchanged, as it did when the epoch ended.
 pub(in crate::apply) fn session_swept(_scope: &mut Scope<'_>, _session: &Session) {}
 
-/// A user was created (`before` is none), changed, or deleted (`after` is none). Its row is changed already, its account's row is there.
-/// A new or lowered limit recalls all grants; returns the nodes that must take it up before it binds.
+/// Updates the accounts of a user that was created (`before` is `None`), changed, or deleted (`after` is `None`).
+///
+/// The user's row must already be updated, and its account must exist. A new or lowered limit recalls all grants.
+/// Returns the nodes that must confirm the limit before it binds.
 pub(in crate::apply) fn user_changed(
     scope: &mut Scope<'_>,
     before: Option<&User>,
@@ -132,7 +135,7 @@ pub(in crate::apply) fn user_changed(
     concerned
 }
 
-/// Whether a limit is new or lower.
+/// Records a change of one user's limits. Returns whether a limit is new or lower.
 fn limits_changed(sheet: &mut Sheet<'_>, was: Option<Limits>, is: Option<Limits>) -> bool {
     let limited = |limits: Option<Limits>| u32::from(limits.is_some_and(|limits| !limits.is_none()));
     let had_limit = sheet.row.is_limited();
@@ -141,7 +144,7 @@ fn limits_changed(sheet: &mut Sheet<'_>, was: Option<Limits>, is: Option<Limits>
         sheet.row.limited_since = sheet.index;
     }
     if had_limit && !sheet.row.is_limited() {
-        // From here on nodes write without grants; if one dies, what it had not reported is unknown.
+        // Nodes now write without grants. If one dies, its unreported usage is unknown.
         let living: Vec<_> = sheet.row.holders.keys().filter(|key| sheet.alive(key.0, key.1)).copied().collect();
         for key in living {
             sheet.row.holders.entry(key).and_modify(|holder| holder.unlimited = true);

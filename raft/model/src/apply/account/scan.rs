@@ -1,4 +1,7 @@
-//! Scans begin when the dead epochs are fenced. One of an idle account (`docs/protocol.md` 7.2) is committed if nothing of it has lived since.
+//! Requests and begins scans, and commits those of idle accounts (protocol rule 7.2).
+//!
+//! A scan begins only after all dead epochs are fenced. An idle scan commits only if the account has had no activity
+//! since it began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,7 +55,7 @@ pub(super) fn commit(scope: &mut Scope<'_>, command: &ScanCommit) -> Reply {
     }
     edit(scope, command.account, |sheet| {
         let begun = sheet.row.scan.as_ref().filter(|scan| scan.live.is_none()).map(|scan| scan.begun);
-        // An entry holds many commands: activity at the very index of the begin may have come behind it.
+        // An entry holds many commands, so activity at the begin's own index may have come after the begin.
         if begun != Some(command.begun) || sheet.row.activity >= command.begun {
             return Err(AccountRefusal::ScanOvertaken);
         }

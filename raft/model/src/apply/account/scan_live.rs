@@ -1,6 +1,11 @@
-//! Scans of accounts in use (`docs/protocol.md` 7.3). Every node with sessions or grants confirms the begin and settles; behind that barrier the scanner
-//! walks; then each settles again, which is its report. What was found and what was settled behind the barrier is together at least
-//! what is stored: a file that the walk missed was stored behind the barrier, or was renamed under the walk, and that is told.
+//! Scans of accounts that are in use (protocol rule 7.3).
+//!
+//! 1. Every node with sessions or grants confirms the begin and settles. This is the barrier.
+//! 2. The scanning node walks the files.
+//! 3. Every such node settles again. This is its report.
+//!
+//! The walk's total plus the usage settled after the barrier is at least the stored usage. A file that the walk missed
+//! was either stored after the barrier or renamed during the walk, and nodes report such renames.
 
 use super::decide::decide;
 use super::settle::{check, settle};
@@ -11,15 +16,15 @@ use crate::event::Fact;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{Account, Amount, Epoch, LiveScan, LogIndex, NodeId, Refusal, Reply, Walked};
 
-/// Disturbed scans in a row after which the larger of old and new is taken.
+/// The number of consecutive disturbed scans after which the larger of the old and new counts is accepted.
 const MAX_TRIES: u8 = 3;
 
-/// A node knows of the scan: from here on it says what may escape a walk.
+/// Applies a node's confirmation of the scan. From now on the node reports changes that the walk may miss.
 pub(super) fn confirm(scope: &mut Scope<'_>, sender: Sender, command: &ScanWord) -> Reply {
     word(scope, sender, command, |live| live.barrier.is_none())
 }
 
-/// All that a node has stored since it confirmed is settled with this.
+/// Applies a node's report, which settles all usage that it has stored since its confirmation.
 pub(super) fn report(scope: &mut Scope<'_>, sender: Sender, command: &ScanWord) -> Reply {
     word(scope, sender, command, |live| live.walked.is_some())
 }
@@ -52,7 +57,7 @@ pub(super) fn walked(scope: &mut Scope<'_>, command: &ScanWalked) -> Reply {
         if live.barrier.is_none() {
             return Err(AccountRefusal::ScanUnconfirmed);
         }
-        // It may have renamed something under the walk, and tells nobody any more.
+        // An epoch that ended during the scan may have renamed a file, and can no longer report it.
         if let Some((node, _)) = dead.iter().find(|key| !live.ended.contains(key)) {
             return Err(AccountRefusal::EndedDuringScan { node: *node });
         }
@@ -67,7 +72,7 @@ pub(super) fn give_up(scope: &mut Scope<'_>, command: &ScanGiveUp) -> Reply {
         return Err(Refusal::Account(AccountRefusal::TooLarge));
     }
     edit(scope, command.account, |sheet| {
-        // A scan that was disturbed is over already.
+        // A disturbed scan has already ended, so there may be none.
         if sheet.row.scan.as_ref().is_some_and(|scan| scan.begun != command.begun) {
             return Err(AccountRefusal::ScanOvertaken);
         }
@@ -93,8 +98,10 @@ fn current(row: &mut Account) -> Option<&mut LiveScan> {
     row.scan.as_mut().and_then(|scan| scan.live.as_mut())
 }
 
-/// A node has settled. What stands in a settlement that is applied before the barrier was stored before the walk. That something was
-/// made shorter counts from the begin on: another node may have learnt the file's size, which it confirmed with, just before that.
+/// Records a settlement in the running scan.
+///
+/// Usage that is settled before the barrier was stored before the walk, so it is not added. A shrink counts from the
+/// scan's begin, because another node may have read the file's size just before it, and confirmed with that size.
 pub(super) fn note_settled(sheet: &mut Sheet<'_>, used: Amount, disturbed: bool) {
     let Some(live) = current(&mut sheet.row) else { return };
     live.disturbed |= disturbed;
@@ -109,7 +116,8 @@ pub(super) fn note_credited(sheet: &mut Sheet<'_>, amount: Amount) {
     }
 }
 
-/// The row of an ended epoch says its last or is summed up: if it ended during the scan, nobody tells what it has renamed.
+/// Records that a dead holder sent its final settlement or was folded into the usage. If its epoch ended during the
+/// scan, its renames are unknown, so the scan is disturbed.
 pub(super) fn note_gone(sheet: &mut Sheet<'_>, key: (NodeId, Epoch)) {
     if let Some(live) = current(&mut sheet.row) {
         live.disturbed |= !live.ended.contains(&key);
@@ -122,12 +130,12 @@ pub(super) fn disturb(sheet: &mut Sheet<'_>) {
     }
 }
 
-/// Goes on once nobody is awaited: to the barrier, and behind the walk to the result.
+/// Advances the scan once no holder is awaited: first to the barrier, and after the walk to the commit.
 pub(super) fn advance(sheet: &mut Sheet<'_>) {
     let index = sheet.index;
     let Account { scan, holders, .. } = &mut sheet.row;
     let Some(live) = scan.as_mut().and_then(|scan| scan.live.as_mut()) else { return };
-    // One that closed its last session has settled before.
+    // A holder settles before it closes its last session.
     live.awaited.retain(|key| holders.contains_key(key));
     if !live.awaited.is_empty() {
         return;
@@ -144,7 +152,7 @@ pub(super) fn advance(sheet: &mut Sheet<'_>) {
 }
 
 fn commit(sheet: &mut Sheet<'_>, mut live: LiveScan, walked: Walked) {
-    // A lent file that was removed or made shorter would count for less than was lent on it.
+    // A lent file that was removed or shortened would count for less than its loan.
     let is_lent = |loan: &crate::Loan| matches!(loan.stage, crate::LoanStage::Lent(_));
     let mut lent = sheet.uploads.loans.iter().filter(|loan| is_lent(loan));
     live.disturbed |= lent.any(|loan| !live.ended.contains(&(loan.borrower.node, loan.borrower.epoch)));
@@ -155,9 +163,9 @@ fn commit(sheet: &mut Sheet<'_>, mut live: LiveScan, walked: Walked) {
         }
     }
     let uncertain = sheet.is_uncertain();
-    // At least what is stored: published, or caught and not credited.
+    // An upper bound of the stored usage: published files, and captured files that are not yet credited.
     let most = walked.found + live.added;
-    // What uploads hold their room for, and what was stored or credited meanwhile, may be in it twice or for nothing.
+    // The bound may count these twice or needlessly: staged uploads, and usage stored or credited during the scan.
     let doubtful = live.added + live.credited + walked.staged;
     let row = &mut sheet.row;
     let mut before = row.used;
@@ -185,7 +193,7 @@ fn commit(sheet: &mut Sheet<'_>, mut live: LiveScan, walked: Walked) {
 }
 
 impl Account {
-    /// What is common to all scans that end with a result.
+    /// Resets the scan bookkeeping when an idle or live scan commits.
     pub(super) fn has_been_scanned(&mut self, index: LogIndex) {
         (self.forced, self.asked) = (false, false);
         self.scan_tries = 0;

@@ -1,10 +1,11 @@
-//! Which accounts want a scan, what is in its way, and which goes first (`docs/protocol.md` 7.2, 7.3).
+//! Queries for scheduling scans: their need, their obstacles and their order (protocol rules 7.2 and 7.3).
 
 use crate::reply::AccountRefusal;
 use crate::{Account, Epoch, Holder, NodeId, State};
 
 impl State {
-    /// Whether what is stored may be more than what is counted: a limited account takes no grants then (4.4).
+    /// Returns whether the account may store more than it counts. If so, a limited account issues no grants (protocol
+    /// rule 4.4).
     pub fn account_is_uncertain(&self, row: &Account) -> bool {
         let lost = row
             .holders
@@ -13,14 +14,15 @@ impl State {
         row.uncertain || lost
     }
 
-    /// Whether a scan would tell something: the account is marked, or a dead epoch has left charges.
+    /// Returns whether the account needs a scan, because it is marked or uncertain, or has a dead holder.
     pub fn wants_scan(&self, row: &Account) -> bool {
         let dead = || row.holders.keys().any(|(node, epoch)| !self.epoch_alive(*node, *epoch));
         row.marked || row.uncertain || dead()
     }
 
-    /// What stands in the way of an idle scan: a dead epoch whose process may still write, or a living session or grant (7.2). Only the
-    /// latter does not stand in the way of a live one.
+    /// Returns the obstacle to an idle scan, if there is one (protocol rule 7.2).
+    ///
+    /// A dead epoch whose process may still write blocks a live scan too. A live session or grant does not.
     pub fn scan_obstacle(&self, row: &Account, force: bool) -> Option<AccountRefusal> {
         let mut dead = self.dead_holders(row);
         if let Some((node, epoch, _)) = dead.find(|(node, _, holder)| !force && !self.process_is_over(*node, holder)) {
@@ -30,25 +32,30 @@ impl State {
         in_use.then_some(AccountRefusal::InUse)
     }
 
-    /// Whether a scan does not wait until the account is idle: somebody asked for it, or waits for room that it may find, or nothing is
-    /// granted before it.
+    /// Returns whether a scan should start before the account is idle. It should if it was requested, if an upload
+    /// waits for quota that it may free, or if grants are blocked until it commits.
     pub fn scan_is_pressing(&self, row: &Account) -> bool {
         row.asked || self.scan_rank(row).0 == 0
     }
 
-    /// Whether no thread of a dead holder's process writes any more: it has settled, or its node registered a later one or is gone.
+    /// Returns whether a dead holder's process can no longer write. That is so once it has settled, or its node has
+    /// registered a later process or was removed.
     pub(crate) fn process_is_over(&self, node: NodeId, holder: &Holder) -> bool {
         holder.settled || self.node(node).is_none_or(|node| node.start > holder.start)
     }
 
-    /// Holders of an account whose epochs are over and that are neither settled and fenced nor scanned.
+    /// Returns the account's holders whose epochs have ended. Each remains until it is settled and fenced, or until a
+    /// scan.
     pub fn dead_holders<'a>(&'a self, row: &'a Account) -> impl Iterator<Item = (NodeId, Epoch, &'a Holder)> {
         let dead = row.holders.iter().filter(|((node, epoch), _)| !self.epoch_alive(*node, *epoch));
         dead.map(|((node, epoch), holder)| (*node, *epoch, holder))
     }
 
-    /// The order of scans, smallest first: accounts in which somebody waits for room or nothing is granted before the scan, then the
-    /// limited ones by how little room is left of their largest limit (in thousandths), then the others.
+    /// Returns the account's scan priority. The smallest value goes first:
+    ///
+    /// 1. Limited accounts that have a waiter, or that issue no grants before the scan.
+    /// 2. Other limited accounts, by the thousandths of their largest limit that are still free.
+    /// 3. Accounts without a limit.
     pub fn scan_rank(&self, row: &Account) -> (u8, i64) {
         if row.is_limited() && (row.has_waiting() || self.account_is_uncertain(row)) {
             return (0, 0);

@@ -1,4 +1,6 @@
-//! Settles: from granted to used, back to the account, reported without a grant, credited (`docs/protocol.md` 4.2, 6.1). Batched over accounts.
+//! Applies a node's settlements for a batch of accounts (protocol rules 4.2 and 6.1).
+//!
+//! A settlement turns spent grants into usage, returns unspent ones, reports usage without a grant, and credits files.
 
 use super::decide::decide;
 use super::sheet::Sheet;
@@ -7,7 +9,7 @@ use crate::command::{AccountSettlement, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settl
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{Amount, Done, Refusal, Reply, WaiterId, WaiterState};
 
-/// Most limits and outcomes named in one settlement.
+/// The maximum number of `spent`, `returned` and `seen` items in one settlement.
 const MAX_PARTS: usize = 4096;
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Settle) -> Reply {
@@ -18,7 +20,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Settle) -> 
         check(part).map_err(Refusal::Account)?;
     }
     for part in &command.accounts {
-        // An account that is not there has no ledger to be settled; the others are.
+        // Skip an account that does not exist, and still settle the others.
         let _ = edit(scope, part.account, |sheet| {
             settle(sheet, sender, part);
             decide(sheet);
@@ -28,7 +30,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Settle) -> 
     Ok(Done::Account(AccountDone::Settled))
 }
 
-/// What no honest node sends.
+/// Rejects negative amounts and oversized lists, which a correct node never sends.
 pub(super) fn check(part: &AccountSettlement) -> Result<(), AccountRefusal> {
     let amounts = part.spent.iter().chain(&part.returned).map(|(_, amount)| *amount);
     let credits = part.credits.iter().map(|credit| credit.amount);
@@ -42,7 +44,8 @@ pub(super) fn check(part: &AccountSettlement) -> Result<(), AccountRefusal> {
     Ok(())
 }
 
-/// Settles one account. One whose holder row is gone or another changes no number and marks.
+/// Settles one account. If the holder was removed or replaced, no count changes, and any usage or credit marks the
+/// account instead.
 pub(super) fn settle(sheet: &mut Sheet<'_>, sender: Sender, part: &AccountSettlement) {
     let key = (sender.node, sender.epoch);
     let Some(holder) = sheet.row.holders.get_mut(&key).filter(|holder| holder.since == part.since) else {

@@ -1,4 +1,6 @@
-//! A process that outlived its lease settles its dead epoch (`docs/protocol.md` 7.1). After a scan it changes no number and marks.
+//! Applies the final settlement of a process that outlived its lease (protocol rule 7.1).
+//!
+//! After a scan, the settlement changes no count and only marks the account.
 
 use super::decide::decide;
 use super::{Scope, credit, edit, scan_live};
@@ -25,9 +27,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &SettleDead) -> Reply {
         if holder.settled {
             return Ok(AccountDone::Nothing);
         }
-        // A total, so that what the epoch settled while it lived is not counted again, and a repetition adds nothing.
+        // The command carries a total, so earlier settlements are not counted again and a retry adds nothing.
         let late = (command.total - holder.settled_total).at_least_zero();
-        // Whoever has lost count may have spent all that was granted: too much is counted until a scan, never too little.
+        // A process that lost count may have spent all its grants. Over-count until a scan, and never under-count.
         let has_lost_count = !holder.settled_total.fits(command.total);
         let late = if has_lost_count { late.max_each(holder.outstanding()) } else { late };
         holder.settled_total += late;

@@ -1,4 +1,4 @@
-//! An account's row taken out to be changed, with what the rules need to know beside it.
+//! Updates an account on a working copy, which is stored only if the update succeeds.
 
 use crate::event::Fact;
 use crate::reply::{AccountDone, AccountRefusal};
@@ -9,7 +9,7 @@ use crate::{
 
 use super::{Scope, scan_live};
 
-/// The node and epoch that speak, and the number of their command.
+/// The node and epoch that sent a command, and the command's number.
 #[derive(Clone, Copy)]
 pub(super) struct Sender {
     pub node: NodeId,
@@ -26,7 +26,7 @@ impl Sender {
     }
 }
 
-/// The row, and the state around it as it was.
+/// A working copy of an account and its uploads, with read access to the state before the update.
 pub(super) struct Sheet<'a> {
     pub row: Account,
     pub uploads: Uploads,
@@ -36,8 +36,10 @@ pub(super) struct Sheet<'a> {
     state: &'a State,
 }
 
-/// Changes an account's row, or leaves it as it was if the rule refuses. Removes it once it is nobody's home and nobody holds
-/// anything of it; whoever has the root later gets a new one, which is counted or marked if the folder is not empty.
+/// Runs `rule` on a copy of the account, and stores the result unless the rule refuses.
+///
+/// Removes the account once it has no users and no holders. A later user of the root gets a new account, which is
+/// counted or marked if the folder is not empty.
 pub(super) fn edit(
     scope: &mut Scope<'_>,
     account: AccountId,
@@ -81,7 +83,7 @@ pub(super) fn edit(
 }
 
 impl<'a> Sheet<'a> {
-    /// What is free under these limits.
+    /// Returns the free quota under `limits`.
     pub fn room(&self, limits: Limits) -> Amount {
         limits.room(self.row.taken() - self.uploads.lent(&self.row))
     }
@@ -94,7 +96,7 @@ impl<'a> Sheet<'a> {
         self.state
     }
 
-    /// The current limits of a user of this account; `None`: it is gone, made anew or has another home.
+    /// Returns a user's current limits, or `None` if the user was deleted, recreated or given another home.
     pub fn limits_of(&self, username: &Username, incarnation: LogIndex) -> Option<Limits> {
         let user = self.state.user(username)?;
         (user.incarnation == incarnation && user.account == self.row.id).then(|| user.limits())
@@ -104,7 +106,7 @@ impl<'a> Sheet<'a> {
         self.row.holders.get_mut(&(sender.node, sender.epoch)).ok_or(AccountRefusal::NoSession)
     }
 
-    /// Holders whose epoch is alive.
+    /// Returns the holders whose epochs are alive.
     pub fn living(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         let alive = |key: &(NodeId, Epoch)| self.alive(key.0, key.1);
         self.row.holders.iter().filter(move |(key, _)| alive(key)).map(|(key, holder)| (key.0, holder))
@@ -118,12 +120,12 @@ impl<'a> Sheet<'a> {
         }
     }
 
-    /// What is stored may be more than is counted.
+    /// Returns whether the account may store more than it counts.
     pub fn is_uncertain(&self) -> bool {
         self.state.account_is_uncertain(&self.row)
     }
 
-    /// Forgets a holder that has nothing any more.
+    /// Removes a live holder without sessions or grants, or a dead one that is settled and fenced.
     pub fn drop_holder_if_empty(&mut self, node: NodeId, epoch: Epoch) {
         let key = (node, epoch);
         let Some(holder) = self.row.holders.get(&key) else { return };

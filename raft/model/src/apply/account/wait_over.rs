@@ -1,4 +1,7 @@
-//! A node's word about its waiter: its 10 s are over, its session's buffer is full, nobody waits any more; or: decide anew (`docs/protocol.md` 5.2, 5.3).
+//! Updates a waiter, and re-evaluates all waiters of its account (protocol rules 5.2 and 5.3).
+//!
+//! The node may report that the 10 s wait has expired, that the session's buffer is full, or that the request is
+//! abandoned.
 
 use super::decide::decide;
 use super::{Scope, Sender, edit};

@@ -1,4 +1,4 @@
-//! Changes an existing user as an administrator would, and keeps what an undo needs.
+//! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
 use super::judge::spec_to_store;
 use crate::apply::{Scope, change_user, validate};
@@ -36,7 +36,8 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
     Ok(done)
 }
 
-/// Carries on what an earlier run has replaced, with the password that this run is the first to replace.
+/// Carries forward the manually created record that an earlier run replaced. Adds its password hash if this run is the
+/// first to replace that.
 fn taken_over(state: &State, user: &User, standing: &Standing, keeps_password: bool) -> Option<Standing> {
     let origin = state.origin(&user.username).filter(|_| *standing == Standing::InStep)?;
     let mut first = origin.before.as_ref()?.made_by_hand()?.clone();

@@ -1,14 +1,14 @@
-//! What an import would do with a user, by apply's own rules. A plan asks here, and changes nothing.
+//! Previews the import of a user with apply's own rules. The planner uses these read-only queries.
 
 use crate::apply::{change_user, narrowing, validate};
 use crate::command::ImportedUser;
 use crate::{Name, Refusal, Standing, State, User, UserSpec, Username, WallTime, change};
 
-/// Between a stored user and the source's.
+/// The difference between a stored user and the source's version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
     pub fields: Vec<String>,
-    /// The change takes something away, so it ends sessions.
+    /// Whether the change reduces access, and so ends sessions.
     pub cuts: bool,
 }
 
@@ -24,12 +24,12 @@ impl State {
         }
     }
 
-    /// Whether the user fits beside all that are here, and how it differs from the one of its name.
+    /// Validates an imported user against the state, and returns its difference from the stored user of that name.
     pub fn judge_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
         let before = self.users.get(&wanted.username);
         change_user::check(self, before.map(|user| &**user), &wanted.spec)?;
         let Some(before) = before else { return Ok(Difference::default()) };
-        // A clear text is hashed only once it is known to be new.
+        // A plain-text password is hashed only once it is known to be new, so use a placeholder.
         let unhashed = |_| UserSpec { password_hash: Some("new".into()), ..wanted.spec.clone() };
         let (was, is) = (before.spec(), spec_to_store(self, wanted).unwrap_or_else(unhashed));
         if was == is {
@@ -43,8 +43,10 @@ impl State {
     }
 }
 
-/// The stored hash stays while the source's text is the one that it was made of: it may have been upgraded since, and the old one would
-/// cut the user's sessions.
+/// Returns the spec to store for an imported user.
+///
+/// The stored hash is retained while the source's password is unchanged. The hash may have been upgraded, and restoring
+/// the old one would cut the user's sessions.
 pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
     let has_it = |user: &User| {
         let origin = state.origin(&user.username);

@@ -1,4 +1,4 @@
-//! Stages new users: they stand in the real table, hold their names and homes, and are hidden until their run is shown.
+//! Stages new users in the real table. They reserve their names and homes, but are hidden until the run shows them.
 
 use super::judge::spec_to_store;
 use crate::apply::{Scope, create_user, validate};

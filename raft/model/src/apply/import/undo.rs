@@ -1,4 +1,6 @@
-//! Undoes a run in slices: deletes the users that it created, puts back those that it changed, leaves what was edited by hand since.
+//! Undoes an import run in batches.
+//!
+//! Created users are deleted and changed users are restored. Users that were edited manually since are left alone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use crate::command::DeleteUser;
 use crate::event::RunMoment;
 use crate::{Before, Done, Origin, Phase, Reply, Source, Standing, User};
 
-/// A slice takes no further user beyond so many rows. One without sessions touches fewer than 100.
+/// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
 const SLICE_ROWS: u64 = 1_800;
 
 pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Reply {
@@ -43,7 +45,7 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Rep
     Ok(Done::Revoked { revision: scope.index, nodes: nodes.into_iter().collect() })
 }
 
-/// `None`: the user is left as it is.
+/// Undoes the import of one user. Returns `None` if the user is left unchanged.
 fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -> Option<Done> {
     let user = scope.get::<User>(&origin.username).filter(|user| user.revision == origin.revision);
     let done = user.and_then(|user| match &origin.before {
@@ -59,7 +61,7 @@ fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -
     done
 }
 
-/// Nobody has seen the user: nothing is cut, and its home was never its own.
+/// Removes a staged user that was never visible. It has no sessions to cut, and never owned its home.
 fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> Done {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);

@@ -1,4 +1,4 @@
-//! Admins. A password that changes, or an admin that is disabled or deleted, ends the tokens of its logins.
+//! The rules for admins. Disabling or deleting an admin, or changing its password, revokes its login tokens.
 
 use super::Rules;
 use crate::apply::{Scope, tokens, validate};

@@ -1,4 +1,4 @@
-//! Folders.
+//! The rules for folders.
 
 use super::Rules;
 use crate::apply::validate;

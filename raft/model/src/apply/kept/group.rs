@@ -1,4 +1,4 @@
-//! Groups.
+//! The rules for groups.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::Rules;
 use crate::apply::{Scope, validate};
 use crate::{Folder, GroupSpec, Mount, Refusal};
 
-/// Folders of one group.
+/// The maximum number of virtual folders in one group.
 const MAX_MOUNTS: usize = 64;
 
 impl Rules for GroupSpec {

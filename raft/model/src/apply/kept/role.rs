@@ -1,4 +1,4 @@
-//! Roles.
+//! The rules for roles.
 
 use super::Rules;
 use crate::apply::validate;

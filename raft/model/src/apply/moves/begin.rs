@@ -1,4 +1,4 @@
-//! Begins a move, between two homes in which nobody else can change anything (`docs/protocol.md` 15.1).
+//! Begins a move between two homes that no other user can write to (protocol rule 15.1).
 
 use super::super::{Scope, change_user, root, validate};
 use super::{open, store, tell};
@@ -7,7 +7,7 @@ use crate::{LogTime, Move, MoveOptions, MoveRefusal, MoveStage, Refusal, Reply, 
 use crate::{User, UserSpec, Username};
 
 const MOST_OPEN: usize = 100;
-/// With those that are over. The one that ended first makes way.
+/// The maximum number of retained moves, including finished ones. The move that ended first is evicted.
 const MOST_KEPT: usize = 200;
 const LONGEST_GRACE_SECONDS: u32 = 24 * 3_600;
 

@@ -1,4 +1,4 @@
-//! The steps of a move's one runner (`docs/protocol.md` 15.2 to 15.5).
+//! Applies the steps of a move's runner (protocol rules 15.2 to 15.5).
 
 use super::super::{Scope, account, change_user, validate};
 use super::{store, tell, unlocked};
@@ -9,7 +9,8 @@ use crate::{
 };
 use crate::{Runner, SealedSecret, User, UserSpec};
 
-/// Their pauses double from 2 s to a minute, and come to some five minutes.
+/// The number of consecutive failures that pauses a move. The backoff doubles from 2 s to a minute, and totals about
+/// five minutes.
 const MOST_FAILURES: u32 = 10;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 const LONGEST_TEXT: usize = 2_048;
@@ -67,7 +68,7 @@ fn lock(scope: &mut Scope<'_>, row: Move) -> Result<Move, Refusal> {
     Ok(Move { stage: MoveStage::Switching, ..row })
 }
 
-/// The user gets the new home with its count, and the two homes' secrets change places.
+/// Gives the user the new home with its usage, and swaps the secrets of the two homes.
 fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refusal> {
     let user = change_user::expect(scope, &row.username, None)?;
     account::check_left_alone(scope.state, user.account)?;
@@ -75,7 +76,7 @@ fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refus
     let (old, new) =
         (scope.state.filesystem(&row.username).cloned(), scope.state.other_filesystem(&row.username).cloned());
     let switched = Move { stage: MoveStage::Removing, failures: 0, error: String::new(), ..at_rest(row.clone()) };
-    // First, or the move itself would keep the user from the new home.
+    // Store the new stage first. Otherwise the move itself would keep the user out of the new home.
     scope.put(switched.clone());
     change_user::apply(scope, &user, UserSpec { home: row.to.clone(), ..user.spec() })
         .inspect_err(|_| scope.put(row.clone()))?;

@@ -1,4 +1,4 @@
-//! The game: random steps of several nodes over one log, and the truth to hold the log against.
+//! The simulation: random steps of several nodes on one log, checked against the files that are really stored.
 
 mod ends;
 mod in_place;
@@ -29,7 +29,7 @@ pub struct Rules {
     pub live: bool,
     /// A rule of the live scan that nodes break.
     pub broken: Option<live::Broken>,
-    /// One live scan after the other, and what may go wrong with them.
+    /// Runs only back-to-back live scans and the operations that can disturb them.
     pub scans_only: bool,
 }
 
@@ -60,7 +60,7 @@ pub struct Game {
     seed: u64,
     dice: u64,
     account: AccountId,
-    /// The truth: published files by inode.
+    /// The real sizes of the published files, by inode.
     files: BTreeMap<u64, i64>,
     next_inode: u64,
     /// The current process of each node, and those whose epoch ended but which still run.
@@ -69,17 +69,17 @@ pub struct Game {
     /// Staged files of processes that crashed: on the disk until their epoch is fenced.
     orphans: BTreeMap<(NodeId, Epoch), Amount>,
     scan: Option<(LogIndex, Option<Amount>)>,
-    /// In which of two folders a published file lies, and a walk through them.
+    /// The folder, one of two, that each published file is in.
     folders: BTreeMap<u64, u64>,
     walk: Option<live::Walk>,
-    /// What the process that says something just now has not settled.
+    /// The unsettled amounts of the process whose command is being delivered.
     sending: Option<[Amount; 3]>,
     /// Steps for which no session begins and those that are open end.
     resting: u64,
     pub seen: Seen,
 }
 
-/// What the games really did: a run in which something never happened shows nothing about it.
+/// Counts of the situations that the games reached. A run proves nothing about a situation that never occurred.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Seen {
     pub commands: u64,
@@ -208,7 +208,7 @@ impl Game {
         self.run(CommandId::Unnumbered, Command::Account(command))
     }
 
-    /// What is on the disk.
+    /// Returns the real usage on the disk.
     fn stored(&self) -> Amount {
         let published = Amount::new(self.files.values().sum(), self.files.len() as i64);
         let processes = self.current.iter().flatten().chain(&self.ended);
@@ -312,7 +312,7 @@ impl Game {
         self.current[node] = Some(process);
     }
 
-    /// Few uploads, much that goes on in place.
+    /// Picks a step, with few uploads and many in-place operations.
     fn focus(&mut self, uploads: usize) -> u64 {
         match self.roll(60) {
             0..=5 if uploads > 0 => 0,

@@ -1,4 +1,4 @@
-//! One process of a node: its book, which has the product's rules, and its files and commands, which the game moves.
+//! One process of a node: the product's real quota engine, with simulated files and commands.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use flotilla_model::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadStage {
     Running,
-    /// It asks for the room of a write of this size.
+    /// The upload requests quota for a write of this size.
     Asks(i64),
-    /// Its staged file is still there.
+    /// The upload was refused, and its staged file still exists.
     Refused,
 }
 
@@ -23,7 +23,7 @@ pub struct Upload {
     pub stage: UploadStage,
 }
 
-/// A file taken from its name: on the disk until it is measured and unlinked.
+/// A captured file. It stays on the disk until it is measured and unlinked.
 #[derive(Clone, Copy, Debug)]
 pub struct Caught {
     pub token: u64,
@@ -31,11 +31,11 @@ pub struct Caught {
     pub size: i64,
 }
 
-/// A file that is written in place. Growth beyond what it was charged for is charged.
+/// A file that is written in place. Only growth beyond `charged` is charged.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenFile {
     pub charged: i64,
-    /// The last scan when that was looked up.
+    /// The latest scan at the time when `charged` was read.
     pub known_at: LogIndex,
 }
 
@@ -48,7 +48,7 @@ pub struct Writing {
     pub scan: LogIndex,
 }
 
-/// A command on its way; repeated under its number until answered.
+/// A command in flight. It is retried under its number until it is answered.
 #[derive(Debug)]
 pub struct Flight {
     pub number: u64,
@@ -64,7 +64,7 @@ pub struct Process {
     pub epoch: Epoch,
     pub session: Option<(SessionId, Spender)>,
     pub book: Option<Book>,
-    /// The session has left the book, at this count of changes.
+    /// The change count at which the session left the quota engine.
     pub left: Option<u64>,
     /// The state that the node has applied.
     pub view: State,
@@ -72,11 +72,11 @@ pub struct Process {
     pub caught: Vec<Caught>,
     pub open: BTreeMap<u64, OpenFile>,
     pub writing: Vec<Writing>,
-    /// Removed files that are open here still: unlinked, and on the disk.
+    /// Unlinked files that this process still has open, and that are therefore still on the disk.
     pub held: Vec<Caught>,
-    /// Renames and shrinks that are on the disk and not over yet: whether each shrinks.
+    /// Unfinished renames (`false`) and shrinks (`true`) that have reached the disk.
     pub moving: Vec<bool>,
-    /// Since the last parcel something was over that disturbs a scan; and a shrink among it.
+    /// An operation that disturbs a scan has completed since the last settlement. `shrunk` is set if it was a shrink.
     pub moved: bool,
     pub shrunk: bool,
     pub flights: Vec<Flight>,
@@ -93,7 +93,7 @@ impl Process {
         self.book.as_ref().unwrap()
     }
 
-    /// For events that send nothing.
+    /// Feeds an event to the quota engine, without sending any command.
     pub fn note(&mut self, event: Event<'_>) -> Vec<Action> {
         self.book.as_mut().unwrap().on(event)
     }
@@ -127,7 +127,8 @@ impl Process {
         self.uploads.iter().map(|upload| Amount::new(upload.written, i64::from(upload.written > 0))).sum()
     }
 
-    /// What lies in staging and is counted; what is stored, or may be, and not settled; credits that are not settled, and what may not be.
+    /// Returns three amounts: removed files that are still counted, usage that may be stored but is not settled, and
+    /// credits that may be unsettled.
     pub fn unsettled(&self) -> [Amount; 3] {
         let Some(book) = &self.book else { return [Amount::ZERO; 3] };
         let taken = self.caught.iter().chain(&self.held).map(|file| Amount::new(file.size, 1)).sum();
@@ -137,9 +138,9 @@ impl Process {
             spent += parcel.reported + parcel.spent.iter().map(|part| part.1).sum();
             credits += parcel.credits.iter().map(|credit| credit.amount).sum();
         }
-        // A write that was charged for nothing may land before the one that was charged for it.
+        // A write that needed no charge may land before the write that paid for its range.
         let writing = self.writing.iter().map(|writing| book.held(writing.charge)).sum();
-        // What was made shorter is counted until its mark is heard.
+        // A shrunk file stays fully counted until its mark reaches the log.
         let shorter = if self.moving.contains(&true) || self.shrunk { Amount::new(1 << 40, 0) } else { Amount::ZERO };
         [taken, spent + writing, credits + writing + shorter]
     }

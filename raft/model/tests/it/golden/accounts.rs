@@ -1,4 +1,4 @@
-//! One sample of each command of accounts.
+//! One sample of each account command.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

@@ -1,4 +1,4 @@
-//! A fixed script of commands and the state's hash behind each: a change of what apply does is seen here, at the step where it begins.
+//! A fixed script of commands, with the state hash after each. It shows the first step at which apply has changed.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use flotilla_model::*;
 use super::hold_against_golden;
 use crate::world::*;
 
-/// Notes the hash behind each step.
+/// Records the hash after each step.
 struct Script {
     world: World,
     hashes: String,

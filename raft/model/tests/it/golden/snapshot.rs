@@ -1,4 +1,4 @@
-//! A snapshot as the first version wrote it: it is read, goes on alike, and below the next feature level is written the same.
+//! A snapshot from the first version must load and behave the same. At its feature level it must also encode the same.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -9,12 +9,13 @@ use flotilla_model::*;
 use super::{hold_against_golden, samples};
 use crate::world::*;
 
-/// Rows of nearly every kind: of each sample that makes something, a session on each node, one of them dead, an answered request.
+/// Builds a state with nearly every kind of row: the samples' records, a session on each node, a dead epoch and an
+/// answered request.
 fn busy_world() -> World {
     let mut world = World::new(3);
     for (verb, command) in samples() {
         if !verb.starts_with("delete") && !verb.starts_with("remove") {
-            // Some are refused: they name what is not there.
+            // Some samples are refused, because they reference missing records.
             let _ = world.run(command);
         }
     }

@@ -1,4 +1,4 @@
-//! Drives the state and the reference together: nodes with commands on their way, administrators, a leader that groups.
+//! Drives the state and the reference together, with simulated nodes, administrators and a batching leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,26 +22,26 @@ pub struct Process {
     pub renewal: u64,
     pub next: u64,
     pub unanswered: BTreeSet<u64>,
-    /// Numbers that are opens.
+    /// The numbers of the `OpenSession` commands.
     pub opens: BTreeSet<u64>,
     pub outcomes: BTreeMap<u64, Reply>,
 }
 
-/// A command on its way to the log, with what its sender knows.
+/// A command in flight, with its sender's context.
 #[derive(Clone, Debug)]
 pub struct Sent {
     pub envelope: Envelope,
-    /// Of an open: what was read when the credential was verified.
+    /// For an open, the user as read when the credential was verified.
     pub view: Option<View>,
-    /// Of an update: what it does to the user.
+    /// For an update, its change to the user.
     pub change: Option<Change>,
 }
 
-/// A change of one field, for both sides.
+/// A change of one field, for both the state and the reference.
 #[derive(Clone, Copy, Debug)]
 pub struct Change(pub fn(&mut UserSpec, u64), pub u64);
 
-/// An entry's bytes, what applying it gave, the hash behind it.
+/// An entry's bytes, the result of applying it, and the state hash after it.
 pub type Recorded = (Vec<u8>, Applied, [u8; 32]);
 
 pub struct Driver {
@@ -73,7 +73,7 @@ impl Driver {
         Driver::start(seed, None)
     }
 
-    /// Keeps every entry and what it gave.
+    /// Creates a driver that records every entry and its result.
     pub fn recording(seed: u64) -> Self {
         Driver::start(seed, Some(Vec::new()))
     }
@@ -104,7 +104,8 @@ impl Driver {
         driver
     }
 
-    /// A run with an odd seed goes over to the next feature level while it runs, as a cluster does once all its nodes are new.
+    /// Returns whether to raise the feature level now. Runs with an odd seed do so midway, like a cluster after an
+    /// upgrade.
     pub fn is_to_be_raised(&self) -> bool {
         self.seed % 2 == 1 && self.commands > 1_000 && self.reference.feature_level < PRECISE_CUTS
     }
@@ -132,7 +133,7 @@ impl Driver {
         applied
     }
 
-    /// One entry: some new commands, some that were on their way, some again.
+    /// Applies one entry with a mix of new, delayed and repeated commands.
     pub fn step(&mut self) {
         for _ in 0..1 + self.random.below(4) {
             let sent = self.generate();
@@ -150,7 +151,7 @@ impl Driver {
                 entry_of.push(self.on_the_way.swap_remove(at));
             }
         }
-        // Whether a change of address lists cuts is read from the state behind the entry, so such a change stands alone.
+        // A change of address lists gets its own entry, because its cuts are read from the state after that entry.
         if let Some(at) = entry_of.iter().position(changes_filters) {
             self.on_the_way.extend(entry_of.split_off(at + 1));
             self.on_the_way.extend(entry_of.drain(..at));
@@ -166,7 +167,7 @@ impl Driver {
         self.look();
     }
 
-    /// What nodes do for ledgers when an epoch is over: without it the holders of thousands of dead epochs would gather.
+    /// Cleans up dead epochs as real nodes do. Otherwise thousands of dead holders would accumulate.
     fn settle_and_fence_dead_epochs(&mut self) {
         let mut commands = Vec::new();
         for account in self.state.accounts() {
@@ -208,7 +209,7 @@ impl Driver {
         }
     }
 
-    /// The history alone tells which sessions there are.
+    /// Tracks the open and cut sessions from the events alone.
     fn follow_events(&mut self, applied: &Applied) {
         let mut scans = 0;
         for event in &applied.events {
@@ -234,7 +235,7 @@ impl Driver {
         }
     }
 
-    /// The state and the reference see the same sessions, users and slots.
+    /// Asserts that the state and the reference have the same sessions, users and slots.
     pub fn compare(&mut self) {
         let live: BTreeMap<SessionId, (u32, bool)> = self
             .state
@@ -270,7 +271,7 @@ impl Driver {
         panic!("seed {}, entry {}: {what}\nthe entry: {:#?}", self.seed, self.index, self.current)
     }
 
-    /// A run in which nothing happens proves nothing.
+    /// Asserts that the run reached each situation often enough to prove something.
     pub fn assert_that_much_happened(&self) {
         for (what, least) in [
             ("opened", 100_000),

@@ -1,4 +1,4 @@
-//! What nodes, administrators and the leader come up with.
+//! Generates the random commands of nodes, administrators and the leader.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -7,7 +7,7 @@ use super::driver::{Change, Driver, NODES, Sent, USERS};
 use crate::reference::{ADDRESSES, KEYS, PATHS};
 use crate::world::{close_command, name, root, spec};
 
-/// splitmix64: a seed, no state to speak of.
+/// A splitmix64 generator.
 pub struct Random(u64);
 
 impl Random {
@@ -40,7 +40,7 @@ const HOMES: [&str; 7] = ["a", "a/b", "a/b/c", "b", "ab", "a-b", ""];
 type Changer = fn(&mut UserSpec, u64);
 type PatchOf = fn(&UserSpec) -> UserPatch;
 
-/// One field each, and what an administrator may do to it.
+/// The single-field changes that an administrator may make.
 const CHANGES: [(Changer, PatchOf); 12] = [
     (
         |s, r| s.status = if r.is_multiple_of(2) { Status::Disabled } else { Status::Enabled },
@@ -206,7 +206,7 @@ impl Driver {
         Some(sent)
     }
 
-    /// As nodes say it: by which key only from the feature level on.
+    /// Picks a login method. As on real nodes, it identifies the key only from `PRECISE_CUTS` on.
     fn method(&mut self) -> String {
         if self.random.chance(50) {
             "password".into()
@@ -306,7 +306,7 @@ impl Driver {
         }))
     }
 
-    /// A word of a scan, as often as not the right one: what is wrong must be refused or change nothing.
+    /// Generates a scan command that is valid about half of the time. An invalid one must be refused or change nothing.
     fn scan(&mut self) -> Option<Sent> {
         let accounts: Vec<AccountId> = self.state.accounts().map(|row| row.id).collect();
         let scanned: Vec<AccountId> =
@@ -369,7 +369,7 @@ impl Driver {
     }
 }
 
-/// Says what the change of a field makes of a user.
+/// Returns `spec` with the change applied.
 pub fn changed(spec: &UserSpec, change: Change) -> UserSpec {
     let mut after = spec.clone();
     (change.0)(&mut after, change.1);

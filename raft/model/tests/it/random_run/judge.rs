@@ -1,4 +1,4 @@
-//! Says of each reply whether the promises allow it, and takes the consequence in the reference.
+//! Checks each reply against the protocol's promises, and updates the reference.
 
 use std::collections::BTreeSet;
 
@@ -243,7 +243,8 @@ impl Driver {
         }
     }
 
-    /// The reply names the nodes that must confirm, and none that has no session of the user, or of the account and no grant in a recall.
+    /// Checks that the reply names all nodes that must confirm. Every named node must have a session of the user or, in
+    /// a recall, a session or a grant.
     fn names(&self, sent: &Sent, reply: &Reply, username: &Username, must_confirm: &BTreeSet<NodeId>, recalls: bool) {
         let named: BTreeSet<NodeId> = match reply {
             Ok(Done::Revoked { nodes, .. }) => nodes.iter().copied().collect(),
@@ -252,7 +253,7 @@ impl Driver {
         let concerned = self.reference.sessions.iter().filter(|(_, s)| recalls || s.username == *username);
         let mut holding: BTreeSet<NodeId> = concerned.map(|(id, _)| id.node).collect();
         if recalls && let Some(user) = self.state.user(username) {
-            // Its sessions are gone and its grants are not: this driver returns none.
+            // A node may have grants without sessions, because this driver never returns grants.
             let rows = self.state.account(user.account).into_iter().flat_map(|row| &row.holders);
             holding.extend(rows.filter(|(_, holder)| holder.outstanding().is_positive()).map(|(key, _)| key.0));
         }

@@ -35,7 +35,7 @@ impl Game {
         let id = NodeId(node as u64 + 1);
         let row = self.world.state.node(id).unwrap();
         let runs_still = self.ended.iter().any(|process| process.node == id);
-        // A process that runs still is the one that registers; a later one has a later start number.
+        // A process that is still running registers with its own start number. A new process has a later one.
         let start = if runs_still { row.start } else { row.start + 1 };
         let command =
             RegisterNode { node: id, store: 1, nonce: 1, start, replaces: row.last_epoch, version: "test".into() };
@@ -62,7 +62,7 @@ impl Game {
         self.orphans.remove(&(node, epoch));
         self.seen.fenced += 1;
         for process in self.ended.iter_mut().filter(|process| (process.node, process.epoch) == (node, epoch)) {
-            // The folder is gone: neither staged nor caught files of it are on the disk.
+            // The staging folder is gone, with its staged and captured files.
             process.uploads.iter_mut().for_each(|upload| upload.written = 0);
             while let Some(file) = process.caught.pop() {
                 process.note(Event::Mark);
@@ -72,7 +72,8 @@ impl Game {
         self.admin(AccountCommand::Fenced(Fenced { account: self.account, node, epoch })).unwrap();
     }
 
-    /// A process whose epoch ended comes back: its late commands are stale, its staged files are unlinked, it settles its epoch.
+    /// Resumes a process whose epoch has ended. Its late commands are refused as stale. It unlinks its staged files and
+    /// settles its epoch.
     pub(super) fn thaw(&mut self, at: usize) {
         let mut process = self.ended.swap_remove(at);
         while let Some(flight) = process.flights.pop() {
@@ -84,7 +85,7 @@ impl Game {
         while let Some(upload) = process.uploads.pop() {
             process.note(Event::End(upload.number));
         }
-        // What it caught it measures late; a credit that comes after a scan changes nothing.
+        // The process measures its captured files late. A credit that comes after a scan changes nothing.
         while !process.caught.is_empty() {
             self.measure(&mut process);
         }

@@ -1,5 +1,6 @@
-//! Files that are renamed, written and shortened in place, and removed while they are open. Each has a step in which it is on the disk
-//! and not over yet.
+//! Simulates renames, in-place writes and shrinks, and removals of open files.
+//!
+//! Each operation has a step in which it has reached the disk but has not completed.
 
 use flotilla_book::{Action, Event};
 use flotilla_model::*;
@@ -10,7 +11,7 @@ use super::live::Broken;
 
 impl Game {
     pub(super) fn in_place(&mut self, process: &mut Process) {
-        // Scans alone are played in five kinds of games, so that what disturbs them in one does not hide another.
+        // There are five kinds of scan-only games, so that one kind of disturbance does not hide another.
         let ways: &[u64] = match self.seed % 5 {
             _ if !self.rules.scans_only => &[0, 1, 2, 2, 2, 3, 3, 3, 4, 5, 6, 6, 6, 7, 7],
             0 => &[8],
@@ -50,7 +51,7 @@ impl Game {
         process.open.keys().nth(at).copied()
     }
 
-    /// The size of a file that is open here, wherever it lies.
+    /// Returns the size of a file that this process has open, whether it is published or removed.
     fn size_of<'a>(&'a mut self, process: &'a mut Process, inode: u64) -> Option<&'a mut i64> {
         if let Some(size) = self.files.get_mut(&inode) {
             return Some(size);
@@ -88,7 +89,7 @@ impl Game {
         let Some(writing) = process.writing.pop() else { return };
         match self.size_of(process, writing.inode) {
             Some(size) => *size = (*size).max(writing.to),
-            // Somebody removed it meanwhile: what was charged is stored nowhere.
+            // The file was removed meanwhile, so the charged bytes are not stored.
             None => {
                 process.shrunk = true;
                 process.note(Event::Mark);
@@ -144,7 +145,7 @@ impl Game {
         process.note(Event::EndCapture(token));
     }
 
-    /// Everything in place comes to its end.
+    /// Completes all in-place operations.
     pub(super) fn end_in_place(&mut self, process: &mut Process) {
         while !process.writing.is_empty() {
             self.land_writes(process);

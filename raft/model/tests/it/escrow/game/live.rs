@@ -1,4 +1,4 @@
-//! Live scans in the game: staging, one folder, the other, staging again, while everything goes on.
+//! Simulates live scans. The walk visits staging, both folders and staging again, concurrently with all other steps.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use flotilla_model::*;
 use super::super::process::*;
 use super::{Game, NODES};
 
-/// What nodes must not do in a live scan.
+/// A deliberate violation of a live scan's rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
     /// The walk begins before all have confirmed.
@@ -21,21 +21,21 @@ pub enum Broken {
     EmptyReport,
     SilentRename,
     SilentShrink,
-    /// A write that began before the confirmation is not told.
+    /// A write that began before the confirmation is not reported.
     SilentOldWrite,
-    /// A report says nothing of renames and shrinks that are not over.
+    /// A report omits unfinished renames and shrinks.
     SilentMoving,
-    /// A report says nothing of writes that began before the confirmation and are not over.
+    /// A report omits unfinished writes that began before the confirmation.
     SilentOldWriting,
-    /// Open files count as charged for what they were once.
+    /// Open files retain their earlier charged size.
     KeepsCharged,
-    /// A report says nothing of removed files that are open.
+    /// A report omits removed files that are still open.
     SilentHeld,
-    /// Who has an open file removed has it credited as it was charged before the scan.
+    /// An open file that is removed is credited with its charge from before the scan.
     StaleCredit,
 }
 
-/// With the first game to look for it in.
+/// Each violation, with the first seed to search from.
 pub const BROKEN: [(Broken, u64); 11] = [
     (Broken::EarlyWalk, 7_000),
     (Broken::NoLastStaging, 7_000),
@@ -72,7 +72,7 @@ impl Game {
         self.rules.broken == Some(broken)
     }
 
-    /// One part of the walk, or its begin or end.
+    /// Begins, advances or ends the walk.
     pub(super) fn live_step(&mut self) {
         let Some(mut walk) = self.walk.take() else { return self.begin_live() };
         let scan = self.row().scan.clone().filter(|scan| scan.begun == walk.begun);
@@ -138,7 +138,7 @@ impl Game {
         }
     }
 
-    /// What is sent for a book's report.
+    /// Returns the command to send for a quota engine's scan report.
     pub(super) fn report(&mut self, process: &mut Process, mut word: ScanWord) -> AccountCommand {
         if self.breaks(Broken::EmptyReport) {
             let empty = AccountSettlement { account: self.account, since: word.settlement.since, ..Default::default() };
@@ -158,7 +158,7 @@ impl Game {
         AccountCommand::ScanReport(word)
     }
 
-    /// What became of a scan that had been walked.
+    /// Records the outcome of a scan whose walk is complete.
     pub(super) fn note_scan(&mut self, sending: Option<[Amount; 3]>) {
         if self.row().scan.is_some() {
             return;
@@ -175,14 +175,15 @@ impl Game {
         }
     }
 
-    /// A scan that says of itself that it is exact counts what is stored, apart from what is not settled.
+    /// Asserts that a scan that claims to be exact counts the stored usage, apart from unsettled amounts.
     fn assert_exact(&self, sending: Option<[Amount; 3]>) {
         let Some((least, most)) = self.counted(sending) else { return };
         let used = self.row().used;
         assert!(least.fits(used) && used.fits(most), "seed {}: {used:?} of {least:?} to {most:?}", self.seed);
     }
 
-    /// What is stored and settled, with and without credits that are on their way; unknown where nodes die.
+    /// Returns the stored and settled usage, with and without credits in flight. Returns `None` in games where nodes
+    /// die.
     pub(super) fn counted(&self, sending: Option<[Amount; 3]>) -> Option<(Amount, Amount)> {
         if self.rules.dying {
             return None;
@@ -194,7 +195,7 @@ impl Game {
         Some((least, least + credits))
     }
 
-    /// Later processes of all nodes: no thread of the dead ones runs any more.
+    /// Restarts all nodes, so that no thread of a dead epoch is running.
     fn restart_all(&mut self) {
         for node in 0..NODES as usize {
             if let Some(process) = self.current[node].take() {
@@ -210,7 +211,8 @@ impl Game {
         }
     }
 
-    /// Sessions are open and nothing happens: a scan finds to the byte what is stored, and says so.
+    /// Checks that a scan with open but idle sessions counts the stored usage to the byte, and reports that it is
+    /// exact.
     pub(super) fn scan_in_use_at_rest(&mut self) {
         if self.rules.dying {
             self.restart_all();

@@ -1,4 +1,4 @@
-//! The game as a driver of books: what goes to the log and comes back, and deliveries that repeat.
+//! Carries commands and replies between the quota engines and the log, with repeated deliveries.
 
 use flotilla_book::{Action, Errand, Event};
 use flotilla_model::command::*;
@@ -23,7 +23,7 @@ impl Game {
                     upload.written += if outcome.is_ok() { chunk } else { 0 };
                     upload.stage = if outcome.is_ok() { UploadStage::Running } else { UploadStage::Refused };
                 }
-                // The shortest wait leaves the most writes under way.
+                // The shortest wait leaves the most writes in flight.
                 Action::AwaitWrites(scan) => {
                     process.note(Event::WritesAwaited(scan));
                     self.observe(process);
@@ -35,7 +35,7 @@ impl Game {
 
     fn send(&mut self, process: &mut Process, errand: Errand, mut command: AccountCommand) {
         match &mut command {
-            // To the scale of the game's files.
+            // Scale the request down to the game's file sizes.
             AccountCommand::Grant(grant) => grant.ahead = Amount::new(self.roll(12) as i64, self.roll(3) as i64),
             AccountCommand::Confirm(_) => self.seen.confirmed += 1,
             AccountCommand::ScanReport(word) => command = self.report(process, word.clone()),
@@ -53,7 +53,7 @@ impl Game {
         self.tell(process, Event::Settle(process.view.applied_index()));
     }
 
-    /// One of the commands on the way arrives; its answer may be lost, then it comes again.
+    /// Delivers one command in flight. If its reply is lost, it is delivered again later.
     pub(super) fn deliver(&mut self, process: &mut Process) {
         if process.flights.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Scans, and the end of a game: all comes to rest, and what is counted is what is stored.
+//! Simulates idle scans and the end of a game, when the count must equal the stored usage.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -33,7 +33,8 @@ impl Game {
         }
     }
 
-    /// Everything that is on the way arrives, everything open ends, everything dead is fenced and settled; then counted is stored.
+    /// Delivers all commands, closes all sessions, and fences and settles all dead epochs. The count must then equal
+    /// the stored usage.
     pub fn come_to_rest(&mut self) {
         let crashed = !self.orphans.is_empty() || self.rules.dying;
         while !self.ended.is_empty() {
@@ -79,7 +80,7 @@ impl Game {
         self.close(process);
     }
 
-    /// All that the process has begun comes to its end; its session stays.
+    /// Winds down the process's operations, but leaves its session open.
     pub(super) fn rest_but_stay(&mut self, process: &mut Process) {
         self.end_in_place(process);
         self.deliver(process);
@@ -91,7 +92,7 @@ impl Game {
 
     pub(super) fn scan_at_last(&mut self) {
         (self.scan, self.walk) = (None, None);
-        // Later processes of all nodes: no thread of the dead ones runs any more.
+        // Restart all nodes, so that no thread of a dead epoch is running.
         for node in 0..NODES as usize {
             if let Some(process) = self.current[node].take() {
                 drop(process);

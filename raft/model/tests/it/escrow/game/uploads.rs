@@ -1,4 +1,4 @@
-//! What a running process does: sessions, uploads, caught files, words about waits.
+//! Simulates a running process's sessions, uploads, captures and waiter updates.
 
 use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
 use flotilla_model::command::*;
@@ -10,7 +10,7 @@ use crate::world::*;
 
 impl Game {
     pub(super) fn open(&mut self, process: &mut Process) {
-        // The book of the last session may still have answered a recall.
+        // The previous session's quota engine may still have a recall answer in flight.
         if !process.flights.is_empty() {
             return self.deliver(process);
         }
@@ -111,7 +111,7 @@ impl Game {
         }
     }
 
-    /// Now and then a client gives up, also while its upload asks.
+    /// Discards a refused upload. Occasionally a client abandons any upload, even one that waits for quota.
     pub(super) fn discard(&mut self, process: &mut Process) {
         let given_up = self.roll(20) == 0;
         self.discard_one(process, |stage| given_up || stage == UploadStage::Refused);
