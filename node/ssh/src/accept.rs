@@ -1,4 +1,4 @@
-//! The accept loop of one listener: it outlives a lack of descriptors and stops at a drain.
+//! The accept loop of one listener. It survives a lack of file descriptors and stops when a drain begins.
 
 use std::io;
 use std::sync::Arc;
@@ -13,13 +13,14 @@ use crate::connection;
 use crate::listener::{BACKLOG, tune};
 use crate::shared::Shared;
 
-/// A pause when the system has no descriptor or memory left: connections wait in the backlog meanwhile.
+/// The pause after the system runs out of file descriptors or memory. Connections wait in the backlog meanwhile.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
 
-/// A lack that lasts is told of so often.
+/// The minimum time between two log lines about accept errors.
 const TELL_AGAIN: Duration = Duration::from_secs(10);
 
-/// Accepts until the drain begins, and then what waits already; closing the listener refuses new connections at once.
+/// Accepts connections until the drain begins, and then those in the backlog. It then closes the listener, so that new
+/// connections are refused at once.
 pub(crate) async fn run(shared: Arc<Shared>, listener: TcpListener, proxy: ProxyProtocol, drain: CancellationToken) {
     let mut told: Option<Instant> = None;
     loop {
@@ -46,7 +47,7 @@ pub(crate) async fn run(shared: Arc<Shared>, listener: TcpListener, proxy: Proxy
     }
 }
 
-/// Connections that the kernel has taken for us already: closing the listener would reset them, unanswered.
+/// Accepts the connections in the backlog. Closing the listener would reset them without an answer.
 fn take_the_rest(shared: &Arc<Shared>, listener: TcpListener, proxy: ProxyProtocol) {
     let Ok(listener) = listener.into_std() else { return };
     for _ in 0..BACKLOG {
@@ -70,7 +71,7 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-/// The connection died in the backlog: no fault of ours, and no reason to pause.
+/// Returns whether the error concerns only one connection, such as one that died in the backlog. That needs no pause.
 fn is_the_clients(error: &io::Error) -> bool {
     matches!(
         error.kind(),

@@ -1,4 +1,4 @@
-//! The few commands that clients run over SSH. They work on the session's files, and no shell or process is involved.
+//! The built-in commands that clients can run over SSH. They work on the session's files, without a shell or process.
 
 mod df;
 mod scp;
@@ -46,16 +46,16 @@ pub(crate) struct Command {
     paths: Vec<Vec<u8>>,
 }
 
-/// A command's ends of its channel.
+/// The command's side of its SSH channel.
 pub(crate) struct Streams {
     pub input: BufReader<DuplexStream>,
     pub output: DuplexStream,
-    /// The client has closed the channel.
+    /// Cancelled when the client closes the channel.
     pub gone: CancellationToken,
 }
 
 impl Command {
-    /// Takes words as a shell quotes them. `None`: it is none of the `allowed` programs.
+    /// Parses a command line with shell quoting. Returns `None` unless it is a valid call of an `allowed` program.
     pub fn parse(line: &[u8], allowed: &[Program]) -> Option<Command> {
         let mut words = shlex::bytes::split(Some(line).filter(|line| line.len() <= MAX_LINE)?)?.into_iter().peekable();
         let name = words.next()?;
@@ -72,7 +72,8 @@ impl Command {
         (!is_more).then_some(Command { program, options, paths })
     }
 
-    /// An error is the text for standard error. It is empty where the client has been told already.
+    /// Runs the command. An error holds the text for standard error, which is empty if the client already has the
+    /// message.
     pub async fn run(self, session: Arc<Session>, mut streams: Streams) -> Result<(), String> {
         let name = self.program.name();
         let printed = match self.program {
@@ -96,7 +97,7 @@ impl Command {
     }
 }
 
-/// One line, which begins as the system's own messages do: scripts look for "No such file".
+/// Formats a failure as one line. It is capitalized like the system's messages, because scripts match "No such file".
 fn about(path: &[u8], failure: &Failure) -> io::Error {
     let mut text = failure.to_string();
     text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);

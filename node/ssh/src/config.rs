@@ -1,4 +1,4 @@
-//! What the front end is told: where it listens, its keys, its bounds.
+//! The front end's configuration: listeners, host keys and limits.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use crate::command::Program;
 use crate::host_keys::HostKeys;
 use crate::penalties::PenaltyRules;
 
-/// Everything of `[sftp]`.
+/// The settings of the `[sftp]` section.
 pub struct Config {
     pub listen: Vec<Listen>,
-    /// Peers whose PROXY header is believed. Others are closed at a listener that requires one.
+    /// The peers whose PROXY header is trusted. A listener that requires the header disconnects all other peers.
     pub trusted_proxies: Vec<Cidr>,
     pub host_keys: HostKeys,
     pub algorithms: Algorithms,
@@ -22,13 +22,13 @@ pub struct Config {
     pub engine: flotilla_sftp::Config,
 }
 
-/// What can change while the front end runs.
+/// The settings that can change while the front end runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reloadable {
     pub trusted_proxies: Vec<Cidr>,
     pub login_grace: Duration,
     pub connections: usize,
-    /// See [`Limits::idle`]; holds for sessions that are open, too.
+    /// See [`Limits::idle`]. A change also applies to open sessions.
     pub idle: Duration,
 }
 
@@ -61,7 +61,8 @@ pub struct Listen {
     pub proxy_protocol: ProxyProtocol,
 }
 
-/// Whether connections begin with a PROXY header. Waiting for an optional one would delay our identification string.
+/// Whether connections begin with a PROXY header. It cannot be optional, because waiting for it would delay the
+/// server's identification string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ProxyProtocol {
@@ -70,42 +71,44 @@ pub enum ProxyProtocol {
     Required,
 }
 
-/// Bounds of the front end. Every one has a default that suits a node of a few thousand users.
+/// The limits and timeouts of the front end. The defaults suit a node with a few thousand users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// From this many connections without a login on, some are dropped at random, before key exchange.
+    /// The number of unauthenticated connections at which random drops begin. Drops happen before the key exchange.
     pub startups_begin: usize,
-    /// Percent of new connections that are dropped at `startups_begin`; it rises to all of them at `startups_full`.
+    /// The percentage of new connections that are dropped at `startups_begin`. It reaches 100 by `startups_full`.
     pub startups_percent: u32,
     pub startups_full: usize,
-    /// Connections without a login from one source address (IPv6: /64). Drops meet sources with many of them first.
+    /// The maximum number of unauthenticated connections from one source address (IPv6: /64). Random drops affect only
+    /// sources with many of them.
     pub startups_per_source: usize,
-    /// For sources whose connections come to nothing.
+    /// The penalties for sources whose connections end without a login.
     pub penalties: PenaltyRules,
-    /// Connections of this node, logged in or not.
+    /// The maximum number of connections to this node, logged in or not.
     pub connections: usize,
-    /// From the connection to the end of the login.
+    /// The time allowed from connecting to the end of the login.
     pub login_grace: Duration,
-    /// For the PROXY header, and again for the client's identification string.
+    /// The time allowed for the PROXY header, and again for the client's identification string.
     pub first_bytes: Duration,
-    /// One credential: the wait for an election, for ghosts.
+    /// The time allowed for checking one credential, including waits for an election and for dead sessions to end.
     pub authentication: Duration,
-    /// What a client may send before its login is accepted, in bytes: key exchange, offers and passwords fit many times.
+    /// The number of bytes that a client may send before its login is accepted. The key exchange, key offers and
+    /// passwords need only a fraction of the default.
     pub handshake_bytes: usize,
     pub password_attempts: usize,
     pub key_offers: usize,
     pub channels_per_connection: usize,
-    /// What clients may run.
+    /// The commands that clients may run.
     pub commands: Vec<Program>,
-    /// Renew keys after so many bytes in either direction; at most 1 GiB.
+    /// The number of bytes in either direction after which keys are renewed. At most 1 GiB.
     pub rekey_bytes: usize,
-    /// A session ends that has asked for nothing and moved nothing for so long; zero: never.
+    /// The time without requests or transfers after which a session ends. Zero means never.
     pub idle: Duration,
-    /// A client that says nothing gets a message after each of these, which shows balancers that the connection is in use.
+    /// The interval of keepalives to a silent client. They show load balancers that the connection is in use.
     pub keepalive: Duration,
-    /// A client's machine that has acknowledged nothing for so long is gone.
+    /// The time without a TCP acknowledgement after which the client's machine counts as gone.
     pub lost: Duration,
-    /// After a drain began, for transfers to finish. Who transfers nothing is cut sooner.
+    /// The time that transfers get to finish after a drain begins. Connections without a transfer are cut sooner.
     pub drain: Duration,
 }
 

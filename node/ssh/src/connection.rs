@@ -1,4 +1,4 @@
-//! The life of one connection: PROXY header, handshake, session, end.
+//! The lifecycle of one connection: PROXY header, handshake, session and shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use crate::sock::{Sock, Wire};
 use crate::startups::{Dropped, Place};
 use crate::turned_away;
 
-/// After the stream died russh has little to do; a callback that waits for storage is what may keep it.
+/// The time that russh gets to finish after the stream has died. A callback that waits for storage can delay it.
 const RUSSH_ENDS: Duration = Duration::from_secs(5);
 
-/// After a drain began a connection that moves nothing for this long has no transfer: a client comes with its next file sooner, and
-/// has read the answer to its last one.
+/// The time without traffic after which a connection counts as idle during a drain. Within it, a client has read the
+/// reply for its last file and started its next one.
 const QUIET: Duration = Duration::from_secs(2);
 
 /// Why a connection ended before its handshake.
@@ -72,7 +72,7 @@ impl Drop for Open {
     }
 }
 
-/// Decides at once whether the connection is dropped, before any work for it.
+/// Spawns the task of a new connection. If the node has too many, it drops the connection before any work is done.
 pub(crate) fn spawn(shared: &Arc<Shared>, tcp: TcpStream, peer: SocketAddr, proxy: ProxyProtocol) {
     let entered = Open::new(shared).and_then(|open| {
         let place = shared.startups.enter()?;
@@ -117,17 +117,17 @@ async fn serve(
         Said::Proxied { source, destination } => (source, destination),
         Said::Own => own,
     };
-    // Behind the address of a trusted proxy stand all its clients.
+    // A trusted proxy's own address is never banned, because all of its clients connect through it.
     let is_proxy = proxy == ProxyProtocol::Required && said == Said::Own;
     let is_held = !is_proxy && shared.penalties.refuses(remote.ip());
     let admitted =
         if is_held { Err(Dropped::Penalised) } else { place.name_source(remote.ip(), rand::random_range(0..100)) };
     if let Err(dropped) = admitted {
-        // Of the client, not of the proxy that it came through.
+        // Log the client's address, not the proxy's.
         log_closed(shared, remote, "", &dropped.into());
         return Ok(());
     }
-    // An error's, so that it is there at every level of the log. The rest is known after the login.
+    // An error span is enabled at every log level. The empty fields are filled after the login.
     let span = tracing::error_span!("connection", remote_addr = %remote, connection_id = Empty, username = Empty);
     let served = async {
         let connection = shared.core.connection(remote, local);
@@ -151,9 +151,10 @@ async fn read_proxy(shared: &Shared, tcp: &mut TcpStream, peer: SocketAddr) -> R
     Ok(header.map_err(|_| Closed::ProxyTimeout)??)
 }
 
-/// From our identification string to the last byte.
+/// Runs the SSH protocol, from our identification string to the last byte.
 async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
-    // russh first calls the handler within a login request, where a reason could only follow a false refusal.
+    // Check this before russh starts. russh first calls the handler within a login request, where the reason could only
+    // be sent after a misleading authentication failure.
     let unavailable = peer.unavailable().await;
     let patience = peer.shared.config.limits.first_bytes.min(peer.shared.now.load().login_grace);
     let started = russh::server::run_stream(peer.shared.russh(), sock, Handler::new(Arc::clone(&peer)));
@@ -181,7 +182,7 @@ async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
         () = drained(&peer) => { gate.cut(DRAINED); None }
         why = pulse::stops(&peer) => part(&peer, &mut running, why).await,
     };
-    // Now, not when russh is through: the slot is waited for.
+    // End the session without waiting for russh, because another login may be waiting for the slot.
     peer.finish();
     let ended = match ended {
         Some(ended) => ended,
@@ -192,7 +193,7 @@ async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
     if peer.wire.is_logged_in() { Ok(()) } else { ended.map_err(Closed::Handshake) }
 }
 
-/// Ends a session that nobody uses: who may still be there hears why.
+/// Ends a session whose client is idle or gone. An idle client is sent the reason.
 async fn part(peer: &Peer, running: &mut RunningSession<Handler>, why: EndReason) -> Option<Result<(), Ended>> {
     peer.part(why.clone());
     let text = why.to_string();
@@ -210,7 +211,7 @@ async fn part(peer: &Peer, running: &mut RunningSession<Handler>, why: EndReason
     heard
 }
 
-/// Returns when a drain has begun and nothing is transferred here: no file is open, nothing runs and no byte has moved for `QUIET`.
+/// Waits until a drain has begun and this connection has no open file, no running job and no traffic for [`QUIET`].
 async fn drained(peer: &Peer) {
     peer.shared.drain.cancelled().await;
     let mut moved = peer.wire.moved();
@@ -225,7 +226,7 @@ async fn drained(peer: &Peer) {
     }
 }
 
-/// What a connection that never logged in is blamed for.
+/// Returns the offence, if any, of a connection that never logged in.
 fn offence(peer: &Peer, ended: &Result<(), Ended>) -> Option<Offence> {
     if peer.wire.is_logged_in() {
         return None;
@@ -239,14 +240,15 @@ fn offence(peer: &Peer, ended: &Result<(), Ended>) -> Option<Offence> {
     }
 }
 
-/// Connections that we ended ourselves at a drain say nothing about their source, and a proxy's own nothing about its clients.
+/// Records an offence against the connection's source. It skips a proxy's own connections, and all connections during a
+/// drain, which this node ends itself.
 fn penalise(peer: &Peer, offence: Option<Offence>) {
     if let Some(offence) = offence.filter(|_| !peer.is_proxy && !peer.shared.drain.is_cancelled()) {
         peer.shared.penalties.note(peer.connection.remote().ip(), offence);
     }
 }
 
-/// A callback that does not return is cut; one that does not even hear of the cut is left behind.
+/// Waits for russh to finish. Cuts the connection if a callback does not return, and gives up if that does not help.
 async fn outlast(mut running: RunningSession<Handler>, gate: &Gate) -> Result<(), Ended> {
     for _ in 0..2 {
         if let Ok(ended) = tokio::time::timeout(RUSSH_ENDS, &mut running).await {

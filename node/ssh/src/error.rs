@@ -1,4 +1,4 @@
-//! Why the front end cannot start.
+//! The errors that prevent the front end from starting.
 
 use std::net::SocketAddr;
 

@@ -1,6 +1,6 @@
-//! russh's callbacks of one connection. Each is a single call into the file of its group.
+//! The russh callbacks of one connection. Each delegates to a submodule.
 //!
-//! All run inside russh's session loop: what waits carries a deadline and ends with the connection's gate.
+//! They all run inside russh's session loop. So every wait has a deadline, and ends when the connection's gate closes.
 
 mod channels;
 mod data;
@@ -81,7 +81,7 @@ impl Drop for Handler {
     fn drop(&mut self) {
         self.span().in_scope(|| {
             self.channels.leave_all();
-            // Before the session is dropped, which knows no reason.
+            // Finish the session before it is dropped, because a drop cannot record the reason.
             self.peer.finish();
         });
     }

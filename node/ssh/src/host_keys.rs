@@ -1,18 +1,18 @@
-//! The cluster's SSH host keys: made once, kept in the log, the same on every node (`docs/protocol.md` P7).
+//! The cluster's SSH host keys. They are generated once and stored in the log, so all nodes share them (promise P7).
 
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 
-/// Why no RSA host key is made, and none is taken unasked.
-pub const RSA_RISK: &str = "an RSA host key may leak to somebody who times very many connections: the library's constant-time hardening is not finished (RUSTSEC-2023-0071)";
+/// The reason why an RSA host key is never generated, and is imported only on request.
+pub const RSA_RISK: &str = "an RSA host key may leak to an attacker who times very many connections: the library's constant-time hardening is not finished (RUSTSEC-2023-0071)";
 
-/// The private keys that this server proves itself with. Not printable.
+/// The server's private host keys. The type deliberately cannot be printed.
 #[derive(Clone)]
 pub struct HostKeys(Vec<PrivateKey>);
 
-/// A private key on its way into the log.
+/// A private key in the form that the log stores.
 pub struct ExportedKey {
-    /// `ssh-ed25519`, `ecdsa-sha2-nistp256`.
+    /// The key type, such as `ssh-ed25519` or `ecdsa-sha2-nistp256`.
     pub algorithm: String,
     /// OpenSSH PEM.
     pub pem: flotilla_auth::Secret,
@@ -23,7 +23,7 @@ pub struct ExportedKey {
 pub enum HostKeyError {
     #[error("host key {number} cannot be read: {reason}")]
     Unreadable { number: usize, reason: String },
-    #[error("host key {number} is protected by a passphrase: `ssh-keygen -p -N '' -f COPY` takes it off a copy")]
+    #[error("host key {number} is protected by a passphrase: `ssh-keygen -p -N '' -f COPY` removes it from a copy")]
     Encrypted { number: usize },
     #[error("host key {number} is of type {algorithm}, which is not supported")]
     Unsupported { number: usize, algorithm: String },
@@ -31,11 +31,11 @@ pub enum HostKeyError {
     Twice { number: usize },
     #[error("there is no host key")]
     Missing,
-    #[error("host key cannot be made: {0}")]
+    #[error("host key cannot be generated: {0}")]
     NotMade(String),
 }
 
-/// Makes an ed25519 and an ECDSA P-256 key, ready to be exported.
+/// Generates an ed25519 key and an ECDSA P-256 key.
 pub fn generate_host_keys() -> Result<HostKeys, HostKeyError> {
     let wanted = [Algorithm::Ed25519, Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 }];
     let mut random = rand::rng();
@@ -45,7 +45,7 @@ pub fn generate_host_keys() -> Result<HostKeys, HostKeyError> {
 }
 
 impl HostKeys {
-    /// Reads private keys, one in each text: in OpenSSH's own form, or in PEM as it wrote them before 7.8.
+    /// Parses one private key from each text, in OpenSSH's format or in the PEM format that it wrote before 7.8.
     pub fn parse<T: AsRef<[u8]>>(pems: impl IntoIterator<Item = T>) -> Result<Self, HostKeyError> {
         let keys: Result<Vec<_>, _> =
             pems.into_iter().enumerate().map(|(at, pem)| parse_one(at + 1, pem.as_ref())).collect();
@@ -56,7 +56,7 @@ impl HostKeys {
         if keys.is_empty() { Err(HostKeyError::Missing) } else { Ok(HostKeys(keys)) }
     }
 
-    /// With those of `others` whose types are not here.
+    /// Adds those keys of `others` whose types are missing here.
     pub fn beside(mut self, mut others: HostKeys) -> HostKeys {
         others.0.retain(|other| !has_type_of(&self.0, other));
         self.0.append(&mut others.0);
@@ -67,7 +67,7 @@ impl HostKeys {
         self.0.iter().any(|key| key.algorithm().is_rsa())
     }
 
-    /// The private keys as OpenSSH PEM.
+    /// Returns the private keys as OpenSSH PEM.
     pub fn export(&self) -> Result<Vec<ExportedKey>, HostKeyError> {
         let one = |key: &PrivateKey| {
             let pem = key.to_openssh(LineEnding::LF).map_err(|error| HostKeyError::NotMade(error.to_string()))?;
@@ -76,7 +76,7 @@ impl HostKeys {
         self.0.iter().map(one).collect()
     }
 
-    /// `TYPE BASE64` of each public key.
+    /// Returns each public key as `TYPE BASE64`.
     pub fn public_lines(&self) -> Vec<String> {
         let line = |key: &PrivateKey| {
             let text = key.public_key().to_openssh().unwrap_or_default();
@@ -85,12 +85,12 @@ impl HostKeys {
         self.0.iter().map(line).collect()
     }
 
-    /// `SHA256:…` of each public key, as OpenSSH shows it.
+    /// Returns each public key's `SHA256:…` fingerprint, as OpenSSH shows it.
     pub fn fingerprints(&self) -> Vec<String> {
         self.0.iter().map(|key| key.public_key().fingerprint(HashAlg::Sha256).to_string()).collect()
     }
 
-    /// Lines for a client's `known_hosts`.
+    /// Returns the lines for a client's `known_hosts` file.
     pub fn known_hosts(&self, host: &str, port: u16) -> Vec<String> {
         let name = if port == 22 { host.to_owned() } else { format!("[{host}]:{port}") };
         self.public_lines().into_iter().map(|line| format!("{name} {line}")).collect()
@@ -118,7 +118,7 @@ fn parse_one(number: usize, pem: &[u8]) -> Result<PrivateKey, HostKeyError> {
     })?;
     match key.algorithm() {
         Algorithm::Ed25519 | Algorithm::Ecdsa { .. } => Ok(key),
-        // As long as a user's key must be.
+        // An RSA host key has the same minimum size as a user's key.
         Algorithm::Rsa { .. } => {
             let blob = key.public_key().to_bytes().map_err(|error| unreadable(&error))?;
             flotilla_auth::PublicKey::from_blob(&blob).map(|_| key).map_err(|error| unreadable(&error))

@@ -1,7 +1,7 @@
-//! The SSH front end: listeners, the guarded socket, and russh with our own SFTP engine inside its data callback.
+//! The SSH front end: listeners, the gated socket, and russh with our own SFTP engine inside its data callback.
 //!
-//! No russh type leaves this crate, and no permission or quota is decided here. Start reading at [`server`]; a connection's life is
-//! in `connection`, what a client may ask for in `handler`.
+//! No russh type leaves this crate, and it decides no permission or quota. Start reading at [`SshServer`]. The module
+//! `connection` runs one connection, and `handler` serves the client's requests.
 
 mod accept;
 mod command;

@@ -1,4 +1,4 @@
-//! Binds the addresses and sets what every connection of them inherits.
+//! Binds the listeners and sets the socket options of accepted connections.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::error::Error;
 
-/// Connections that the kernel holds for us while we are busy.
+/// The number of connections that the kernel queues until we accept them.
 pub(crate) const BACKLOG: i32 = 1024;
 pub(crate) const KEEPALIVE_TIME: Duration = Duration::from_secs(15);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_RETRIES: u32 = 3;
-/// Also ends live clients that do not read for so long.
+/// The value of `TCP_USER_TIMEOUT`. It also disconnects a live client that reads nothing for this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Listens on one address. Fails with the address in the error.
@@ -23,7 +23,7 @@ pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
     let socket = socket.map_err(failed)?;
     socket.set_reuse_address(true).map_err(failed)?;
     if address.is_ipv6() {
-        // One listener each, so that `0.0.0.0` and `[::]` can be given together.
+        // Listen on IPv6 only, so that `0.0.0.0` and `[::]` can be configured together.
         socket.set_only_v6(true).map_err(failed)?;
     }
     socket.bind(&address.into()).map_err(failed)?;
@@ -31,7 +31,8 @@ pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
     TcpListener::from_std(socket.into()).map_err(failed)
 }
 
-/// Options of an accepted connection (`docs/protocol.md` 2.5). A connection that refuses them is used nevertheless: it is about to end.
+/// Sets the socket options of an accepted connection (protocol rule 2.5). A failure is only logged, because such a
+/// connection is about to end.
 pub(crate) fn tune(tcp: &TcpStream) {
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_TIME).with_interval(KEEPALIVE_INTERVAL).with_retries(KEEPALIVE_RETRIES);

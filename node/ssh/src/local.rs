@@ -1,4 +1,5 @@
-//! SFTP over a unix socket, for a client whom another SSH server has let in. Cuts and bandwidth hold as on our own connections.
+//! SFTP over a Unix socket, for a client that another SSH server has authenticated. Cuts and bandwidth limits apply as
+//! on our own connections.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +13,7 @@ use tokio::net::UnixStream;
 
 use crate::throttle::Throttle;
 
-/// Serves until the client leaves, is cut, or has rested for `idle` (zero: never).
+/// Serves SFTP until the client leaves, is cut, or has been idle for `idle`. Zero disables the idle timeout.
 pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla_sftp::Config, idle: Duration) {
     if session.open_channel().await.is_err() {
         return;

@@ -1,5 +1,7 @@
-//! Sources whose connections come to nothing are refused for a while, the longer the more of them do (the rules and
-//! times of OpenSSH's `PerSourcePenalties`). Kept by each node for itself: a failed login never reaches the log.
+//! Temporarily bans sources whose connections end without a login. More such connections mean a longer ban.
+//!
+//! The rules and times are those of OpenSSH's `PerSourcePenalties`. Each node has its own table, because failed logins
+//! never enter the Raft log.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -12,24 +14,24 @@ use tokio::time::Instant;
 
 use crate::startups::source_of;
 
-/// How much each offence costs. Penalties add up and run off with time.
+/// The penalty for each offence. Penalties add up, and expire as time passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PenaltyRules {
-    /// A connection that ended after wrong credentials.
+    /// The penalty for a connection that ended after wrong credentials.
     pub auth_failed: Duration,
-    /// A connection that ended without trying any.
+    /// The penalty for a connection that ended without trying a credential.
     pub no_auth: Duration,
-    /// A connection that used up its login grace.
+    /// The penalty for a connection that exceeded its login grace time.
     pub grace: Duration,
-    /// A connection whose session panicked.
+    /// The penalty for a connection whose session panicked.
     pub crashed: Duration,
-    /// A source is refused once its penalties come to this much, until they have run off.
+    /// The total penalty at which a source is banned. The ban lasts until all of it has expired.
     pub least: Duration,
-    /// They never come to more.
+    /// The maximum total penalty of a source.
     pub most: Duration,
-    /// Sources that are remembered (IPv6: /64).
+    /// The maximum number of tracked sources (IPv6: /64).
     pub sources: usize,
-    /// Never refused: health checks, balancers without PROXY protocol, whoever is many behind one address.
+    /// The sources that are never banned, such as health checks, balancers without PROXY protocol and shared addresses.
     pub exempt: Vec<Cidr>,
 }
 
@@ -62,7 +64,7 @@ pub(crate) enum Offence {
 }
 
 impl Offence {
-    /// What connections ended after, in the order of `Penalty::offences`.
+    /// The description of each offence, in the order of `Penalty::offences`.
     const SHOWN: [&str; 4] =
         ["wrong credentials", "no attempt to log in", "a login that took too long", "a crash of the session"];
 }
@@ -70,16 +72,16 @@ impl Offence {
 #[derive(Clone, Copy)]
 struct Penalty {
     runs_off: Instant,
-    /// How many of each kind.
+    /// The number of offences of each kind.
     offences: [u32; 4],
-    /// It has come to the least that is enforced.
+    /// Whether the penalty has reached the minimum for a ban.
     enforced: bool,
 }
 
 #[derive(Default)]
 struct Table {
     by_source: HashMap<IpAddr, Penalty>,
-    /// The same in the order in which they run off: those that are not enforced, and those that are.
+    /// The sources ordered by expiry. The first set holds those that are not banned, and the second those that are.
     in_order: [BTreeSet<(Instant, IpAddr)>; 2],
 }
 
@@ -96,7 +98,8 @@ impl Table {
         }
     }
 
-    /// What is missed least: what has run off, else the first of those that are not enforced, else the first of the others.
+    /// Returns the source to evict. It prefers an expired ban, then a source that is not banned, then an active ban.
+    /// Within each group it picks the earliest expiry.
     fn least(&self, now: Instant) -> Option<IpAddr> {
         let [lenient, enforced] = &self.in_order;
         let over = enforced.first().filter(|(runs_off, _)| *runs_off <= now);
@@ -123,7 +126,7 @@ impl Penalties {
         self.rules.exempt.iter().any(|range| range.contains(address))
     }
 
-    /// Whether connections of this source are refused now.
+    /// Returns whether this source is banned now.
     pub(crate) fn refuses(&self, address: IpAddr) -> bool {
         let now = Instant::now();
         let table = self.table();
@@ -152,7 +155,7 @@ impl Penalties {
             tracing::warn!(sender = "ssh", %source, seconds = (penalty.runs_off - now).as_secs(), "source refused for a while");
         }
         table.set(source, penalty);
-        // Bounded: a flood of sources may push out what it brought itself, and never one that is refused for one that is not yet.
+        // The table is bounded. A flood of sources that are not banned yet never evicts an active ban.
         if table.by_source.len() > self.rules.sources
             && let Some(least) = table.least(now)
         {

@@ -1,4 +1,4 @@
-//! Malformed and misplaced messages, sent in the clear: the server is set to no cipher, the client is made of bytes.
+//! Tests with malformed and misplaced SSH messages. The server uses no cipher, and the client writes raw bytes.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -94,7 +94,7 @@ impl Raw {
         Ok(packet[1..packet.len() - padding].to_vec())
     }
 
-    /// The next message of this kind; `None`: the connection ended.
+    /// Returns the next message of this kind, or `None` if the connection ends.
     async fn until(&mut self, kind: u8) -> Option<Vec<u8>> {
         let next = async {
             loop {
@@ -141,12 +141,12 @@ impl Raw {
         raw
     }
 
-    /// Opens a channel; the number it has at the server.
+    /// Opens a channel and returns the server's number for it.
     async fn open(&mut self) -> Option<u32> {
         self.open_as(0).await
     }
 
-    /// A channel with this number here. Its window is of 1 MiB and stays so.
+    /// Opens a channel with this client-side number. Its window of 1 MiB is never refilled.
     async fn open_as(&mut self, number: u8) -> Option<u32> {
         let request = [vec![90], string(b"session"), vec![0, 0, 0, number, 0, 16, 0, 0, 0, 0, 128, 0]].concat();
         self.send(&request).await.ok()?;
@@ -155,7 +155,7 @@ impl Raw {
     }
 }
 
-/// A channel that speaks SFTP, by its numbers here and at the server.
+/// The client's and the server's number of an SFTP channel.
 #[derive(Clone, Copy)]
 struct Sftp(u8, u32);
 
@@ -174,7 +174,7 @@ impl Raw {
         self.send(&data).await.expect("it is open");
     }
 
-    /// The next bytes on this channel. Answers what the server asks meanwhile.
+    /// Returns the next data on this channel. Answers the server's global requests meanwhile.
     async fn hear(&mut self, sftp: Sftp) -> Vec<u8> {
         let next = async {
             loop {
@@ -189,7 +189,7 @@ impl Raw {
         tokio::time::timeout(Duration::from_secs(20), next).await.expect("an answer")
     }
 
-    /// Opens a folder and reads it: that is never answered on the spot.
+    /// Opens and reads a folder, which the server never answers inline.
     async fn list(&mut self, sftp: Sftp) {
         self.ask(sftp, &[&[11, 0, 0, 0, 1], &string(b"/")]).await;
         let handle = self.hear(sftp).await;
@@ -197,7 +197,7 @@ impl Raw {
         assert_eq!(self.hear(sftp).await[4], 104, "names");
     }
 
-    /// Logged in, with a download that stands still: its window is used up, and more was asked for.
+    /// Logs in and starts a download that stalls, because it requests more than its window allows.
     async fn with_a_stalled_download(plain: &Plain) -> (Raw, Sftp) {
         let home = plain.folder.path().join("demo");
         std::fs::create_dir_all(&home).expect("a home");
@@ -240,7 +240,7 @@ async fn a_living_client_whose_download_stands_still_keeps_its_slot() {
     let update = UpdateUser { username, expected_revision: None, patch };
     plain.cluster.apply(Command::UpdateUser(update)).reply.expect("the user is there");
     let (mut raw, stalled) = Raw::with_a_stalled_download(&plain).await;
-    // Only who has been silent for two seconds is asked.
+    // A client is probed only after two seconds of silence.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let refused = async { Raw::logged_in(&plain).await.until(1).await.expect("a reason") };
     tokio::select! {
@@ -249,7 +249,7 @@ async fn a_living_client_whose_download_stands_still_keeps_its_slot() {
     }
 }
 
-/// russh keeps some KiB of each.
+/// russh retains some KiB for each channel that the server closes first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn channels_that_are_closed_here_first_are_as_many_as_one_connection_may_have() {
     let plain = plain().await;
@@ -265,7 +265,7 @@ async fn channels_that_are_closed_here_first_are_as_many_as_one_connection_may_h
     assert_eq!(opened, 4_096);
 }
 
-/// A session that must outlive everything.
+/// A session that must survive the malformed messages of other connections.
 struct Witness {
     raw: Raw,
     channel: u32,
@@ -290,13 +290,13 @@ impl Witness {
         self.raw.until(94).await.expect("the witness is answered");
     }
 
-    /// REALPATH of the root.
+    /// Checks that the session still answers a REALPATH of the root.
     async fn lives(&mut self) {
         self.say(&[0, 0, 0, 10, 16, 0, 0, 0, 7, 0, 0, 0, 1, b'/']).await;
     }
 }
 
-/// Payloads of 0 to 8 bytes, plain and with lengths that lie.
+/// Returns payloads of 0 to 8 bytes, some with wrong length fields.
 fn payloads() -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for length in 0..=8 {

@@ -1,4 +1,4 @@
-//! What we speak: the algorithms, and how russh is set.
+//! The offered SSH algorithms and russh's configuration.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -11,21 +11,23 @@ use russh::{MethodKind, MethodSet, Preferred, SshId, cipher, compression, kex, m
 use crate::config::{Algorithms, Config, Limits};
 use crate::host_keys::HostKeys;
 
-/// Names neither program nor version.
+/// The identification string. It reveals neither the SSH library nor a version.
 const IDENTIFICATION: &str = "SSH-2.0-Flotilla";
-/// Below 16 MiB uploads over long links are slower than OpenSSH's.
+/// The channel window. Below 16 MiB, uploads over high-latency links are slower than OpenSSH's.
 const WINDOW: u32 = 16 << 20;
-/// Clients that send large packets may; OpenSSH sends 32 KiB.
+/// The largest packet that a client may send. OpenSSH sends 32 KiB.
 const MAX_PACKET: u32 = 261_000;
-/// Packets that may be queued in russh, of 32 KiB at most: an answer of 255 KiB has eight. What more there is waits in the engine.
+/// The length of russh's queue, in packets of at most 32 KiB. A reply of 255 KiB takes eight. Further replies wait in
+/// the engine.
 const EVENTS: usize = 32;
-/// russh counts the first "none" too. Our own counters end a login before.
+/// The extra attempts that russh allows, so that our own counters end a login first. russh also counts the first
+/// "none".
 const SPARE_ATTEMPTS: usize = 2;
 const REKEY_TIME: Duration = Duration::from_secs(3600);
 
-/// `strict`: nothing that ssh-audit warns of and that clients of today can do without.
+/// The key exchanges of `strict`. It omits everything that ssh-audit warns of and that current clients do not need.
 const KEX: &[kex::Name] = &[kex::MLKEM768X25519_SHA256, kex::CURVE25519, kex::CURVE25519_PRE_RFC_8731];
-/// For clients without curve25519: JSch 0.1, FIPS mode.
+/// The key exchanges for clients without curve25519, such as JSch 0.1 and clients in FIPS mode.
 const OLDER_KEX: &[kex::Name] = &[
     kex::ECDH_SHA2_NISTP256,
     kex::ECDH_SHA2_NISTP384,
@@ -34,7 +36,7 @@ const OLDER_KEX: &[kex::Name] = &[
     kex::DH_G14_SHA256,
     kex::DH_GEX_SHA256,
 ];
-/// They stand in the same list, but are no key exchange. The strict one is the answer to Terrapin.
+/// The extensions that are announced in the key exchange list. Strict key exchange prevents the Terrapin attack.
 const KEX_EXTENSIONS: &[kex::Name] = &[kex::EXTENSION_SUPPORT_AS_SERVER, kex::EXTENSION_OPENSSH_STRICT_KEX_AS_SERVER];
 const CIPHERS: &[cipher::Name] = &[
     cipher::AES_128_GCM,
@@ -45,12 +47,13 @@ const CIPHERS: &[cipher::Name] = &[
     cipher::AES_192_CTR,
 ];
 const MACS: &[mac::Name] = &[mac::HMAC_SHA512_ETM, mac::HMAC_SHA256_ETM];
-/// For clients without encrypt-then-MAC: libssh2 before 1.11. Sound beside counter mode; no CBC cipher is offered.
+/// The MACs for clients without encrypt-then-MAC, such as libssh2 before 1.11. They are safe with counter mode, and no
+/// CBC cipher is offered.
 const OLDER_MACS: &[mac::Name] = &[mac::HMAC_SHA256, mac::HMAC_SHA512];
-/// Plain `zlib` would run before the login; none at all is offered.
+/// No compression is offered. Plain `zlib` would run before the login.
 const COMPRESSION: &[compression::Name] = &[compression::NONE];
-/// Host keys, and what user keys may sign with (russh announces the same list). An RSA host key is
-/// there only where an operator brought one (`RSA_RISK`). `ssh-rsa`, with SHA-1, is in no list.
+/// The signature algorithms for host keys and user keys, which share one list in russh. An RSA host key exists only if
+/// an operator imported one (see `RSA_RISK`). `ssh-rsa`, which uses SHA-1, is never offered.
 const KEYS: &[Algorithm] = &[
     Algorithm::Ed25519,
     Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 },
@@ -62,12 +65,12 @@ const KEYS: &[Algorithm] = &[
     Algorithm::Rsa { hash: Some(HashAlg::Sha256) },
 ];
 
-/// The methods that we have; every rejection names them, since russh forgets a method that was rejected without.
+/// Returns the supported authentication methods. Every rejection lists them, or russh would drop the rejected one.
 pub(crate) fn methods() -> MethodSet {
     MethodSet::from(&[MethodKind::PublicKey, MethodKind::Password][..])
 }
 
-/// What only older clients need comes last.
+/// Returns the algorithms in order of preference. Those that only older clients need come last.
 fn preferred(algorithms: Algorithms) -> Preferred {
     let (older_kex, older_macs) = match algorithms {
         Algorithms::Default => (OLDER_KEX, OLDER_MACS),
@@ -101,7 +104,7 @@ pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Con
     let mut russh = server::Config::default();
     russh.server_id = SshId::Standard(Cow::Borrowed(IDENTIFICATION));
     russh.methods = methods();
-    // It would also pad each unknown offered key. Passwords are made equal by the verifier.
+    // A delay would also apply to each unknown offered key. The verifier equalizes the time of password checks.
     russh.auth_rejection_time = Duration::ZERO;
     russh.auth_rejection_time_initial = Some(Duration::ZERO);
     russh.keys = host_keys.keys().to_vec();
@@ -113,7 +116,7 @@ pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Con
     russh.event_buffer_size = EVENTS;
     russh.preferred = preferred(config.algorithms);
     russh.max_auth_attempts = limits.password_attempts + limits.key_offers + SPARE_ATTEMPTS;
-    // Who is gone, or idle, is judged in `pulse`: russh takes a client that reads nothing for one that is gone.
+    // Our liveness check finds dead and idle clients. russh would treat a client that is not reading as dead.
     russh.inactivity_timeout = None;
     russh.keepalive_interval = None;
     russh.keepalive_max = 0;

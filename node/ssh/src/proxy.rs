@@ -1,4 +1,5 @@
-//! The PROXY protocol (HAProxy, `doc/proxy-protocol.txt`), versions 1 and 2: who the client of a proxied connection is.
+//! Versions 1 and 2 of the PROXY protocol (HAProxy's `doc/proxy-protocol.txt`), which carries a proxied client's
+//! address.
 
 mod v1;
 mod v2;
@@ -8,21 +9,21 @@ use std::net::SocketAddr;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-/// A v2 header with its TLVs; balancers send a few hundred bytes.
+/// The maximum size of a v2 header with its TLVs. Balancers send a few hundred bytes.
 const MAX_HEADER: usize = 4096;
-/// What is read at once; the client's identification string may follow in the same segment.
+/// The size of one read. The client's identification string may follow the header in the same segment.
 const CHUNK: usize = 512;
 
-/// What a header says.
+/// A parsed PROXY header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Said {
     /// The client's address, and the address that it connected to.
     Proxied { source: SocketAddr, destination: SocketAddr },
-    /// The proxy itself, or a family that we do not know: the connection's own addresses stand.
+    /// The proxy's own connection, or an unknown address family. The socket's addresses apply.
     Own,
 }
 
-/// Why a header is not taken.
+/// The reason why no valid header was read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProxyError {
     #[error("not a PROXY header")]
@@ -31,7 +32,7 @@ pub(crate) enum ProxyError {
     Damaged(&'static str),
     #[error("PROXY header is longer than {MAX_HEADER} bytes")]
     TooLong,
-    /// As balancers look whether a port is open.
+    /// The peer closed without sending anything, as a balancer's port check does.
     #[error("connection ended without a word")]
     Silent,
     #[error("connection ended within the PROXY header")]
@@ -40,12 +41,12 @@ pub(crate) enum ProxyError {
     Failed(String),
 }
 
-/// Whether somebody speaks the protocol who was not asked to.
+/// Returns whether `bytes` begin with a PROXY signature.
 pub(crate) fn is_header(bytes: &[u8]) -> bool {
     bytes.starts_with(v1::SIGNATURE) || bytes.starts_with(v2::SIGNATURE)
 }
 
-/// `None`: more bytes are needed. Else what was said, and how many bytes it took.
+/// Parses a header, and returns it with its length. Returns `None` if more bytes are needed.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
     let shared = |signature: &[u8]| {
         let length = bytes.len().min(signature.len());
@@ -60,7 +61,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
     }
 }
 
-/// Reads the header from a fresh connection; what came behind it is the client's. The caller has the deadline.
+/// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.
 pub(crate) async fn read(tcp: &mut TcpStream) -> Result<(Said, Vec<u8>), ProxyError> {
     let mut bytes = Vec::with_capacity(CHUNK);
     loop {

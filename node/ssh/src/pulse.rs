@@ -1,8 +1,8 @@
-//! Whether a client is still there, and still wants something (`docs/protocol.md` 2.5).
+//! The liveness check, which detects dead and idle clients (protocol rule 2.5).
 //!
-//! Many programs read their socket only while they want something of us (libssh2, phpseclib), so that no answer to an SSH message says
-//! nothing of them. The client's machine is asked instead: it acknowledges as long as the program has the connection open. A balancer in
-//! between acknowledges for itself.
+//! Many clients (libssh2, phpseclib) read their socket only while they expect a reply, so an unanswered SSH message
+//! proves nothing. The check probes the client's machine by TCP instead. The machine acknowledges as long as the
+//! program has the connection open. If a load balancer is in between, the balancer acknowledges instead.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -14,16 +14,16 @@ use tokio::time::Instant;
 use crate::handler::Peer;
 use crate::sock::{Look, Wire};
 
-/// A lost probe, or its answer, is made up for by the next one. Machines answer two of them a second.
+/// The interval between probes, which are repeated in case a packet is lost. Machines answer two probes a second.
 const ASK_AGAIN: Duration = Duration::from_millis(600);
 const LISTEN: Duration = Duration::from_millis(30);
-/// Keepalives, of 100 bytes at most, that a program may leave unread: an hour's, and less than any receive buffer. A full one would shut
-/// the client's window, which ends the connection.
+/// The maximum number of keepalives that a client may leave unread. That is an hour's worth. At up to 100 bytes each,
+/// they fit into any receive buffer. A full buffer would close the client's window, which ends the connection.
 const MOST_UNREAD: u32 = 240;
-/// Keepalives and new keys take less than this between two looks; whoever moves more transfers something.
+/// The number of bytes between two checks above which a session counts as active. Keepalives and rekeying need fewer.
 const CHATTER: u64 = 4_096;
 
-/// Lets the session know as soon as the client's machine says something, for as long as a login waits for that.
+/// Probes the client's machine for as long as a login waits for the result. Notifies the session as soon as it answers.
 pub(crate) async fn ask(wire: Weak<Wire>) {
     let begun = Instant::now();
     let mut asked: Option<Instant> = None;
@@ -46,8 +46,8 @@ pub(crate) async fn ask(wire: Weak<Wire>) {
     }
 }
 
-/// Whether the client's machine has said anything lately, or since it was asked. One that takes no more data does so for its program:
-/// that counts for as long as for any send queue.
+/// Returns whether the client's machine has sent anything recently, or since probing began. A machine whose receive
+/// window is closed counts as alive until the send queue has stalled for [`SEND_STALL`].
 fn answers(look: Look, asked: Duration) -> bool {
     match look.stalled {
         Some(stalled) => stalled < SEND_STALL,
@@ -55,7 +55,7 @@ fn answers(look: Look, asked: Duration) -> bool {
     }
 }
 
-/// What a session has asked for and moved.
+/// A snapshot of a session's request and byte counters.
 #[derive(Clone, Copy)]
 struct Seen {
     requests: u64,
@@ -76,7 +76,7 @@ struct Watch<'a> {
     unread: u32,
 }
 
-/// Returns when a session is to end because its client's machine is gone, or because nothing was asked of it for too long.
+/// Waits until the client's machine is gone or the session has been idle for too long, and returns which.
 pub(crate) async fn stops(peer: &Peer) -> EndReason {
     peer.wire.logged_in().await;
     let mut watch = Watch { peer, seen: Seen::now(&peer.wire), active: Instant::now(), unread: 0 };
@@ -91,7 +91,7 @@ pub(crate) async fn stops(peer: &Peer) -> EndReason {
             return EndReason::Idle;
         }
         watch.greet(limits.keepalive);
-        // At full intervals behind the last word of the client's machine, so that its end is found in time.
+        // Wake at whole intervals after the client's last segment, so that a dead machine is detected on time.
         let since = look.map_or(Duration::ZERO, |look| look.silence).as_micros() % limits.keepalive.as_micros().max(1);
         let pause = limits.keepalive.saturating_sub(Duration::from_micros(u64::try_from(since).unwrap_or(0)));
         tokio::time::sleep(left.map_or(pause, |left| left.min(pause)).max(LISTEN)).await;
@@ -99,7 +99,7 @@ pub(crate) async fn stops(peer: &Peer) -> EndReason {
 }
 
 impl Watch<'_> {
-    /// How long the session may go on like this; `None`: for ever.
+    /// Returns the time until the idle timeout, or `None` if that is disabled.
     fn idle_left(&mut self) -> Option<Duration> {
         let now = Seen::now(&self.peer.wire);
         let moves = now.requests != self.seen.requests || now.bytes - self.seen.bytes > CHATTER;
@@ -111,7 +111,7 @@ impl Watch<'_> {
         (!idle.is_zero()).then(|| idle.saturating_sub(self.active.elapsed()))
     }
 
-    /// Says something to a client that says nothing, so that balancers see a connection in use.
+    /// Sends a keepalive if the client is silent, so that load balancers see the connection in use.
     fn greet(&mut self, every: Duration) {
         if self.peer.connection.silence() < every {
             self.unread = 0;

@@ -1,4 +1,4 @@
-//! The component: bind, run until drained, a handle for whoever asks.
+//! The SSH server, which binds its listeners and runs until it is drained.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +29,7 @@ pub struct SshServer {
     addresses: Vec<SocketAddr>,
 }
 
-/// Looks at a running front end.
+/// A handle to inspect and reconfigure a running front end.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
@@ -37,23 +37,23 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// The bound addresses, in the order of the configuration.
+    /// Returns the bound addresses, in the order of the configuration.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Holds for connections from now on.
+    /// Applies the settings to new connections. The idle timeout also applies to open ones.
     pub fn reload(&self, settings: Reloadable) {
         self.shared.now.store(Arc::new(settings));
     }
 
-    /// Shows these host keys to connections that begin from now on.
+    /// Uses these host keys for new connections.
     pub fn replace_host_keys(&self, keys: &HostKeys) {
         let mut russh = self.shared.russh.write().expect("no panic while the settings are locked");
         *russh = Arc::new(policy::russh_config(&self.shared.config, keys));
     }
 
-    /// Connections now open, logged in or not.
+    /// Returns the number of open connections, logged in or not.
     pub fn connections(&self) -> usize {
         self.shared.open.load(Ordering::Acquire)
     }
@@ -91,7 +91,7 @@ impl SshServer {
         Ok(SshServer { shared, listeners, addresses })
     }
 
-    /// Before anything else shares it.
+    /// Replaces russh's configuration. It must be called before any handle is created.
     #[cfg(test)]
     pub(crate) fn set_russh(&mut self, config: russh::server::Config) {
         let shared = Arc::get_mut(&mut self.shared).expect("nothing else shares it yet");
@@ -102,8 +102,10 @@ impl SshServer {
         Handle { shared: Arc::clone(&self.shared), addresses: self.addresses.clone() }
     }
 
-    /// Serves until `drain` is cancelled: then nothing new is accepted, who transfers nothing is cut, transfers that run may finish for
-    /// `limits.drain`, the rest is cut. Returns when all connections have ended.
+    /// Serves until `drain` is cancelled, and returns when all connections have ended.
+    ///
+    /// A drain stops accepting and cuts connections without a transfer. Running transfers get `limits.drain` to finish,
+    /// and are then cut too.
     pub async fn run(self, drain: CancellationToken) {
         let mut loops = JoinSet::new();
         for (listener, proxy) in self.listeners {

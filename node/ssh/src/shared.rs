@@ -1,4 +1,4 @@
-//! What all connections share.
+//! The state that all connections share.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, RwLock};
@@ -18,9 +18,9 @@ pub(crate) const DRAINED: EndReason = EndReason::Drained;
 
 pub(crate) struct Shared {
     pub(crate) config: Config,
-    /// What `Handle::reload` changes; used instead of the same fields of `config`.
+    /// The settings that `Handle::reload` changes. They override the same fields of `config`.
     pub(crate) now: ArcSwap<Reloadable>,
-    /// For new connections; replaced with the host keys.
+    /// russh's configuration for new connections. It is replaced when the host keys change.
     pub(crate) russh: RwLock<Arc<russh::server::Config>>,
     pub(crate) core: Arc<Core>,
     pub(crate) cluster: Arc<dyn Cluster>,
@@ -28,14 +28,14 @@ pub(crate) struct Shared {
     pub(crate) penalties: Arc<Penalties>,
     pub(crate) open: AtomicUsize,
     pub(crate) tasks: TaskTracker,
-    /// A drain has begun: connections end as soon as they transfer nothing.
+    /// Cancelled when a drain begins. Connections then end as soon as they have no transfer.
     pub(crate) drain: CancellationToken,
-    /// Cuts every connection when cancelled: the drain's time is over.
+    /// Cancelled when the drain times out, which cuts every connection.
     pub(crate) stop: CancellationToken,
 }
 
 impl Shared {
-    /// What a connection that begins now is served with.
+    /// Returns russh's configuration for a new connection.
     pub(crate) fn russh(&self) -> Arc<russh::server::Config> {
         Arc::clone(&self.russh.read().expect("no panic while the settings are locked"))
     }

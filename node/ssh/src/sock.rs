@@ -1,6 +1,7 @@
-//! The socket that russh is given: every byte passes the gate, the login's deadline and byte budget, and the bandwidth limits.
+//! The socket that russh uses. It enforces the gate, the login's deadline and byte budget, and the bandwidth limits.
 //!
-//! Writes go through [`Gate::write`], the last point before the kernel (`docs/protocol.md` 2.3): once a cut has returned none can start.
+//! Writes go through `Gate::write`, the last check before the kernel (protocol rule 2.3). No write can start after a
+//! cut has returned.
 
 mod greeting;
 mod kernel;
@@ -21,27 +22,27 @@ use crate::throttle::Throttle;
 pub(crate) use kernel::Look;
 pub(crate) use wire::Wire;
 
-/// One read of the socket; freed while the connection is idle.
+/// The size of the read buffer, which is freed while the connection is idle.
 const READ_BUFFER: usize = 64 * 1024;
 
 pub(crate) struct Sock {
     wire: Arc<Wire>,
-    /// Until the login is accepted: polled with every read and every write that waits.
+    /// The login timer. Every read and write polls it until the login is accepted.
     grace: Option<Pin<Box<Sleep>>>,
     buffer: Vec<u8>,
     taken: usize,
     handshake_left: usize,
-    /// The client has said who it is, or never will.
+    /// Whether the client's version string is complete, or can no longer arrive.
     has_greeted: bool,
     up: Throttle,
     down: Throttle,
-    /// Set by `poll_shutdown`: how long the client may still take to read our goodbye.
+    /// The time that the client still has to read our disconnect message. `poll_shutdown` sets it.
     goodbye: Option<Pin<Box<Sleep>>>,
     shut: bool,
 }
 
 impl Sock {
-    /// `first`: bytes that came behind a PROXY header.
+    /// Creates the socket. `first` holds the bytes that were read after a PROXY header.
     pub(crate) fn new(wire: Arc<Wire>, first: Vec<u8>, handshake_bytes: usize) -> Self {
         let grace = Some(Box::pin(tokio::time::sleep_until(wire.login_deadline())));
         Sock {
@@ -62,7 +63,7 @@ impl Sock {
         self.wire.tcp()
     }
 
-    /// What ends the connection from our side, whether or not the socket is ready.
+    /// Fails if the gate is closed or the login has timed out, whether or not the socket is ready.
     fn poll_over(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if let Err(reason) = self.wire.gate().check() {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, reason.to_string()));
@@ -76,7 +77,7 @@ impl Sock {
         Ok(())
     }
 
-    /// Before `Pending`: a cut must wake this task; one that came since the check is seen at once.
+    /// Returns `Pending`, and has a cut wake this task. A cut since the last check wakes it at once.
     fn pend<T>(&self, cx: &Context<'_>) -> Poll<io::Result<T>> {
         self.wire.gate().register(cx.waker());
         Poll::Pending

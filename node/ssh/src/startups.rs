@@ -1,7 +1,8 @@
-//! Connections that have not logged in yet: how many there may be, in all and from one source.
+//! Limits the number of unauthenticated connections, in total and per source.
 //!
-//! Where there are many, drops meet the sources that hold many of them: one that floods us costs others nothing. A balancer without PROXY
-//! protocol is such a source, too: it may hold as many as one source can, and drops among its clients are random.
+//! Under load, random drops affect only sources with many such connections, so a flood from one source does not harm
+//! others. A balancer without PROXY protocol counts as one source. It has one source's limit, and its clients are
+//! dropped at random.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -9,10 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::config::Limits;
 
-/// Unfinished logins that any source may hold without being taken for the cause of a crowd.
+/// The number of unfinished logins that a source may have before random drops apply to it.
 const FEW: usize = 8;
 
-/// Counts of a node.
+/// Counts a node's unauthenticated connections.
 pub(crate) struct Startups {
     begin: usize,
     percent: u32,
@@ -27,7 +28,7 @@ struct Counts {
     by_source: HashMap<IpAddr, usize>,
 }
 
-/// One connection's place, given back when dropped: at the end of the login, or of the connection.
+/// A permit for one unauthenticated connection. It is dropped when the login or the connection ends.
 pub(crate) struct Place {
     startups: Arc<Startups>,
     source: Option<IpAddr>,
@@ -44,7 +45,7 @@ pub(crate) enum Dropped {
     Penalised,
 }
 
-/// IPv6 clients have a whole /64.
+/// Returns the source that an address counts as. For IPv6 that is its /64, because a client has a whole one.
 pub(crate) fn source_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(six) => Ipv6Addr::from_bits(six.to_bits() & !u128::from(u64::MAX)).into(),
@@ -67,8 +68,8 @@ impl Startups {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Percent of connections to drop when so many are logging in, for sources that hold many of them. The last quarter of the places is
-    /// kept for the others.
+    /// Returns the percentage of a busy source's connections to drop while `all` connections are logging in. The last
+    /// quarter between `begin` and `full` is reserved for other sources.
     fn drop_percent(&self, all: usize) -> u32 {
         if all < self.begin {
             return 0;
@@ -81,7 +82,7 @@ impl Startups {
         self.percent + u32::try_from(part).unwrap_or(100)
     }
 
-    /// A place for a connection just accepted, whose client may not be known yet.
+    /// Takes a permit for a new connection, whose client address may not be known yet.
     pub(crate) fn enter(self: &Arc<Self>) -> Result<Place, Dropped> {
         let mut counts = self.counts();
         if counts.all >= self.full {
@@ -93,7 +94,7 @@ impl Startups {
 }
 
 impl Place {
-    /// Once the client's address is known; `dice` is a random number below 100.
+    /// Applies the per-source limits once the client's address is known. `dice` is a random number below 100.
     pub(crate) fn name_source(&mut self, address: IpAddr, dice: u32) -> Result<(), Dropped> {
         let source = source_of(address);
         let mut counts = self.startups.counts();
@@ -174,7 +175,7 @@ mod tests {
         assert!(startups.counts().by_source.is_empty());
     }
 
-    /// With the limits that a node has unless told otherwise.
+    /// Uses the default limits.
     #[test]
     fn sources_that_hold_as_many_unfinished_logins_as_they_can_cost_others_none() {
         let startups = Startups::new(&Limits::default());

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep};
 
-/// What may be moved at once after a pause, as a part of a second's worth.
+/// The divisor that gives the burst size from the rate. A burst is a quarter of a second's worth.
 const BURST_PER_SECOND: u64 = 4;
-/// Smaller steps would cost more than they smooth.
+/// The minimum burst size. Smaller steps would add overhead for little smoothing.
 const MIN_BURST: u64 = 32 * 1024;
 
-/// Bytes that may be moved now. A rate of 0 means no limit.
+/// A token bucket that counts bytes. A rate of 0 means no limit.
 pub(crate) struct Throttle {
     tokens: u64,
     filled: Instant,
@@ -24,7 +24,8 @@ impl Throttle {
         Throttle { tokens: MIN_BURST, filled: Instant::now(), sleep: None }
     }
 
-    /// How much may be moved now, at most `wanted`, at `rate` bytes per second. Not spent before `spend`.
+    /// Returns how many of the `wanted` bytes may be transferred now, at `rate` bytes per second. Only [`Self::spend`]
+    /// consumes the tokens.
     pub(crate) fn poll_allowed(&mut self, cx: &mut Context<'_>, rate: u64, wanted: usize) -> Poll<usize> {
         if rate == 0 || wanted == 0 {
             self.sleep = None;
@@ -60,7 +61,7 @@ impl Throttle {
     }
 }
 
-/// Long enough to gain a decent packet, short enough to stay smooth.
+/// Returns the wait for an empty bucket. It is long enough to earn a sizeable packet, and short enough to stay smooth.
 fn pause(rate: u64) -> Duration {
     Duration::from_micros((16_384 * 1_000_000 / rate).clamp(1_000, 250_000))
 }
@@ -69,7 +70,7 @@ fn pause(rate: u64) -> Duration {
 mod tests {
     use super::*;
 
-    /// Seconds of paused time that it takes to move so much.
+    /// Returns the seconds that transferring `bytes` takes on the paused clock.
     async fn seconds(rate: u64, bytes: usize) -> f64 {
         let mut throttle = Throttle::new();
         let (start, mut left) = (Instant::now(), bytes);

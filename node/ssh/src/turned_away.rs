@@ -1,5 +1,5 @@
-//! Why a connection came to nothing before a login, in words that name what to mend. What needs no mending has none: scanners, health
-//! checks, clients that leave.
+//! Explains to operators why a connection ended before its login, and which setting to fix. Scanners, health checks and
+//! clients that just leave need no fix, and get no explanation.
 
 use flotilla_session::{Cause, Why};
 use russh::{AlgorithmKind, Error};
@@ -10,7 +10,7 @@ use crate::handler::Ended;
 use crate::proxy::ProxyError;
 use crate::startups::Dropped;
 
-/// Of what the client offers, so that ours is told, too.
+/// The maximum number of characters shown of the client's algorithm list, so that our own list fits too.
 const THEIRS_CHARS: usize = 500;
 const NO_PROXY: &str = "or this listener needs proxy_protocol = \"off\" (sftp.listen)";
 

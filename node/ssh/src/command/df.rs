@@ -1,4 +1,4 @@
-//! `df -kP`, with the quota folded in.
+//! `df -kP`. The reported space takes the quota into account.
 
 use std::io;
 

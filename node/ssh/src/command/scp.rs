@@ -1,4 +1,7 @@
-//! SCP's own protocol: lines that announce times, files and folders, each answered with a byte. 0 is "go on", 1 and 2 bring a text.
+//! The SCP protocol.
+//!
+//! The sender announces times, files and folders in lines. The receiver answers each line with one byte. 0 means
+//! success, and 1 or 2 is followed by an error message.
 
 mod sink;
 mod source;
@@ -13,7 +16,7 @@ use super::{Command, Streams, about};
 const MAX_LINE: u64 = 8 << 10;
 const MAX_DEPTH: usize = 64;
 
-/// An `io::Error` ends the command. A `Failure` concerns one file, and the others go on.
+/// A running SCP command. An `io::Error` ends the command, while a [`Failure`] affects only one file.
 struct Scp<'a> {
     session: &'a Session,
     streams: Streams,
@@ -45,7 +48,7 @@ pub(super) async fn run(command: &Command, session: &Session, streams: Streams) 
 }
 
 impl Scp<'_> {
-    /// Without its end. `None`: the client has sent all.
+    /// Reads one line and strips its newline. Returns `None` at the end of the input.
     async fn line(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         (&mut self.streams.input).take(MAX_LINE).read_until(b'\n', &mut line).await?;
@@ -56,7 +59,7 @@ impl Scp<'_> {
         }
     }
 
-    /// Whether the client says "go on".
+    /// Reads the client's status byte and returns whether it means success.
     async fn is_acknowledged(&mut self) -> io::Result<bool> {
         match self.streams.input.read_u8().await? {
             0 => Ok(true),

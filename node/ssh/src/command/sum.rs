@@ -29,7 +29,10 @@ async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Stream
     found.unwrap_or_else(|| Err(Failure::SessionOver("the client has left".into())))
 }
 
-/// rclone probes so, and then verifies each upload by its checksum. That must not fail the uploads of a user who cannot download.
+/// Computes the checksum of standard input, if the user may download everywhere.
+///
+/// rclone uses this call as a probe, and then verifies each upload by its checksum. For a user who cannot download, the
+/// probe must fail, or the uploads would.
 async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
     if !session.downloads_everywhere() {
         return Err(about(b"-", &Failure::NotAllowed("download")));
@@ -43,7 +46,7 @@ async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -
     }
 }
 
-/// A name that needs escapes makes the line begin with a backslash.
+/// Formats one output line. It begins with a backslash if the name needs escapes.
 fn line(sum: &[u8], name: &[u8]) -> Vec<u8> {
     let escape = |byte: &u8| if b"\\\n\r".contains(byte) { byte.escape_ascii().collect() } else { vec![*byte] };
     let escaped: Vec<u8> = name.iter().flat_map(escape).collect();

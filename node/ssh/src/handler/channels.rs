@@ -1,4 +1,4 @@
-//! The channels of one connection: how many, and what stage each is in.
+//! Tracks the channels of one connection and limits their number.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ use super::running::Running;
 use super::subsystem::{Starting, lock};
 use super::{Ended, Handler};
 
-/// A channel's slot in the session, left to the next channel when dropped (`docs/protocol.md` 2.2).
+/// A channel's slot in the session. Dropping it leaves the slot to the next channel (protocol rule 2.2).
 pub(super) struct Slot(pub(super) Arc<Session>);
 
 impl Drop for Slot {
@@ -26,7 +26,7 @@ impl Drop for Slot {
     }
 }
 
-/// A channel that speaks SFTP.
+/// A channel that serves SFTP.
 pub(super) struct Serving {
     pub(super) engine: Engine,
     pub(super) slot: Slot,
@@ -36,43 +36,44 @@ pub(super) struct Serving {
 }
 
 pub(super) enum Stage {
-    /// Nothing was asked for yet.
+    /// The client has not requested a subsystem or command yet.
     Open(Arc<Outlet>),
     Starting(Arc<Mutex<Starting>>),
     Serving(Box<Serving>),
     Running(Running),
-    /// Ending, until our close has been sent.
+    /// The channel is closing. It stays in this stage until our close has been sent.
     Over(Arc<Outlet>),
 }
 
-/// Refusals that a client may leave unanswered by asking for more. russh holds them back, without a bound and with some KiB each, while
-/// keys are exchanged: as long as the client likes.
+/// The maximum number of channel refusals that wait to be sent. During a key exchange, which the client can prolong,
+/// russh queues them without a bound, at some KiB each.
 const MOST_REFUSALS: usize = 64;
 
-/// Channels that russh may keep for one connection, with some KiB each: it forgets none that we closed first, as we do after each EOF.
+/// The maximum number of channels that russh may retain for one connection, at some KiB each. It never frees a channel
+/// that we closed first, as we do after each EOF.
 const MOST_KEPT: usize = 4_096;
 
 #[derive(Default)]
 pub(super) struct Channels {
     pub(super) stages: HashMap<ChannelId, Stage>,
-    /// Accepted, less those that the client closed first.
+    /// The number of accepted channels, minus those that the client closed first.
     kept: usize,
-    /// Each ends once its refusal has been sent.
+    /// The refused channels. Each ends once its refusal has been sent.
     refused: Vec<ChannelReadHalf>,
 }
 
 impl Channels {
-    /// The connection is over: what the client asked for before is still done.
+    /// Ends all channels after the connection has ended. Their engines still finish earlier requests.
     pub(super) fn leave_all(&mut self) {
         self.stages.drain().for_each(|(_, stage)| leave(stage));
     }
 
-    /// russh does not tell of channels that we closed first.
+    /// Removes the channels that we closed first, because russh has no callback for them.
     fn sweep(&mut self) {
         self.stages.retain(|_, stage| match stage {
             Stage::Serving(serving) => !serving.outlet.is_closed(),
             Stage::Running(Running { outlet, .. }) | Stage::Over(outlet) => !outlet.is_closed(),
-            // A refused one was closed by us.
+            // We have closed a channel that was refused a slot.
             Stage::Starting(starting) => !matches!(*lock(starting), Starting::Over),
             Stage::Open(_) => true,
         });
@@ -83,18 +84,18 @@ impl Handler {
     pub(super) async fn open_channel(&mut self, channel: Channel<Msg>, reply: ChannelOpenHandle) -> Result<(), Ended> {
         self.channels.sweep();
         let most = self.peer.shared.config.limits.channels_per_connection;
-        // With those that the client has left with work still to be done.
+        // This includes channels that the client has closed but that still have work to finish.
         let served = self.login.session().map_or(0, |session| session.open_channels());
         if self.login.session().is_none() || !self.peer.connection.gate().is_open() {
             self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await?;
         } else if self.channels.kept >= MOST_KEPT && self.channels.stages.is_empty() {
-            // A client that goes on for so long connects again.
+            // Such a long-running client will reconnect.
             return Err(Ended::WornOut);
         } else if self.channels.stages.len() >= most || served >= 2 * most || self.channels.kept >= MOST_KEPT {
             self.refuse_channel(channel, reply, ChannelOpenFailure::ResourceShortage).await?;
         } else {
             let id = channel.id();
-            // With the reading half held, the loop would wait for whoever reads it.
+            // Drop the read half, or russh's loop would wait for it to be read.
             let (_, writing) = channel.split();
             self.channels.stages.insert(id, Stage::Open(Outlet::new(writing)));
             self.channels.kept += 1;
@@ -119,13 +120,13 @@ impl Handler {
         Ok(())
     }
 
-    /// The client closed it: what it asked for is done, what is open is abandoned, then the slot is free for the next channel.
+    /// Handles the client's close. Earlier requests finish, open files are abandoned, and then the slot is free.
     pub(super) fn channel_closed(&mut self, id: ChannelId) {
         self.channels.kept = self.channels.kept.saturating_sub(1);
         self.channels.stages.remove(&id).into_iter().for_each(leave);
     }
 
-    /// The client will send no more. As OpenSSH's server does: end, report success, close.
+    /// Handles the client's EOF as OpenSSH's server does: finishes the channel, reports success and closes it.
     pub(super) fn channel_ended(&mut self, id: ChannelId, session: &mut server::Session) -> Result<(), Ended> {
         match self.channels.stages.remove(&id) {
             Some(Stage::Serving(serving)) => {
@@ -158,7 +159,7 @@ impl Handler {
     }
 }
 
-/// Nobody is there any more.
+/// Ends a channel that the client has left.
 fn leave(stage: Stage) {
     match stage {
         Stage::Serving(serving) => end_aside(*serving),
@@ -174,7 +175,8 @@ pub(super) fn end_aside(serving: Serving) {
     }
 }
 
-/// Waits until nothing of the channel runs, within the engine's limit; then its slot is left to the next one, which knows of it from now on.
+/// Marks the channel as ending at once, so that the next channel can wait for its slot. The returned future waits for
+/// the engine to finish, within its time limit, and then releases the slot.
 pub(super) fn end(serving: Serving) -> impl Future<Output = ()> + Send {
     serving.slot.0.end_channel();
     async move {

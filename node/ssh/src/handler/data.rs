@@ -1,4 +1,4 @@
-//! Bytes of a channel go to its engine, within russh's loop.
+//! Passes channel data to the channel's SFTP engine or command, inside russh's loop.
 
 use std::sync::{Arc, Mutex};
 
@@ -48,7 +48,7 @@ impl Handler {
                 is_taken = running.feed(data) => is_taken.then_some(()).ok_or(Ended::Cut("a command takes no input".into())),
                 reason = self.peer.connection.gate().closed() => Err(Ended::Cut(reason.to_string())),
             },
-            // Nobody asked for a subsystem on it.
+            // The client sent data without requesting a subsystem.
             Some(Stage::Open(_)) => {
                 self.channels.stages.remove(&id);
                 Ok(session.close(id)?)
@@ -57,7 +57,7 @@ impl Handler {
         }
     }
 
-    /// Our close goes behind the last words, so not by the session itself.
+    /// Closes an SFTP channel. The close must follow the last replies, so it uses their queue and not russh's session.
     fn close_serving(&mut self, id: ChannelId, reason: CloseReason) {
         if let Some(Stage::Serving(serving)) = self.channels.stages.remove(&id) {
             let outlet = Arc::clone(&serving.outlet);
@@ -74,7 +74,7 @@ impl Handler {
 enum Early {
     Kept,
     TooMuch,
-    /// It has begun: these bytes are the engine's.
+    /// The engine has started and takes these bytes.
     Serve(Box<Serving>),
 }
 

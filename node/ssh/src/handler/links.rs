@@ -1,9 +1,11 @@
-//! Which of its two names a client's SYMLINK gives first.
+//! Detects the order of the two paths in a client's SYMLINK request.
 //!
-//! The draft names the link first, OpenSSH's server takes the target first, and so do most clients. Some do that only where the server calls
-//! itself OpenSSH, which we do not. It is read in the sources of each, or was seen.
+//! The SFTP draft puts the link first. OpenSSH's server and most clients put the target first. Some clients do so only
+//! if the server identifies as OpenSSH, which ours does not. Each listed client's order comes from its source code or
+//! from observation.
 
-/// How their identification goes on behind `SSH-2.0-`. libssh2, which is another library than libssh, sends OpenSSH's order.
+/// The identification prefixes, after `SSH-2.0-`, of clients that send the link first. libssh2 is a different library
+/// from libssh, and uses OpenSSH's order.
 const BY_THE_DRAFT: [&str; 6] = ["AsyncSSH_", "WinSCP_", "libssh-", "libssh_", "phpseclib_", "ssh2js"];
 
 pub(super) fn come_first(client: &[u8]) -> bool {

@@ -1,4 +1,5 @@
-//! Logins: our own counters, one user name per connection, and every outcome told so that the client shows the truth.
+//! The authentication callbacks. They count attempts, allow one user name per connection, and report each outcome in a
+//! form that clients display correctly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 use super::{Ended, Handler, Tried};
 use crate::policy;
 
-/// Beyond the core's own deadline, should it not keep it.
+/// The extra time to wait if the core misses its own deadline.
 const OVERTIME: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -21,7 +22,7 @@ pub(super) struct Login {
     user: Option<String>,
     passwords: usize,
     offers: usize,
-    /// The credential was right, but there is no session: the text to say so.
+    /// The message for a client whose credential was correct but whose session was refused.
     refused: Option<String>,
     admitted: Option<Admitted>,
 }
@@ -31,7 +32,7 @@ impl Login {
         self.admitted.as_ref().map(Admitted::session)
     }
 
-    /// The user name stands with the first attempt.
+    /// Checks that another attempt is allowed. The first attempt determines the user name.
     fn name(&mut self, user: &str) -> Result<(), Ended> {
         if self.refused.is_some() || self.admitted.is_some() {
             return Err(Ended::TooManyAttempts);
@@ -47,23 +48,23 @@ impl Login {
     }
 }
 
-/// With the methods named: russh would forget the rejected one.
+/// Returns a rejection that lists all methods. Without the list, russh would stop offering the rejected one.
 fn rejection() -> Auth {
     Auth::Reject { proceed_with_methods: Some(policy::methods()), partial_success: false }
 }
 
 impl Handler {
-    /// The node may have become unavailable since the connection began.
+    /// Disconnects the client if the node has become unavailable since the connection began.
     pub(super) async fn say_if_unavailable(&self) {
         if let Some(reason) = self.peer.unavailable().await {
             self.peer.turn_away(reason).await;
         }
     }
 
-    /// Clients ask this to hear of the methods.
+    /// Rejects the `none` method, which clients use to learn the supported methods.
     pub(super) fn login_none(&mut self, user: &str) -> Result<Auth, Ended> {
         self.login.name(user)?;
-        // Whom we send away ourselves has been told of.
+        // If we are already disconnecting this client, its refusal has been recorded.
         if self.peer.tried() == Tried::Nothing {
             self.peer.shared.core.begin_login(&self.peer.connection, user);
         }
@@ -103,7 +104,7 @@ impl Handler {
         }
     }
 
-    /// The signature was verified by russh; only now is the key the client's.
+    /// Authenticates with a key whose signature russh has verified. Only that proves that the client owns the key.
     pub(super) async fn login_key(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, Ended> {
         self.login.name(user)?;
         match usable_key(key.public_key, key.algorithm) {
@@ -112,7 +113,8 @@ impl Handler {
         }
     }
 
-    /// Runs before anything is flushed: a refusal reaches the client behind the success, which is where clients show it.
+    /// Disconnects a client whose session was refused. This runs before russh flushes, so the reason directly follows
+    /// the success message, where clients display it.
     pub(super) fn login_succeeded(&mut self, session: &mut Session) -> Result<(), Ended> {
         if let Some(text) = self.login.refused.as_deref() {
             self.peer.wire.say_goodbye();
@@ -141,7 +143,8 @@ impl Handler {
         }
     }
 
-    /// Asks the core. Nobody reads the socket meanwhile, so the client's leaving and the deadline are watched here.
+    /// Authenticates with the core. The socket is not read meanwhile, so this also watches the deadline and the
+    /// client's close.
     async fn ask(&self, user: &str, credential: Credential) -> Result<AuthOutcome, Ended> {
         let peer = &self.peer;
         let is_offer = matches!(credential, Credential::PublicKeyOffer(_));
@@ -155,7 +158,7 @@ impl Handler {
             }
         };
         match &outcome {
-            // Clients offer one key after the other until one would do.
+            // This is no offence, because clients offer their keys in turn until one is acceptable.
             AuthOutcome::Rejected if is_offer => {}
             AuthOutcome::Rejected => peer.note_tried(Tried::WrongCredential),
             AuthOutcome::AcceptedButRefused(_) | AuthOutcome::Unavailable(_) => peer.note_tried(Tried::Blameless),
@@ -165,7 +168,7 @@ impl Handler {
     }
 }
 
-/// A key that our policy takes: `ssh-rsa` with SHA-1 is refused by its algorithm.
+/// Converts the key if our policy accepts it. `ssh-rsa`, which signs with SHA-1, is refused.
 fn usable_key(key: &russh::keys::PublicKey, algorithm: &Algorithm) -> Option<PublicKey> {
     if matches!(algorithm, Algorithm::Rsa { hash: None }) {
         return None;

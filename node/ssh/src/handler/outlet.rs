@@ -1,7 +1,8 @@
-//! Where the engine's replies go: into russh's bounded queue, and of each channel no more than its client's window takes.
+//! Sends the engine's replies to russh's bounded queue, without exceeding the channel's window.
 //!
-//! What russh gets beyond a window it keeps, and takes nothing more from its queue until that window opens. It never does once the client
-//! has closed the channel: all others of the connection would wait for good. `ChannelWriteHalf` counts the window as russh does.
+//! russh buffers data beyond a window, and stops reading its queue until that window opens. If the client has closed
+//! the channel, the window never opens, and all other channels of the connection would hang. [`ChannelWriteHalf`]
+//! tracks the window as russh does.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
-/// russh queues messages by their number, and a client may take larger ones.
+/// The maximum size of one message. A client may accept larger ones, but russh bounds its queue by count, not by bytes.
 const MESSAGE: usize = 32 << 10;
 
 /// The sending side of one channel.
@@ -24,7 +25,7 @@ pub(super) struct Outlet {
     channel: ChannelWriteHalf<Msg>,
     /// Held while a reply is sent: it must stay contiguous on the channel.
     turn: Mutex<()>,
-    /// Nobody will read what still waits.
+    /// Cancelled when the pending replies will never be read.
     over: CancellationToken,
     closed: AtomicBool,
 }
@@ -35,24 +36,24 @@ impl Outlet {
         Arc::new(Outlet { channel, turn, over, closed })
     }
 
-    /// Our close has been sent, as the last message of the channel.
+    /// Returns whether our close, the channel's last message, has been sent.
     pub(super) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// When this is dropped, so is what waits for the window.
+    /// Returns a guard that, when dropped, cancels the sends that wait for the window.
     pub(super) fn reader(&self) -> DropGuard {
         self.over.clone().drop_guard()
     }
 
-    /// A text for whoever sits at the client, if its window takes it.
+    /// Sends a text to the client's standard error, if it fits into the window.
     pub(super) async fn say(&self, text: String) {
         if text.len() <= self.channel.writable_packet_size().await {
             let _ = self.channel.extended_data_bytes(1, text).await;
         }
     }
 
-    /// As a command that has ended, with its exit status.
+    /// Sends an exit status and EOF, and closes the channel.
     pub(super) async fn end(&self, status: u32) {
         // Errors mean that the connection is gone.
         let _ = self.channel.exit_status(status).await;
@@ -60,7 +61,7 @@ impl Outlet {
         self.shut().await;
     }
 
-    /// Behind all that was sent.
+    /// Closes the channel after all data sent so far.
     pub(super) async fn shut(&self) {
         let _ = self.channel.close().await;
         self.closed.store(true, Ordering::Release);
@@ -79,7 +80,7 @@ impl Outlet {
     }
 }
 
-/// For jobs, which wait for the window and for russh: that is the back-pressure.
+/// The output for jobs. They wait for the window and for russh, which provides back-pressure.
 #[async_trait]
 impl Out for Outlet {
     async fn send(&self, reply: Bytes) -> Result<(), Gone> {
@@ -93,15 +94,16 @@ impl Out for Outlet {
     }
 }
 
-/// For answers on the spot: russh sends what is in its queue as soon as the callback returns.
+/// The output for inline replies. russh sends its queue as soon as the callback returns.
 pub(super) struct Inline<'a> {
     pub(super) outlet: &'a Arc<Outlet>,
-    /// Whether anything but the last words before a close may be answered here.
+    /// Whether inline replies are allowed. The last reply before a close is always allowed.
     pub(super) open: bool,
 }
 
 impl InlineOut for Inline<'_> {
-    /// What does not fit goes on as a task, as does a reply that a job's came before; until it is sent nothing else is answered here.
+    /// Sends a reply without waiting. If it does not fit, or a job is sending, a task finishes the send. Inline replies
+    /// pause until then.
     fn reply(&mut self, reply: Bytes) {
         let outlet = Arc::clone(self.outlet);
         let mut sent = Box::pin(tokio::task::unconstrained(async move { outlet.send(reply).await }));

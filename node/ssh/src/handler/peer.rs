@@ -1,4 +1,4 @@
-//! What the callbacks share with the task that runs the connection.
+//! The state that the callbacks share with the connection's task.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -13,34 +13,35 @@ use crate::shared::Shared;
 use crate::sock::Wire;
 use crate::startups::Place;
 
-/// `run_stream` returns the handle as soon as the client has sent its identification: well before any callback.
+/// The maximum wait for russh's handle. `run_stream` returns it as soon as the client has sent its identification, well
+/// before any callback.
 const HANDLE_WAIT: Duration = Duration::from_secs(1);
-/// A keepalive that cannot even be queued, or has no answer by then, is given up.
+/// The time allowed for a keepalive to be queued and answered.
 const GREETING_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Peer {
     pub(crate) shared: Arc<Shared>,
     pub(crate) connection: Arc<Connection>,
     pub(crate) wire: Arc<Wire>,
-    /// A trusted proxy's own connection, as its health checks are.
+    /// Whether this is a trusted proxy's own connection, such as a health check.
     pub(crate) is_proxy: bool,
-    /// Says in each log line whose connection it is about. russh's task has none, so every callback enters it.
+    /// Identifies the connection in each log line. russh's task has no span, so every callback enters this one.
     pub(crate) span: Span,
     handle: SetOnce<Handle>,
-    /// Given back at the end of the login.
+    /// Counts the connection as unauthenticated. It is released at the end of the login.
     place: Mutex<Option<Place>>,
     tried: Mutex<Tried>,
-    /// Why we end the connection in order, where no cut says it.
+    /// The reason for an orderly disconnect. The reason of a cut takes precedence.
     parting: OnceLock<EndReason>,
 }
 
-/// What the client has tried so far.
+/// The result of the client's login attempts so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Tried {
     #[default]
     Nothing,
     WrongCredential,
-    /// A right one, or one that could not be judged: no fault of its.
+    /// The client is not at fault. Its credential was correct, or could not be checked.
     Blameless,
 }
 
@@ -77,7 +78,7 @@ impl Peer {
         *self.tried.lock().unwrap_or_else(PoisonError::into_inner) = tried;
     }
 
-    /// After the login, when it must be there.
+    /// Returns russh's handle, which is always set after the login.
     pub(super) fn handle(&self) -> Option<&Handle> {
         self.handle.get()
     }
@@ -86,14 +87,14 @@ impl Peer {
         tokio::time::timeout(HANDLE_WAIT, self.handle.wait()).await.ok()
     }
 
-    /// The login is over: makes room for others, and the log knows whose connection it is.
+    /// Stops counting the connection as unauthenticated, and adds the session id and user name to its span.
     pub(super) fn login_over(&self, session: &Session) {
         drop(self.place.lock().unwrap_or_else(PoisonError::into_inner).take());
         self.span.record("connection_id", tracing::field::display(session.id()));
         self.span.record("username", session.username().as_str());
     }
 
-    /// A global request that clients answer, if only with a failure, once they read it.
+    /// Sends a keepalive. It is a global request that clients answer once they read it, if only with a failure.
     pub(crate) fn greet(&self) {
         let Some(handle) = self.handle.get().cloned() else { return };
         let greeting = async move {
@@ -102,12 +103,12 @@ impl Peer {
         tokio::spawn(greeting.in_current_span());
     }
 
-    /// The first reason stands.
+    /// Records the reason for an orderly disconnect. The first reason wins.
     pub(crate) fn part(&self, why: EndReason) {
         let _ = self.parting.set(why);
     }
 
-    /// The connection is over: so is its session.
+    /// Ends the session after its connection has ended.
     pub(crate) fn finish(&self) {
         if let Some(session) = self.wire.session() {
             let reason = self.connection.gate().ended().or(self.parting.get());
@@ -115,7 +116,7 @@ impl Peer {
         }
     }
 
-    /// Ends the connection with a text, behind what was sent before.
+    /// Sends a disconnect message, after all data sent so far.
     pub(crate) async fn disconnect(&self, reason: Disconnect, text: String) {
         self.wire.say_goodbye();
         if let Some(handle) = self.wait_for_handle().await {

@@ -1,4 +1,4 @@
-//! What we do not offer: shells, other commands than our own, terminals, forwarding. Global requests are refused by russh's defaults.
+//! Refuses shells, unknown commands, terminals and forwarding. russh's defaults refuse global requests.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ pub(super) fn silently(channel: ChannelId, session: &mut Session) -> Result<(), 
 }
 
 impl Handler {
-    /// A shell or a command: says what there is instead, as a command that failed. OpenSSH's client shows no text behind a plain
-    /// failure (measured: "exec request failed on channel 0").
+    /// Refuses a shell or command by acting as a command that prints a notice and fails. After a plain channel failure,
+    /// OpenSSH's client shows only "exec request failed on channel 0".
     pub(super) fn refuse_command(&mut self, id: ChannelId, session: &mut Session) -> Result<(), Ended> {
         let outlet = match self.channels.stages.get(&id) {
             Some(Stage::Open(outlet)) => Arc::clone(outlet),

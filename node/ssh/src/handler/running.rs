@@ -8,19 +8,20 @@ use tokio_util::sync::DropGuard;
 
 use super::outlet::Outlet;
 
-/// A command that waits for its client to read cannot take input. A client that only sends then would hold up the loop for good.
+/// The time allowed for a command to accept input. A command that waits for its client to read accepts none, so a
+/// client that only sends would otherwise block russh's loop forever.
 const TAKEN_WITHIN: Duration = Duration::from_secs(120);
 
-/// Dropped, it ends the command.
+/// A handle to a running command. Dropping it ends the command.
 pub(super) struct Running {
-    /// `None` once the client has sent all.
+    /// The command's standard input, or `None` after the client's EOF.
     pub(super) input: Option<DuplexStream>,
     pub(super) outlet: Arc<Outlet>,
     pub(super) _ends: [DropGuard; 2],
 }
 
 impl Running {
-    /// `false`: the command is stuck. One that has ended needs no more.
+    /// Passes input to the command. Returns `false` if it is stuck. Input for a finished command is discarded.
     pub(super) async fn feed(&mut self, data: &[u8]) -> bool {
         let Some(input) = &mut self.input else { return true };
         tokio::time::timeout(TAKEN_WITHIN, input.write_all(data)).await.is_ok()

@@ -1,4 +1,4 @@
-//! `subsystem sftp`: asks for a slot without holding up the loop, then lets the engine speak.
+//! `subsystem sftp`: requests a slot without blocking russh's loop, and then starts the SFTP engine.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,12 +14,13 @@ use super::channels::{Serving, Slot, Stage, end, end_aside};
 use super::outlet::{Inline, Outlet};
 use super::{Ended, Handler, links, refuse};
 
-/// Clients send INIT without waiting for our answer; more than a few requests before it are not reasonable.
+/// The maximum number of bytes buffered before the engine starts. Clients send INIT without waiting for our answer, but
+/// have no reason to send more than a few requests.
 const MAX_EARLY: usize = 256 * 1024;
 
-/// A channel that waits for its slot, or catches up with what came meanwhile.
+/// A channel that waits for its slot, or processes the data that arrived meanwhile.
 pub(super) enum Starting {
-    /// Once `_asks` is dropped nobody asks for a slot.
+    /// The channel buffers its data. Dropping the guard cancels the request for a slot.
     Waiting {
         early: Vec<u8>,
         _asks: DropGuard,
@@ -33,14 +34,14 @@ pub(super) fn lock(starting: &Mutex<Starting>) -> MutexGuard<'_, Starting> {
     starting.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The client has closed the channel.
+/// Cancels the start of a channel that is being closed.
 pub(super) fn give_up(starting: &Mutex<Starting>) {
     if let Starting::Ready(serving) = std::mem::replace(&mut *lock(starting), Starting::Over) {
         end_aside(*serving);
     }
 }
 
-/// Keeps what came too early; `false`: it is too much.
+/// Buffers data that arrives before the engine starts. Returns `false` if it would exceed [`MAX_EARLY`].
 pub(super) fn keep(early: &mut Vec<u8>, data: &[u8]) -> bool {
     let fits = early.len() + data.len() <= MAX_EARLY;
     if fits {
@@ -56,7 +57,8 @@ impl Handler {
         };
         let outlet = match self.channels.stages.get(&id) {
             Some(Stage::Open(outlet)) if name == "sftp" => Arc::clone(outlet),
-            // An unknown subsystem; or a second request, which would be a second session in one slot (SR5).
+            // An unknown subsystem, or a second request, which would put two sessions into one slot (protocol rule
+            // 2.2).
             _ => return refuse::silently(id, session),
         };
         let mut config = self.peer.shared.config.engine.clone();
@@ -67,7 +69,7 @@ impl Handler {
     }
 }
 
-/// The first channel has its slot already and is answered at once; others wait in a task.
+/// Starts SFTP on a channel. The first channel already has its slot and is answered at once. Others wait in a task.
 fn begin(
     id: ChannelId,
     files: Arc<flotilla_session::Session>,
@@ -83,7 +85,7 @@ fn begin(
             session.channel_success(id)?;
             Ok(Stage::Serving(Box::new(serve(files, outlet, config))))
         }
-        // Only a session that is over is refused at once: nobody would read the reason.
+        // Only an ended session is refused at once, so the client would not read the reason.
         Some(Err(ChannelRefused(_))) => {
             session.channel_failure(id)?;
             Ok(Stage::Open(outlet))
@@ -124,7 +126,7 @@ async fn fail(id: ChannelId, text: String, outlet: &Outlet, handle: &Handle, sta
     outlet.shut().await;
 }
 
-/// Answers, then feeds what came meanwhile until nothing is left; only then may the loop feed.
+/// Confirms the subsystem request and feeds all buffered data to the engine. Only then may russh's loop feed it.
 async fn succeed(id: ChannelId, mut serving: Serving, handle: &Handle, starting: &Mutex<Starting>) {
     let _ = handle.channel_success(id).await;
     loop {
@@ -143,7 +145,7 @@ async fn succeed(id: ChannelId, mut serving: Serving, handle: &Handle, starting:
                 Starting::Ready(_) | Starting::Over => break,
             }
         }
-        // Outside of the loop everything becomes a job.
+        // Outside russh's loop, every request becomes a job.
         let mut inline = Inline { outlet: &serving.outlet, open: false };
         if let Feed::Close(reason) = serving.engine.feed(&early, &mut inline).await {
             *lock(starting) = Starting::Over;

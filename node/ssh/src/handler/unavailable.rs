@@ -1,4 +1,4 @@
-//! A node that can log nobody in says why, before it asks for a credential.
+//! Disconnects clients with a reason while the node cannot accept logins, before it requests a credential.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{Peer, Tried};
 const LEASE_WAIT: Duration = Duration::from_secs(5);
 
 impl Peer {
-    /// Returns why nobody can log in here now. It waits as long as an election may take.
+    /// Returns the reason if the node cannot accept logins now. It first waits as long as an election may take.
     pub(crate) async fn unavailable(&self) -> Option<String> {
         if self.shared.core.is_draining() {
             return Some("this node is shutting down: try again".into());
@@ -28,7 +28,7 @@ impl Peer {
         }
     }
 
-    /// russh sends the reason after the key exchange, and before it reads on.
+    /// Records the refusal and disconnects. russh sends the reason after the key exchange, before it reads any further.
     pub(crate) async fn turn_away(&self, reason: String) {
         self.note_tried(Tried::Blameless);
         let cause = Cause::Unavailable.because(reason.clone());

@@ -1,4 +1,4 @@
-//! Both versions, whole, in pieces, and as garbage.
+//! Tests of both PROXY versions with complete, partial and invalid headers.
 
 use super::*;
 
@@ -92,7 +92,7 @@ fn a_header_in_pieces_asks_for_more_until_it_is_whole() {
     }
 }
 
-/// A small generator, so that a failure repeats.
+/// A small seeded random generator, so that failures are reproducible.
 fn next(seed: &mut u64) -> u64 {
     *seed ^= *seed << 13;
     *seed ^= *seed >> 7;
@@ -116,7 +116,7 @@ fn no_garbage_panics_and_no_answer_takes_more_than_there_is() {
     }
 }
 
-/// Damaged headers: an answer for each, within the bounds of a header, and never a panic.
+/// The parser accepts or refuses each damaged header within `MAX_HEADER` bytes, and never panics.
 #[test]
 fn damaged_headers_are_refused_or_wait_for_a_bounded_rest() {
     let mut state = 0x5eed_u64;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use super::{ProxyError, Said};
 
 pub(super) const SIGNATURE: &[u8] = b"PROXY ";
-/// The specification's longest line, with its end.
+/// The longest line that the specification allows, including its CRLF.
 const MAX_LINE: usize = 107;
 
 pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
@@ -20,7 +20,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
 fn said(line: &str) -> Result<Said, ProxyError> {
     let words: Vec<&str> = line.split(' ').collect();
     match words[..] {
-        // What follows UNKNOWN is to be ignored.
+        // The rest of the line after UNKNOWN must be ignored.
         ["PROXY", "UNKNOWN", ..] => Ok(Said::Own),
         ["PROXY", family @ ("TCP4" | "TCP6"), source, destination, source_port, destination_port] => {
             let v4 = family == "TCP4";
@@ -40,7 +40,7 @@ fn address(text: &str, v4: bool) -> Result<IpAddr, ProxyError> {
     }
 }
 
-/// Decimal digits only, no sign, no leading zero.
+/// Parses a decimal port number without a sign or leading zero.
 fn port(text: &str) -> Result<u16, ProxyError> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
     text.parse().ok().filter(|_| plain).ok_or(ProxyError::Damaged("bad port"))

@@ -28,7 +28,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
     Ok(Some((said, FIXED + length)))
 }
 
-/// What follows the addresses are TLVs, which we do not need.
+/// Parses the addresses, and ignores the TLVs after them.
 fn addresses(family: u8, body: &[u8]) -> Result<Said, ProxyError> {
     match family {
         TCP4 => {
@@ -43,7 +43,7 @@ fn addresses(family: u8, body: &[u8]) -> Result<Said, ProxyError> {
             let ports = *rest.first_chunk::<4>().expect("4 bytes are left");
             Ok(proxied(Ipv6Addr::from(*source).into(), Ipv6Addr::from(*destination).into(), ports))
         }
-        // Datagrams, Unix sockets, unspecified: the receiver should go on with the connection's own addresses.
+        // For datagrams, Unix sockets and unspecified families, the socket's own addresses apply.
         _ => Ok(Said::Own),
     }
 }

@@ -1,17 +1,18 @@
-//! What a client says first. russh keeps the version string to itself where no session comes of it.
+//! Records a client's first bytes. russh does not expose the version string if the handshake fails.
 
 use std::sync::{Mutex, PoisonError};
 
 use crate::proxy;
 
-/// RFC 4253 section 4.2; a PROXY header says what it is long before.
+/// The maximum length of a version string (RFC 4253 section 4.2). A PROXY signature is much shorter.
 const LONGEST: usize = 255;
 
 #[derive(Default)]
 pub(crate) struct Greeting(Mutex<Vec<u8>>);
 
 impl Greeting {
-    /// Takes what russh is given. The version string once it is whole; `Some` of nothing where no other can come.
+    /// Records bytes that russh reads. Returns the version string once it is complete, or an empty string once the
+    /// maximum length is reached without one.
     pub(super) fn hear(&self, bytes: &[u8]) -> Option<String> {
         let mut heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let room = LONGEST - heard.len();

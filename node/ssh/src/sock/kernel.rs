@@ -1,4 +1,5 @@
-//! What our kernel knows of the client's machine, which acknowledges whatever the client's program does.
+//! Reads a connection's TCP state from the kernel, and triggers probes. The client's machine acknowledges them even if
+//! its program is not reading.
 
 use std::time::Duration;
 
@@ -9,11 +10,11 @@ use tokio::net::TcpStream;
 
 use crate::listener::KEEPALIVE_TIME;
 
-/// The shortest silence that the kernel can be told to ask after.
+/// The shortest keepalive idle time that the kernel accepts.
 const AT_ONCE: Duration = Duration::from_secs(1);
 
-/// The beginning of Linux's `struct tcp_info` (`uapi/linux/tcp.h`): the kernel gives as much of it as is asked for, since 4.6 all of this.
-/// Numbers throughout, so that whatever it writes is a value.
+/// A prefix of Linux's `struct tcp_info` (`uapi/linux/tcp.h`). The kernel fills as many bytes as requested, and has all
+/// these fields since 4.6. They are all integers, so every bit pattern is valid.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct Info {
@@ -22,10 +23,10 @@ pub struct Info {
     probes: u8,
     _options: [u8; 4],
     _sizes: [u32; 4],
-    /// Segments.
+    /// The number of unacknowledged segments.
     unacked: u32,
     _losses: [u32; 4],
-    /// Milliseconds ago, as the next ones.
+    /// The time since data was last sent. This field and the next three are in milliseconds.
     last_data_sent: u32,
     _last_ack_sent: u32,
     last_data_recv: u32,
@@ -33,44 +34,46 @@ pub struct Info {
     _path: [u32; 11],
     _totals: [u64; 4],
     _segments: [u32; 2],
-    /// Bytes that wait for room at the client.
+    /// The number of bytes that wait for the client's window.
     notsent_bytes: u32,
     _min_rtt: u32,
 }
 
 sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Info);
 
-/// One look at a connection.
+/// A snapshot of a connection's TCP state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Look {
-    /// Neither data nor an acknowledgement has come for so long.
+    /// The time since data or an acknowledgement last arrived.
     pub(crate) silence: Duration,
-    /// The kernel waits for an acknowledgement.
+    /// Whether the kernel is waiting for an acknowledgement.
     pub(crate) asked: bool,
-    /// The client's window is shut, and what is to be sent has not moved for so long.
+    /// The time since data was last sent, if the client's window is closed and more data waits.
     pub(crate) stalled: Option<Duration>,
 }
 
-/// `None`: the connection is over.
+/// Returns the TCP state, or `None` if the connection has ended.
 pub(super) fn look(tcp: &TcpStream) -> Option<Look> {
     let info = getsockopt(tcp, TcpInfo).ok()?;
     let ago = |ms: u32| Duration::from_millis(ms.into());
     let shut = info.notsent_bytes > 0 && info.unacked == 0;
     Some(Look {
         silence: ago(info.last_data_recv.min(info.last_ack_recv)),
-        // One probe may be on its way to whoever has its window shut.
+        // A live client with a closed window may have one probe in flight.
         asked: info.unacked > 0 || info.probes > 1,
         stalled: shut.then(|| ago(info.last_data_sent)),
     })
 }
 
-/// Has the kernel send a keepalive probe now if the client has been silent for a second: no byte of the stream, and nothing for the
-/// client's program to read. While data is on its way that asks as well. An error means that the connection is over.
+/// Makes the kernel send a keepalive probe now, if the client has been silent for a second.
+///
+/// The probe carries no data for the client's program to read. Data in flight acts as a probe too. An error is ignored,
+/// because it means that the connection has ended.
 pub(super) fn ask(tcp: &TcpStream) {
     let _ = set_tcp_keepidle(tcp, AT_ONCE);
 }
 
-/// Back to the usual pace.
+/// Restores the usual keepalive idle time.
 pub(super) fn ask_no_more(tcp: &TcpStream) {
     let _ = set_tcp_keepidle(tcp, KEEPALIVE_TIME);
 }

@@ -1,4 +1,4 @@
-//! Reading: through a buffer that idle connections do not keep.
+//! The socket's read side. Idle connections free their read buffer.
 
 use std::future::Future;
 use std::io;
@@ -10,10 +10,11 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 use super::{READ_BUFFER, Sock};
 
-/// russh reads so many bytes, or fewer, to learn a packet's length.
+/// The largest read with which russh fetches a packet's length.
 const PACKET_LENGTH: usize = 16;
 
-/// russh reads on until the client closes; after a goodbye for so long, else not at all.
+/// The maximum wait for the client to close after our disconnect message. russh alone would read until the client
+/// closes. Without a disconnect message there is no wait.
 pub(super) const GOODBYE: Duration = Duration::from_secs(2);
 
 impl AsyncRead for Sock {
@@ -78,7 +79,7 @@ impl Sock {
         Ok(())
     }
 
-    /// What still comes is thrown away; the end of the stream, or of our patience, lets russh finish.
+    /// Discards input after the shutdown. Reports EOF, which lets russh finish, when the client closes or time is up.
     fn poll_read_after_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(goodbye) = self.goodbye.as_mut() else { return Poll::Ready(Ok(())) };
         if goodbye.as_mut().poll(cx).is_ready() || !self.wire.gate().is_open() {

@@ -1,4 +1,4 @@
-//! The socket against a plain TCP peer.
+//! Tests of the gated socket with a plain TCP peer.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn a_client_that_leaves_is_noticed_behind_what_it_sent_and_one_that_stays_
     timeout(PATIENCE, wire.client_left()).await.expect("it is noticed");
 }
 
-/// As who closes with answers unread, which resets the connection.
+/// The client closes with replies unread, which resets the connection.
 #[tokio::test]
 async fn what_a_client_sent_before_it_went_is_read_although_nothing_can_be_sent_any_more() {
     let (_connection, _wire, mut sock, mut client) = pair(PATIENCE, 1000).await;

@@ -1,4 +1,4 @@
-//! What the socket shares with the connection's other parts: the descriptor, the gate, and what has become of it.
+//! The state that the socket shares with the rest of the connection: descriptor, gate, login state and counters.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,10 +16,12 @@ use super::greeting::Greeting;
 use super::kernel::{self, Look};
 use crate::pulse;
 
-/// KB/s count 1000 bytes.
+/// The bytes per KB in a user's bandwidth limit.
 const KB: u64 = 1000;
-/// Packets in `UNANSWERED_TIME` that russh may keep to itself without a byte from us. While keys are exchanged it keeps some KiB for each, and
-/// the client may take its time for that. Some clients say nothing but "I am here" for days, to which there is no answer.
+/// The maximum number of packets that a client may send without getting a byte from us.
+///
+/// During a key exchange, which the client can prolong, russh retains some KiB for each packet. The limit may be
+/// exceeded once per [`UNANSWERED_TIME`], because some clients send only keepalives that need no answer, for days.
 const MOST_UNANSWERED: usize = 8_192;
 const UNANSWERED_TIME: Duration = Duration::from_secs(3_600);
 
@@ -33,17 +35,19 @@ pub(crate) struct Wire {
     dead: CancellationToken,
     received: AtomicU64,
     sent: AtomicU64,
-    /// Packets since we last sent something, but for channels' data: engines bound that.
+    /// The number of packets received since we last sent anything. It excludes channel data, which the engines bound.
     unanswered: AtomicUsize,
-    /// Packets of data for channels.
+    /// The number of channel data packets received.
     requests: AtomicU64,
-    /// When `unanswered` last began anew because there were too many.
+    /// The last time that `unanswered` exceeded its limit and was reset.
     forgiven: Mutex<Option<Instant>>,
 }
 
 impl Wire {
-    /// Arms the gate: a cut resets the connection, whoever else holds the descriptor. From now on the client can be asked
-    /// for, also while its login takes long: a rival's login must not take it for a ghost.
+    /// Wraps a socket, and installs the connection's abort and probe hooks.
+    ///
+    /// A cut resets the connection, even if the descriptor has other holders. The client can be probed from now on, so
+    /// a competing login does not mistake a slow login for a dead session.
     pub(crate) fn new(tcp: TcpStream, connection: Arc<Connection>, login_deadline: Instant) -> Arc<Self> {
         let tcp = Arc::new(tcp);
         let weak = Arc::downgrade(&tcp);
@@ -81,7 +85,7 @@ impl Wire {
         self.login_deadline
     }
 
-    /// The client's first bytes. Whether no more of them are wanted.
+    /// Records the client's first bytes. Returns `true` once no more are needed.
     pub(super) fn hear(&self, bytes: &[u8]) -> bool {
         let version = self.greeting.hear(bytes);
         let is_over = version.is_some();
@@ -93,7 +97,7 @@ impl Wire {
         &self.greeting
     }
 
-    /// The login was accepted: its deadline and byte budget end, bandwidth limits begin.
+    /// Records an accepted login. This lifts the login's deadline and byte budget, and starts the bandwidth limits.
     pub(crate) fn log_in(&self, session: Arc<Session>) {
         let _ = self.session.set(session);
     }
@@ -107,12 +111,12 @@ impl Wire {
         self.session.wait().await;
     }
 
-    /// What the kernel knows of the client's machine; `None`: the connection is over.
+    /// Returns the TCP state, or `None` if the connection has ended.
     pub(crate) fn look(&self) -> Option<Look> {
         kernel::look(&self.tcp)
     }
 
-    /// Has the client's machine say something, if it is there.
+    /// Sends a TCP keepalive probe to the client's machine.
     pub(crate) fn ask(&self) {
         kernel::ask(&self.tcp);
     }
@@ -121,7 +125,7 @@ impl Wire {
         kernel::ask_no_more(&self.tcp);
     }
 
-    /// The client's machine has answered.
+    /// Records that the client's machine has answered.
     pub(crate) fn note_answer(&self) {
         self.connection.note_answer();
     }
@@ -130,7 +134,7 @@ impl Wire {
         self.session.get()
     }
 
-    /// Bytes per second upwards and downwards, 0 = no limit.
+    /// Returns the upload and download limits in bytes per second. 0 means no limit.
     pub(super) fn rates(&self) -> (u64, u64) {
         let Bandwidth { upload, download } =
             self.session.get().map_or(Bandwidth::default(), |session| session.bandwidth());
@@ -147,7 +151,7 @@ impl Wire {
         self.unanswered.store(0, Ordering::Relaxed);
     }
 
-    /// A packet comes. `false`: there were too many without an answer.
+    /// Counts an incoming packet. Returns `false` if too many have arrived without an answer.
     pub(super) fn note_packet(&self) -> bool {
         if self.unanswered.fetch_add(1, Ordering::Relaxed) < MOST_UNANSWERED {
             return true;
@@ -157,24 +161,24 @@ impl Wire {
         before.is_none_or(|before| before.elapsed() >= UNANSWERED_TIME)
     }
 
-    /// The packet was data of a channel.
+    /// Records that the last packet was channel data.
     pub(crate) fn note_data(&self) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let less = |packets: usize| packets.checked_sub(1);
         let _ = self.unanswered.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
-    /// Packets of data for channels: whoever sends them wants something.
+    /// Returns the number of channel data packets received, which show that the client is active.
     pub(crate) fn requests(&self) -> u64 {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Bytes received and sent, with all of SSH's own.
+    /// Returns the bytes received and sent, including SSH's overhead.
     pub(crate) fn moved(&self) -> (u64, u64) {
         (self.received.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed))
     }
 
-    /// We end the connection with a text: the client gets a moment to read it.
+    /// Records that we send a disconnect message, so that the client gets a moment to read it.
     pub(crate) fn say_goodbye(&self) {
         self.says_goodbye.store(true, Ordering::Release);
     }
@@ -183,7 +187,7 @@ impl Wire {
         self.says_goodbye.load(Ordering::Acquire)
     }
 
-    /// Nothing will be sent any more.
+    /// Records that nothing more will be sent.
     pub(super) fn note_dead(&self) {
         self.dead.cancel();
     }
@@ -193,7 +197,8 @@ impl Wire {
         self.dead.cancelled().await;
     }
 
-    /// Returns when the client has closed its side. For callbacks, while nobody reads: dead waiters must not win slots.
+    /// Waits until the client has closed its side. Callbacks use this while the socket is not being read, so that a
+    /// client that has left does not take a slot.
     pub(crate) async fn client_left(&self) {
         // Readiness for priority data covers a closed reading side too, without being satisfied by ordinary data.
         loop {
@@ -206,13 +211,13 @@ impl Wire {
 }
 
 impl Drop for Wire {
-    /// The descriptor goes after a cut has reset it, not before.
+    /// Waits for a cut in progress, which must reset the connection before the descriptor is closed.
     fn drop(&mut self) {
         self.gate().settle();
     }
 }
 
-/// Throws away what the kernel holds and sends RST, now and at the drop.
+/// Discards the kernel's buffered data and sends RST, both now and when the socket is dropped.
 fn reset(tcp: &TcpStream) {
     let lingering = tcp.set_zero_linger();
     let reset = rustix::net::connect_unspec(tcp);

@@ -1,4 +1,4 @@
-//! Writing: each system call runs under the gate's lock.
+//! The socket's write side. Each system call runs under the gate's lock.
 
 use std::io;
 use std::pin::Pin;
@@ -32,7 +32,7 @@ impl AsyncWrite for Sock {
                     return Poll::Ready(Ok(written));
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                // The client has gone, but what it sent before is still to be read, and its end ends the connection.
+                // The client is gone, but its earlier requests must still be read. EOF then ends the connection.
                 Err(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {
                     return Poll::Ready(Ok(allowed));
                 }
@@ -45,12 +45,13 @@ impl AsyncWrite for Sock {
         Poll::Ready(Ok(()))
     }
 
-    /// The stream is dead from here on: nothing that it carries is acknowledged any more.
+    /// Shuts down the write side and marks the stream as dead. No request is acknowledged afterwards.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if !this.shut {
             this.shut = true;
-            // A cut resets, and must not look like an end in order; without one it fails when the client has gone, which is as good.
+            // Go through the gate, because a cut must look like a reset and not like an orderly close. Any other error
+            // means that the client is already gone.
             let tcp = this.wire.tcp();
             let _ =
                 this.wire.gate().write(|| socket2::SockRef::from(tcp).shutdown(std::net::Shutdown::Write).map(|()| 0));

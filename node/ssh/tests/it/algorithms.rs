@@ -1,11 +1,11 @@
-//! Clients that know only some algorithms, played by OpenSSH's.
+//! Tests of clients that support only some algorithms, simulated with OpenSSH's client.
 
 use flotilla_ssh::Algorithms;
 
 use crate::openssh;
 use crate::world::{PASSWORD, World};
 
-/// What older clients need (each alone), and what all of today have.
+/// The algorithms that older clients need. Each is tested alone.
 const OLDER: [&str; 8] = [
     "KexAlgorithms=diffie-hellman-group-exchange-sha256",
     "KexAlgorithms=ecdh-sha2-nistp256",
@@ -23,7 +23,8 @@ const TODAYS: [&str; 4] = [
     "Ciphers=chacha20-poly1305@openssh.com",
 ];
 
-/// Without an AEAD cipher, so that the MAC is used. Some data goes both ways.
+/// Returns whether a client with this option can upload and download. The default cipher is not AEAD, so the MAC is
+/// used.
 async fn gets_in(world: &World, option: &str) -> bool {
     let cipher = if option.starts_with("Ciphers") { option } else { "Ciphers=aes256-ctr" };
     let source = world.scratch("source");
@@ -52,7 +53,7 @@ async fn the_strict_list_is_without_the_older_algorithms() {
     }
 }
 
-/// A plain MAC, or a key exchange of old, must not be what a client of today ends up with.
+/// A current client must not negotiate a plain MAC or an older key exchange.
 #[tokio::test]
 async fn a_client_that_prefers_the_older_algorithms_alone_gets_them() {
     let world = World::build().await;

@@ -1,4 +1,4 @@
-//! What may be asked for on a connection, and what not.
+//! Tests of the channels and requests that a connection allows or refuses.
 
 use std::time::Duration;
 

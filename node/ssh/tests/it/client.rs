@@ -1,4 +1,4 @@
-//! russh's client: for what OpenSSH's cannot be made to do.
+//! Helpers around russh's client, for cases that OpenSSH's client cannot produce.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ fn config() -> Arc<client::Config> {
     Arc::new(config)
 }
 
-/// What the server says when it disconnects.
+/// Receives the text of the server's disconnect message.
 pub struct Farewell(tokio::sync::oneshot::Receiver<String>);
 
 impl Farewell {
@@ -64,7 +64,7 @@ pub async fn connect_until(world: &World) -> (Handle<Trusting>, Farewell) {
     (client::connect_stream(config(), stream, trusting).await.unwrap(), Farewell(text))
 }
 
-/// Asks with the password and nothing before it; returns the text with which the server disconnects.
+/// Sends the password as the first attempt, and returns the text with which the server disconnects.
 pub async fn refused_with(world: &World) -> String {
     let (mut handle, farewell) = connect_until(world).await;
     let answer = handle.authenticate_password(USER, PASSWORD).await;

@@ -1,4 +1,5 @@
-//! A panic ends what it happened in, and nothing else: a job its request, a session its connection. The slot comes back, the log has it.
+//! Tests that panics are contained. A job's panic fails only its request, and a session's panic ends only its
+//! connection. The slot is freed, and the panic is logged.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,7 @@ use tracing::{Event, Metadata, Subscriber, span};
 use crate::world::{World, eventually};
 use crate::{client, openssh};
 
-/// Panics once, where the product logs with this `sender`: a fault in the middle of its code. Keeps what was logged as an error.
+/// Injects one panic at the point where the product logs with this `sender`. It also records logged errors.
 #[derive(Clone)]
 struct Fault {
     sender: &'static str,

@@ -67,8 +67,8 @@ fn staged(world: &World) -> u64 {
     sum
 }
 
-/// Relays one client; stops reading from the server when told, and when told again counts what is still to be had.
-/// Its port, the port from which it speaks to the server, and that count.
+/// Relays one client. It stops reading from the server while `stalled` is set, and then counts the bytes that it can
+/// still read. Returns its listening port, its source port towards the server, and that count.
 fn relay(server: SocketAddr, stalled: &Arc<AtomicBool>) -> (u16, mpsc::Receiver<u16>, mpsc::Receiver<(usize, bool)>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -77,7 +77,7 @@ fn relay(server: SocketAddr, stalled: &Arc<AtomicBool>) -> (u16, mpsc::Receiver<
     let stalled = Arc::clone(stalled);
     std::thread::spawn(move || {
         let (mut client, _) = listener.accept().unwrap();
-        // What the client's kernel holds is the client's: keep it small.
+        // A cut cannot discard data in the client's receive buffer, so keep the buffer small.
         let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
         socket.set_recv_buffer_size(8192).unwrap();
         socket.connect(&server.into()).unwrap();

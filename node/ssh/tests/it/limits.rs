@@ -1,4 +1,4 @@
-//! Limits that only show over time or over the wire: bandwidth, large folders, clients that vanish without a word.
+//! Tests of limits that need real time or a real socket: bandwidth, large folders and clients that vanish.
 
 use std::time::{Duration, Instant};
 
@@ -37,7 +37,7 @@ async fn bytes_over_time_keep_to_the_users_bandwidth() {
         let start = Instant::now();
         openssh::batch(&world, commands).await.success();
         let took = start.elapsed();
-        // Three seconds' worth, less the burst; the other direction has no limit, so its time depends on the machine alone.
+        // Three seconds' worth, minus the burst. The other direction has no limit, so its time depends on the machine.
         assert!(!is_slow || took >= Duration::from_millis(2_600), "{commands}: {took:?}");
     }
     assert_eq!(std::fs::read(target).unwrap(), content(BYTES), "broken promise P5");
@@ -67,7 +67,7 @@ async fn a_client_that_vanished_without_a_word_makes_way_for_the_next() {
     let sftp = client::sftp(&ghost).await;
     sftp.create("proof").await.unwrap().shutdown().await.unwrap();
     cable.pull();
-    // Only who has been silent for two seconds is asked.
+    // A client is probed only after two seconds of silence.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     openssh::batch(&world, "ls\n").await.success();
     assert_eq!(world.close_reasons()[0], EndReason::Silent.to_string());
@@ -80,14 +80,14 @@ async fn a_silent_client_that_lives_keeps_its_slot() {
     world.update(UserPatch { max_sessions: Some(1), ..UserPatch::default() });
     let first = client::logged_in(&world).await;
     let sftp = client::sftp(&first).await;
-    // Silent for longer than it takes to be asked.
+    // Stay silent for long enough to be probed.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     let said = openssh::batch(&world, "pwd\n").await;
     assert!(!said.ok && said.err.contains("1 of 1 sessions"), "{}", said.err);
     sftp.create("still-here").await.unwrap();
 }
 
-/// It would take the next slot that comes free, and keep it as long as its connection lives.
+/// Otherwise the channel would take the next free slot, and hold it as long as its connection lives.
 #[tokio::test]
 async fn a_channel_that_is_closed_while_it_waits_takes_no_slot() {
     let world = World::build().await;
@@ -98,21 +98,21 @@ async fn a_channel_that_is_closed_while_it_waits_takes_no_slot() {
     let living = client::logged_in(&world).await;
     let sftp = client::sftp(&living).await;
     cable.pull();
-    // Only for who has been silent for two seconds does a channel wait.
+    // A channel waits only for a client that has been silent for two seconds.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let second = living.channel_open_session().await.unwrap();
     second.request_subsystem(false, "sftp").await.unwrap();
     second.close().await.unwrap();
-    // Its answer says that what came before was seen.
+    // This reply proves that the server has seen the earlier messages.
     sftp.canonicalize("x").await.unwrap();
     drop(ghost);
     eventually("the ghost's session is over", || world.sessions() == 1).await;
-    // A channel that went on asking would hear within two seconds that the way is clear.
+    // A channel that was still waiting would get the slot within two seconds.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     openssh::batch(&world, "ls\n").await.success();
 }
 
-/// A relay whose client hears nothing more from the server once that is told, though it is heard itself.
+/// Starts a relay that, on a signal, stops forwarding from the server to the client. The other direction continues.
 async fn muffler(world: &World) -> (std::net::SocketAddr, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (listener.local_addr().unwrap(), world.address());
@@ -138,7 +138,7 @@ async fn who_asks_for_channels_without_end_while_keys_are_to_be_exchanged_is_cut
     let mut client = client::over(TcpStream::connect(address).await.unwrap()).await;
     assert!(client.authenticate_password(USER, PASSWORD).await.unwrap().success());
     muffle.send_replace(true);
-    // Some 100 bytes each: the server wants new keys after the first thousand, and the client never hears of it.
+    // At some 100 bytes each, the server starts a key exchange after the first thousand. The client never sees it.
     let asks = futures::future::join_all((0..5_000).map(|_| client.channel_open_session()));
     tokio::select! {
         _ = asks => {}

@@ -1,4 +1,4 @@
-//! Logins, refused and not.
+//! Tests of accepted and refused logins.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn a_key_opens_a_session_and_another_one_does_not() {
     }
 }
 
-/// Partners have them: with SHA-2 signatures, never with SHA-1.
+/// Many users have RSA keys. They work with SHA-2 signatures, and never with SHA-1.
 #[tokio::test]
 async fn an_rsa_key_opens_a_session_by_sha2_signatures_only() {
     let world = World::build().await;

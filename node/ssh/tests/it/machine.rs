@@ -1,4 +1,4 @@
-//! A client's machine without its program, and the program without its machine.
+//! Simulates a client whose machine vanishes, and a client whose program stops reading.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use socket2::{SockFilter, SockRef};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// A connection whose client can vanish without a word.
+/// A connection whose client can vanish without closing it.
 pub struct Cable(std::net::TcpStream);
 
 impl Cable {
@@ -19,15 +19,15 @@ impl Cable {
         (cable, TcpStream::from_std(stream).unwrap())
     }
 
-    /// From now on nothing reaches the client's kernel: it acknowledges nothing. What the client itself sends, or has not been
-    /// acknowledged, still leaves: wait for its answers first.
+    /// Drops all packets to the client, so that its kernel acknowledges nothing. The client still sends and
+    /// retransmits, so wait for its pending replies first.
     pub fn pull(&self) {
         // BPF_RET | BPF_K with 0: keep no byte of any packet.
         SockRef::from(&self.0).attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).unwrap();
     }
 }
 
-/// A client that reads its socket only while it wants something, as with libssh2 and phpseclib.
+/// A client that reads its socket only while it expects a reply, like libssh2 and phpseclib.
 pub struct Resting {
     stream: TcpStream,
     rest: Arc<Rest>,

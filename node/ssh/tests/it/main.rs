@@ -1,4 +1,4 @@
-//! The front end over real sockets: OpenSSH's client and russh's, a real session core, real files, a cluster of one.
+//! Tests of the front end over real sockets, with OpenSSH's and russh's clients, real files and a one-node cluster.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

@@ -1,4 +1,4 @@
-//! OpenSSH's own clients.
+//! Helpers that run OpenSSH's clients.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::world::{PASSWORD, USER, World};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What a client said and how it ended.
+/// A client's exit status and output.
 #[derive(Debug)]
 pub struct Said {
     pub ok: bool,
@@ -49,7 +49,7 @@ pub fn sftp(world: &World, password: &str, extra: &[&str]) -> Command {
     piped(command)
 }
 
-/// Through a relay on another port.
+/// Builds an `sftp` command that connects through a relay on `port`.
 pub fn sftp_at(world: &World, port: u16) -> Command {
     let mut command = Command::new("sshpass");
     command.args(["-p", PASSWORD, "sftp"]);
@@ -74,7 +74,7 @@ pub fn sftp_with_key_and(world: &World, key: &std::path::Path, extra: &[&str]) -
     piped(command)
 }
 
-/// `ssh`, for what is no sftp.
+/// Builds an `ssh` command, for requests other than SFTP.
 pub fn ssh(world: &World, extra: &[&str]) -> Command {
     let mut command = Command::new("sshpass");
     command.args(["-p", PASSWORD, "ssh"]);
@@ -91,7 +91,7 @@ fn piped(mut command: Command) -> Command {
     command
 }
 
-/// Runs it with these commands to the end.
+/// Runs the client to completion, with `batch` as its input.
 pub async fn run(mut command: Command, batch: &str) -> Said {
     let mut child = command.spawn().unwrap();
     let mut input = child.stdin.take().unwrap();

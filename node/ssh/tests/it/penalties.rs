@@ -1,4 +1,4 @@
-//! Sources whose connections come to nothing are refused for a while; others, and what is not their fault, are not.
+//! Tests that failed connections ban their own source, unless the client is not at fault.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use tokio::net::TcpStream;
 use crate::world::{PASSWORD, USER, World, eventually};
 use crate::{client, openssh};
 
-/// A world in which loopback is a source as any other. Three failures are enough, and nothing runs off during a test.
+/// Starts a node that does not exempt loopback. Three failures cause a ban, and no penalty expires during a test.
 async fn strict() -> World {
     strict_about(HOUR / 60).await
 }
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// With a penalty for connections that try nothing.
+/// Like `strict`, with this penalty for connections that try no credential.
 async fn strict_about(no_auth: Duration) -> World {
     World::with(|config| {
         config.limits.penalties = PenaltyRules {
@@ -33,7 +33,7 @@ async fn strict_about(no_auth: Duration) -> World {
     .await
 }
 
-/// Whether the server says anything at all.
+/// Returns whether the server sends its identification string.
 async fn greets(world: &World) -> bool {
     let mut tcp = TcpStream::connect(world.address()).await.unwrap();
     let mut greeting = [0; 4];

@@ -21,7 +21,7 @@ async fn world(trusted: &str) -> World {
     .await
 }
 
-/// Whether the server closes without a word of SSH.
+/// Returns whether the server closes without sending anything.
 async fn is_closed_silently(world: &World, first: &[u8]) -> bool {
     let mut stream = TcpStream::connect(world.address()).await.unwrap();
     let _ = stream.write_all(first).await;
@@ -60,7 +60,7 @@ async fn a_connection_without_a_header_or_from_elsewhere_is_closed() {
     assert!(is_closed_silently(&suspicious, b"PROXY TCP4 203.0.113.7 192.0.2.1 54321 22\r\n").await);
 }
 
-/// A proxy's health checks come from the address behind which all its clients stand.
+/// A proxy's health checks come from the address that all of its clients connect through.
 #[tokio::test]
 async fn a_proxys_own_connections_are_neither_penalised_nor_refused() {
     let world = World::with(|config| {

@@ -1,4 +1,4 @@
-//! Who is there, who is gone, who only does nothing (`docs/protocol.md` 2.5).
+//! Tests of the liveness check with live, dead and idle clients (protocol rule 2.5).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::machine::{Cable, Resting};
 use crate::world::{PASSWORD, USER, World, eventually};
 use crate::{client, openssh};
 
-/// Looks at its clients often, and takes them for gone soon.
+/// Shortens the keepalive interval and the timeout for dead clients.
 fn hasty(limits: &mut Limits) {
     (limits.keepalive, limits.lost) = (Duration::from_millis(200), Duration::from_secs(1));
 }
@@ -26,7 +26,7 @@ async fn a_program_that_reads_nothing_keeps_its_session_for_as_long_as_it_rests(
     assert!(client.authenticate_password(USER, PASSWORD).await.unwrap().success());
     let sftp = client::sftp(&client).await;
     rest.begin();
-    // Three times as long as a machine may be silent, and longer than it takes for a login to ask.
+    // Wait three times as long as a machine may be silent, and long enough for a login to probe it.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let said = openssh::batch(&world, "pwd\n").await;
     assert!(!said.ok && said.err.contains("1 of 1 sessions"), "{}", said.err);
@@ -64,7 +64,7 @@ async fn a_session_that_asks_for_nothing_ends_with_the_reason_and_one_that_does_
         sftp.canonicalize(".").await.expect("it is in use");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // Its answers to our keepalives are no use of the session.
+    // Answers to our keepalives do not count as activity.
     assert_eq!(farewell.text().await, "idle for too long");
     eventually("its slot is back", || world.sessions() == 0).await;
     assert_eq!(world.close_reasons(), ["idle for too long"]);
@@ -95,7 +95,7 @@ async fn a_login_that_takes_long_is_no_ghost_to_a_rival() {
     let login = tokio::spawn(async move { (first.authenticate_password(USER, PASSWORD).await, first) });
     eventually("it has its slot, and no answer", || world.sessions() == 1).await;
     *between.hold.lock().unwrap() = None;
-    // Only who has been silent for two seconds is asked.
+    // A client is probed only after two seconds of silence.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let said = openssh::batch(&world, "pwd\n").await;
     assert!(!said.ok && said.err.contains("1 of 1 sessions"), "{}", said.err);

@@ -1,4 +1,4 @@
-//! What operators are told of clients that never got as far as a login, or were refused there.
+//! Tests of the reports that operators get about clients that were refused before or at the login.
 
 use std::time::Duration;
 

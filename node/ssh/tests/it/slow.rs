@@ -1,4 +1,4 @@
-//! Clients that take their time, or too much of everything, before they log in.
+//! Tests of clients that are too slow, or use too many resources, before they log in.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Files up and down with OpenSSH's client, byte for byte.
+//! Tests that uploads and downloads with OpenSSH's client preserve every byte.
 
 use russh::{ChannelMsg, Disconnect};
 
@@ -39,7 +39,7 @@ async fn keys_are_exchanged_again_and_again_without_a_stall() {
     round_trip(&["-o", "RekeyLimit=1M"]).await;
 }
 
-/// A string as SFTP writes it; so is a packet.
+/// Adds the length prefix of an SFTP string or packet.
 fn string(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat()
 }
@@ -48,7 +48,7 @@ fn packet(kind: u8, fields: &[&[u8]]) -> Vec<u8> {
     string(&[&[kind][..], &7_u32.to_be_bytes(), &fields.concat()].concat())
 }
 
-/// As scripts do whose files are closed by whoever collects the garbage.
+/// Scripts behave like this when the garbage collector closes their files.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_client_asks_for_last_is_done_although_it_does_not_wait_for_an_answer() {
     const FILES: usize = 16;

@@ -45,7 +45,7 @@ pub fn config(keys: &HostKeys) -> Config {
 }
 
 impl World {
-    /// With the user `demo`.
+    /// Starts a node with the user `demo`.
     pub async fn build() -> World {
         Self::with(|_| {}).await
     }
@@ -54,7 +54,7 @@ impl World {
         Self::behind(|cluster| cluster, change).await
     }
 
-    /// With something between the core and the cluster.
+    /// Starts a node with a wrapper between the core and the cluster.
     pub async fn behind<C: Cluster>(
         between: impl FnOnce(Arc<LocalCluster>) -> Arc<C>,
         change: impl FnOnce(&mut Config),
@@ -97,7 +97,7 @@ impl World {
         self.folder.path().join("files").join(USER).join(below)
     }
 
-    /// A file beside the storage, for clients.
+    /// Returns a path outside the storage, for a client's files.
     pub fn scratch(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }

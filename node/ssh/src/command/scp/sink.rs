@@ -1,4 +1,4 @@
-//! `scp -t`: takes files from the client.
+//! `scp -t`: receives files from the client.
 
 use std::io;
 
@@ -15,7 +15,7 @@ struct Announced {
     path: Vec<u8>,
     mode: u32,
     size: u64,
-    /// Set at its end.
+    /// The attributes to set once the file or folder is complete.
     attributes: SetStat,
 }
 
@@ -70,7 +70,7 @@ impl Scp<'_> {
         self.answer(&path, made).await
     }
 
-    /// The size is known, so a file that does not fit is refused before its data.
+    /// Receives one file. Its size is known, so a file that does not fit is refused before its data is sent.
     async fn take_file(&mut self, Announced { path, mode, size, attributes }: Announced) -> io::Result<()> {
         let flags = OpenFlags { write: true, create: true, truncate: true, ..OpenFlags::default() };
         let announced = SetStat { size: Some(size), mode: Some(mode), ..SetStat::default() };
@@ -87,7 +87,7 @@ impl Scp<'_> {
         self.answer(&path, file.close().await.and(dressed)).await
     }
 
-    /// The client sends all of the data, whatever becomes of it.
+    /// Receives a file's data. It continues reading after a failed write, because the client sends all data regardless.
     async fn take_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), Failure>> {
         self.answer(path, Ok(())).await?;
         let (mut offset, mut written) = (0, Ok(()));
@@ -106,20 +106,20 @@ impl Scp<'_> {
         if self.is_file_confirmed().await? {
             return Ok(written);
         }
-        // A client that cannot read its file sends filler, which nobody may resume behind.
+        // A client that cannot read its file sends filler. Truncate it, so that no upload resumes after the filler.
         let _ = file.set_stat(SetStat { size: Some(0), ..SetStat::default() }).await;
         Ok(Err(Failure::Invalid("the client could not send all of it".into())))
     }
 }
 
-/// `MTIME 0 ATIME 0`, as access and modification time.
+/// Parses `MTIME 0 ATIME 0`, and returns the access time and the modification time.
 fn parse_times(line: &[u8]) -> Option<(i64, i64)> {
     let numbers: Vec<i64> =
         str::from_utf8(line).ok()?.split(' ').map(|word| word.parse().ok()).collect::<Option<_>>()?;
     if let [modified, _, accessed, _] = numbers[..] { Some((accessed, modified)) } else { None }
 }
 
-/// `MODE SIZE NAME`. The name stays in its folder.
+/// Parses `MODE SIZE NAME`. Rejects a name that would leave its folder.
 fn parse_entry(line: &[u8]) -> Option<(u32, u64, &[u8])> {
     let mut words = line.splitn(3, |byte| *byte == b' ');
     let mut number = |radix| u64::from_str_radix(str::from_utf8(words.next()?).ok()?, radix).ok();

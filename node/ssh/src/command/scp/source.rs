@@ -16,7 +16,7 @@ impl Scp<'_> {
         self.is_acknowledged().await?;
         for sent in paths {
             let path = VPath::parse(sent).map_err(|failure| about(sent, &failure))?;
-            // Clients count on a shell for wildcards. The last name may have them.
+            // Clients expect a shell to expand wildcards. We expand them in the last path component.
             let pattern = str::from_utf8(path.name()).ok().filter(|name| name.contains(['*', '?', '[']));
             if let Some(pattern) = pattern
                 && self.session.lstat(sent).await.is_err()
@@ -33,7 +33,7 @@ impl Scp<'_> {
         Ok(())
     }
 
-    /// `above`: the folders that it is sent in.
+    /// Sends a file or folder. `above` lists the enclosing folders that are being sent.
     async fn send(&mut self, path: &[u8], name: &[u8], above: &[FileStat]) -> io::Result<()> {
         let refusal = match self.session.stat(path).await {
             _ if name.contains(&b'\n') => "a name with a line break cannot be sent",
@@ -55,7 +55,7 @@ impl Scp<'_> {
         self.answer(path, Err(Failure::Invalid(refusal.into()))).await
     }
 
-    /// Returns how many were meant.
+    /// Sends the entries of `folder` that match the filter, and returns their number.
     async fn send_entries(
         &mut self,
         folder: &[u8],
@@ -95,7 +95,7 @@ impl Scp<'_> {
         sent.map(drop)
     }
 
-    /// Whether the client has all of it.
+    /// Announces and sends an open file. Returns whether the client has confirmed all of it.
     async fn send_data(&mut self, file: &dyn OpenFile, path: &[u8], name: &[u8]) -> io::Result<bool> {
         let found = file.stat().await.map_err(|failure| about(path, &failure))?;
         if !self.announce('C', &found, name).await? {
@@ -106,7 +106,7 @@ impl Scp<'_> {
             self.streams.output.write_all(&data).await?;
         }
         if !range.is_empty() {
-            // The client would take any text for data. It does notice the end of the stream.
+            // The client would read an error message as file data, but it does notice the end of the stream.
             self.streams.output.shutdown().await?;
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
