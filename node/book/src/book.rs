@@ -1,4 +1,4 @@
-//! One account's ledger under one epoch of one node.
+//! The quota engine's state and its event dispatch.
 
 mod ask;
 mod post;
@@ -17,12 +17,13 @@ use crate::unsettled::Unsettled;
 use ask::Asks;
 use post::Post;
 
+/// The quota engine of one account, on one node, for one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Book {
     key: BookKey,
-    /// Sessions that use the account here.
+    /// The number of this node's sessions that use the account.
     members: u32,
-    /// Somebody waits for room. So freed room goes back to the log, and nothing is asked ahead.
+    /// Whether an upload on any node waits for room. If so, freed room returns to the log, and none is prefetched.
     short: bool,
     room: Room,
     asks: Asks,
@@ -33,7 +34,7 @@ pub struct Book {
 }
 
 impl Book {
-    /// The book of a holder row, without sessions. `None`: there is no such row.
+    /// Creates the engine for an epoch's holder row, with no sessions. Returns `None` if the account has no such row.
     pub fn open(row: &Account, node: NodeId, epoch: Epoch) -> Option<Self> {
         let holder = row.holders.get(&(node, epoch))?;
         Some(Book::new(BookKey { account: row.id, node, epoch, since: holder.since }, holder.settled_total))
@@ -45,7 +46,7 @@ impl Book {
         Book { key, members: 0, short: false, room, asks, captures, unseen, unsettled, post }
     }
 
-    /// The only way to change a book.
+    /// Handles an event and returns the actions for the driver. This is the only way to change the engine's state.
     pub fn on(&mut self, event: Event<'_>) -> Vec<Action> {
         let (mut out, changes) = (Vec::new(), self.unsettled.changes());
         self.take(event, &mut out);
@@ -107,7 +108,7 @@ impl Book {
     }
 
     fn look(&mut self, state: &State, out: &mut Vec<Action>) {
-        // Such a state does not know this row yet, and perhaps not its epoch.
+        // This state is older than the holder row, and may not contain its epoch either.
         if state.applied_index() < self.key.since {
             return;
         }
@@ -175,7 +176,8 @@ impl Book {
         }
     }
 
-    /// Nobody walks for a scan that this node has not applied, so then a rename waits for the next settlement.
+    /// Ends a rename or shrink. A rename makes a settlement due only during a live scan. Otherwise it can wait for the
+    /// next settlement, because no walk starts before this node has applied the scan.
     fn end_move(&mut self, shrinks: bool, state: &State, out: &mut Vec<Action>) {
         self.unseen.end_move(shrinks);
         out.extend(self.post.is_about_to_answer().then_some(Action::Look));

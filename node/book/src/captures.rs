@@ -1,18 +1,18 @@
-//! Removed files, from before their capture until their credit (`docs/protocol.md` 6.1, 6.2).
+//! Tracks removed files from just before their capture until their credit (protocol rules 6.1 and 6.2).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Account, Amount, Credited, LogIndex};
 
-/// Credits that one book holds back. A scan takes care of further ones.
+/// The maximum number of deferred credits per engine. Further ones are dropped, and a scan corrects the usage.
 pub(crate) const MAX_HELD: usize = 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Captures {
-    /// The log must keep the names of files that were credited behind these indices.
+    /// The applied index at the start of each capture. The log must retain the names of files credited after it.
     begun: BTreeMap<u64, LogIndex>,
-    /// Files that may be stored without a name: they are being unlinked, or are still open here.
+    /// The captured files that may use space without having a name. They are being unlinked, or are still open here.
     nameless: BTreeSet<u64>,
     held: BTreeMap<u64, CreditItem>,
 }
@@ -44,7 +44,8 @@ impl Captures {
         self.held.values().map(|item| item.amount.bytes).sum()
     }
 
-    /// `false`: the credit is lost, and keeps no name in the log.
+    /// Defers the credit of a file that is still open. Returns `false` if there are too many. The credit is then lost,
+    /// and its capture no longer pins names in the log.
     pub fn hold(&mut self, token: u64, item: CreditItem) -> bool {
         let kept = self.held.len() < MAX_HELD;
         if kept {
@@ -55,14 +56,16 @@ impl Captures {
         kept
     }
 
-    /// The credit, of at least `charged` bytes. `None`: a review has dropped it.
+    /// Returns a deferred credit, raised to at least `charged` bytes. Returns `None` if the credit was dropped.
     pub fn release(&mut self, token: u64, charged: u64) -> Option<CreditItem> {
         let item = self.held.remove(&token)?;
         Some(CreditItem { amount: item.amount.max_each(Amount::of(charged, 0)), ..item })
     }
 
-    /// Held credits must not keep the log from forgetting names. So each is judged as apply would judge it now, and then counts as
-    /// measured at this index. Returns whether one was dropped that may still be counted.
+    /// Revalidates the deferred credits, so that they do not pin names in the log.
+    ///
+    /// Each credit is checked as apply would check it now. A valid one then counts as measured at `applied`, and the
+    /// others are dropped. Returns whether the account may still count the file of a dropped credit.
     pub fn review(&mut self, row: &Account, applied: LogIndex) -> bool {
         let mut lost = false;
         self.held.retain(|token, item| {

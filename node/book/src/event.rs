@@ -1,148 +1,167 @@
-//! What a book is told, and what it asks of its driver. The driver numbers uploads and captures.
+//! The inputs and outputs of the quota engine.
 
 use flotilla_model::command::{AccountCommand, AccountSettlement, CreditItem};
 use flotilla_model::{AccountId, Amount, FirstGrant, Limits, LogIndex, Reply, State, Username};
 
+/// An input to the quota engine. The driver assigns the numbers that identify uploads and captures.
 #[derive(Clone, Copy)]
 pub enum Event<'a> {
     /// A session begins to use the account.
     Enter,
+    /// A session stops using the account.
     Leave,
-    /// The room that came with a session's open at this index (2.1).
+    /// The grant that came with a session's `OpenSession`, and its log index (protocol rule 2.1).
     FirstGrant(FirstGrant, LogIndex),
 
-    /// An upload begins, or something else that needs room.
+    /// An upload, or another operation that needs room, begins.
     Begin(u64),
-    /// Charges the upload if the room is here: `Action::Charged`. `limits` is what `Spender::limits` says now.
+    /// Charges the upload if the node has enough room, and then yields [`Action::Charged`]. `limits` is the current
+    /// result of [`Spender::limits`].
     Raise {
         upload: u64,
         want: Want,
         limits: Option<Limits>,
     },
-    /// Charges the upload, with room from the log if need be: `Action::Decided`, now or later. An upload has one ask at a time.
+    /// Charges the upload, and requests room from the log if necessary. Yields [`Action::Decided`], now or later. An
+    /// upload has at most one request at a time.
     Ask {
         upload: u64,
         want: Want,
         spender: &'a Spender,
         state: &'a State,
     },
-    /// The upload's ask gives up where it would have to wait. That refusal is not final.
+    /// Makes the upload's request fail instead of waiting for room. The upload may try again after that refusal.
     Hurry(u64),
-    /// The log has lent the upload this room at this index (10.3).
+    /// The log has lent this room to the upload at this index (protocol rule 10.3).
     Lent {
         upload: u64,
         limits: Limits,
         amount: Amount,
         index: LogIndex,
     },
+    /// Requests a grant before it is needed, in response to [`Action::RunsLow`].
     AskAhead {
         spender: &'a Spender,
         limits: Limits,
     },
-    /// The upload's wait has lasted long enough (5.3), or its session can do nothing else (5.2).
+    /// The upload's wait has timed out (protocol rule 5.3), or its session's buffer is full (protocol rule 5.2).
     Impatient {
         upload: u64,
         time_over: bool,
         buffer_full: bool,
     },
-    /// Nobody waits for the upload's ask any more.
+    /// Cancels the upload's request, because its caller has stopped waiting.
     Withdraw(u64),
-    /// Frees what the upload holds beyond a total.
+    /// Frees the room that the upload holds beyond `total`.
     Lower {
         upload: u64,
         total: Amount,
     },
-    /// The upload will be discarded, so waiters may count on its room.
+    /// The upload will be discarded, so waiting uploads can expect its room.
     Fail(u64),
-    /// What the upload holds is stored. It can be charged again.
+    /// The room that the upload holds now counts as stored. The upload can be charged again afterwards.
     Publish(u64),
-    /// The upload's staged file is gone, and what it holds is free.
+    /// The upload has ended and its staged file is gone. Any room that it still holds is freed.
     End(u64),
 
-    /// A file is about to be captured, behind this index (6.1).
+    /// A file is about to be captured. `applied` is the node's applied index before the capture (protocol rule 6.1).
     Capture {
         token: u64,
         applied: LogIndex,
     },
     /// The captured file is about to be measured and unlinked.
     Unlink(u64),
+    /// Credits a removed file.
     Credit(CreditItem),
-    /// The captured file is still open here, so its credit waits.
+    /// Defers the credit of a captured file that is still open on this node.
     Hold {
         token: u64,
         item: CreditItem,
     },
-    /// Its last handle is closed. It was `charged` for this size, as known since the scan `known_at`.
+    /// Releases a deferred credit, because the file's last handle is closed. `charged` is the size for which the file
+    /// was charged. It counts only if `known_at` is still the last confirmed scan.
     Release {
         token: u64,
         charged: u64,
         known_at: LogIndex,
     },
+    /// The capture has ended, with or without a credit.
     EndCapture(u64),
-    /// Something is over-counted that cannot be credited.
+    /// Marks the account for a scan, because some usage is over-counted and cannot be credited.
     Mark,
 
-    /// A rename begins, or a change of size in place (7.3).
+    /// A rename or an in-place change of size begins (protocol rule 7.3).
     BeginMove,
+    /// The rename or change of size has ended.
     EndMove {
         shrinks: bool,
         state: &'a State,
     },
-    /// A write in place begins under `Book::last_scan`, which its end names.
+    /// An in-place write begins.
     BeginWrite,
+    /// An in-place write has ended. The index is the value that `Book::last_scan` had when it began.
     EndWrite(LogIndex),
-    /// The time of `Action::AwaitWrites` is over.
+    /// The wait that [`Action::AwaitWrites`] started is over.
     WritesAwaited(LogIndex),
 
-    /// Takes up the account's row and sends what is owed. The book has been told every first grant of this state.
+    /// Reconciles the engine with the account's row, and sends the commands that are due. The driver must already have
+    /// delivered every [`Event::FirstGrant`] that this state contains.
     Look(&'a State),
-    /// It is time to settle. The node has applied this index.
+    /// Sends a settlement if one is needed. The index is the node's applied index.
     Settle(LogIndex),
-    /// The `Errand::Grant` is about to be proposed under this number.
+    /// The [`Errand::Grant`] command is about to be proposed under this number.
     Numbered(u64),
-    /// An errand is over. Without a reply, the log will never take it under this epoch.
+    /// A proposal has completed. `None` means that the log will never accept it in this epoch.
     Heard(Errand, Option<&'a Reply>),
 }
 
+/// An output of the quota engine, which the driver must act on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
+    /// The [`Event::Raise`] has succeeded.
     Charged,
-    /// Less than half of the last grant is left: `Event::AskAhead` is due.
+    /// Less than half of the last grant is left. The driver should deliver [`Event::AskAhead`].
     RunsLow(Limits),
+    /// The outcome of an [`Event::Ask`].
     Decided {
         upload: u64,
         outcome: Result<(), QuotaRefused>,
     },
-    /// Brings a command to the log, and says `Event::Heard` afterwards.
+    /// The driver must propose the command, and then deliver [`Event::Heard`].
     Send(Errand, AccountCommand),
-    /// An `Errand::Parcel` that may share a command with those of other books.
+    /// The driver must propose this settlement as an [`Errand::Parcel`]. It may batch it with those of other engines.
     Settle(AccountSettlement),
-    /// `Event::Settle` is due.
+    /// The driver must deliver [`Event::Settle`], either at once or with its next batch.
     Due {
         at_once: bool,
     },
-    /// `Event::Look` is due.
+    /// The driver must deliver [`Event::Look`].
     Look,
-    /// Gives writes that began before this scan a moment to end.
+    /// The driver must give the writes that began before this scan a moment to end, and then deliver
+    /// [`Event::WritesAwaited`].
     AwaitWrites(LogIndex),
 }
 
-/// The kinds of commands. A book has at most one grant and one parcel on the way.
+/// The kind of a proposed command. An engine has at most one grant request and one settlement in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Errand {
+    /// A request for room.
     Grant,
-    /// Anything that carries a settlement.
+    /// Any command of a live epoch that carries a settlement.
     Parcel,
-    /// Nothing depends on its reply.
+    /// A notice about a waiting request. Nothing depends on its reply.
     Word,
-    /// The settlement of a dead epoch, which has no numbers any more.
+    /// The settlement of a dead epoch. It has no command number, because numbers end with their epoch.
     Last,
 }
 
+/// The amount to charge to an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Want {
+    /// This amount in addition to the room that the upload holds.
     More(Amount),
-    /// Writes of one upload run side by side. Two that each looked first and charged then would charge twice.
+    /// As much as is missing for the upload to hold this total. An upload's writes run concurrently, so two that each
+    /// computed the difference themselves would charge it twice.
     Total(Amount),
 }
 
@@ -163,25 +182,26 @@ pub struct Spender {
 }
 
 impl Spender {
-    /// What the user is held to. `None`: the account has no limit.
+    /// Returns the limits that apply to the user, or `None` if the account has no limit.
     pub fn limits(&self, state: &State, account: AccountId) -> Option<Limits> {
         state.account(account).filter(|row| row.is_limited())?;
         let user = state.user(&self.username).filter(|user| user.incarnation == self.incarnation);
-        // A user who is gone spends nothing more.
+        // A deleted user cannot spend anything.
         Some(user.map_or(Limits { bytes: 0, files: 0 }, |user| user.limits()))
     }
 }
 
-/// Why room was not given. Facts for the front end's table.
+/// The reason why a charge was refused. The front end maps it to a status code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuotaRefused {
-    /// The text says whether room is taken, in use or out of reach, with numbers (5.4).
+    /// There is not enough room. The text gives the amounts, and says whether the room is taken, in use or held by an
+    /// unreachable node (protocol rule 5.4).
     #[error("{0}")]
     Exceeded(String),
-    /// No quorum in time: nothing can be decided.
+    /// The log could not decide the request, for example because there was no quorum in time.
     #[error("quota cannot be asked for: {0}")]
     Unavailable(String),
-    /// The session was cut or its lease is over.
+    /// The session was cut, or its lease has ended.
     #[error("session ended")]
     Stopped,
 }

@@ -1,13 +1,14 @@
-//! The name of a book.
+//! The identity of a quota engine.
 
 use flotilla_model::{Account, AccountId, Epoch, Holder, LogIndex, NodeId};
 
-/// The holder row that a book speaks for.
+/// Identifies a quota engine by its holder row, which is the account's record of one epoch's grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BookKey {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
+    /// The log index at which the holder row was created.
     pub since: LogIndex,
 }
 

@@ -1,6 +1,11 @@
-//! A node's side of the quota escrow (`docs/protocol.md` 4 to 7) as a pure engine: `Book::on(Event) -> Vec<Action>`.
+//! The quota engine: a node's side of the quota protocol (`docs/protocol.md`, sections 4 to 7).
 //!
-//! It has no clock, lock or task. The ledger of `node/session` drives it in the product. The models and the random games drive it too.
+//! The Raft log reserves quota for a node in grants. The node charges uploads to these grants without a round trip, and
+//! later reports the result in settlements. "Room" means an amount of quota, in bytes and files.
+//!
+//! [`Book::on`] takes an [`Event`] and returns the [`Action`]s that its caller, the driver, must carry out. The engine
+//! has no clock, lock or task. The ledger in `node/session` drives it in production. The model checker and the
+//! randomized tests drive the same code.
 
 mod book;
 mod captures;

@@ -1,4 +1,5 @@
-//! Granted room: it lies in pots until an upload holds it (`docs/protocol.md` 4.2).
+//! The quota that is reserved for this node. Granted room stays in a pool until it is charged to an upload (protocol
+//! rule 4.2).
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -6,11 +7,12 @@ use std::mem::take;
 use flotilla_model::command::MAX_LISTED_UPLOADS;
 use flotilla_model::{Amount, Limits, LogIndex, NodeId, OpenUpload, UploadOrder};
 
-/// Asked ahead at the first need. It doubles with each grant, up to `MOST_AHEAD`.
+/// The room that the first request prefetches. The amount doubles with each grant, up to `MOST_AHEAD`.
 pub const FIRST_AHEAD: Amount = Amount { bytes: 1 << 20, files: 64 };
 const MOST_AHEAD: Amount = Amount { bytes: 256 << 20, files: 1024 };
 
-/// Room by the limits of its grant. `None`: it needed no grant, since the account had no limit.
+/// Amounts of room, keyed by the limits under which they were granted. The key `None` holds room that needed no grant,
+/// because the account had no limit.
 pub(crate) type Parts = BTreeMap<Option<Limits>, Amount>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -19,23 +21,26 @@ pub(crate) struct Room {
     holdings: BTreeMap<u64, Holding>,
 }
 
+/// The unspent room of all grants that were given under the same limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Pot {
     room: Amount,
-    /// Index and size of the last grant that went in.
+    /// The log index of the pool's last grant. `granted` is its size.
     index: LogIndex,
     granted: Amount,
 }
 
+/// The room that is charged to one upload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Holding {
     parts: Parts,
-    /// Index of the first grant that it spent from (5.1).
+    /// The index of the first grant that the upload spent from. It gives the upload's age (protocol rule 5.1).
     first_grant: Option<LogIndex>,
     comes_back: bool,
-    /// Its room may exceed the limit, so no other upload gets any of it (10.4).
+    /// Whether the upload has a loan. Its room may then exceed the limit, so no other upload may reuse it (protocol
+    /// rule 10.4).
     borrows: bool,
-    /// It held room at a scan's report, so the walk may have found what its settlement adds.
+    /// Whether the upload held room at a scan's report. The walk may then have counted its data already.
     doubtful: bool,
 }
 
@@ -61,7 +66,7 @@ impl Room {
         tags.any(|tag| !tag.is_some_and(|tag| limits.may_spend(tag)))
     }
 
-    /// `None` while it holds nothing.
+    /// Returns the upload's position in the order of uploads, or `None` while it holds no granted room.
     pub fn order(&self, upload: u64, node: NodeId) -> Option<UploadOrder> {
         let grant = self.holdings.get(&upload)?.first_grant?;
         self.held(upload).is_positive().then_some(UploadOrder { grant, node, number: upload })
@@ -71,7 +76,7 @@ impl Room {
         self.pots.iter().filter(|(tag, _)| limits.may_spend(**tag)).map(|(_, pot)| pot.room).sum()
     }
 
-    /// Charges as much of `want` as there is, and returns that.
+    /// Charges as much of `want` as the pools have, and returns the amount charged.
     pub fn spend(&mut self, upload: u64, limits: Limits, want: Amount) -> Amount {
         let mut left = want;
         for (tag, pot) in self.pots.iter_mut().filter(|(tag, _)| limits.may_spend(**tag)) {
@@ -81,7 +86,7 @@ impl Room {
         want - left
     }
 
-    /// Charges room that was in no pot. `grant`: its limits and index.
+    /// Charges room that does not come from a pool. `grant` holds the limits and index of its grant, if any.
     pub fn give(&mut self, upload: u64, grant: Option<(Limits, LogIndex)>, amount: Amount) {
         self.holdings.entry(upload).or_default().add(grant, amount);
     }
@@ -101,7 +106,7 @@ impl Room {
         self.pots.iter_mut().map(|(limits, pot)| (*limits, take(&mut pot.room)))
     }
 
-    /// Takes room from an upload, that of the highest limits first.
+    /// Takes room back from an upload, starting with the room granted under the highest limits.
     pub fn take_back(&mut self, upload: u64, mut amount: Amount) -> Parts {
         let Some(holding) = self.holdings.get_mut(&upload) else { return Parts::new() };
         let taken = holding.parts.iter_mut().rev().map(|(tag, held)| (*tag, take_part(held, &mut amount))).collect();
@@ -109,7 +114,7 @@ impl Room {
         taken
     }
 
-    /// Takes all that an upload holds, and says whether a scan may have counted it.
+    /// Removes and returns all of an upload's room. The flag says whether a scan may have counted it already.
     pub fn publish(&mut self, upload: u64) -> (Parts, bool) {
         let Some(holding) = self.holdings.get_mut(&upload) else { return Default::default() };
         let doubtful = take(&mut holding.doubtful) && !holding.parts.is_empty();
@@ -137,18 +142,22 @@ impl Room {
         self.pots.get(&limits).is_some_and(low)
     }
 
-    /// What to ask for beyond a need.
+    /// Returns the amount to request in addition to the immediate need.
     pub fn ahead(&self, limits: Limits, want: Amount) -> Amount {
         let last = self.pots.get(&limits).map_or(Amount::ZERO, |pot| pot.granted);
         (last + last).max_each(FIRST_AHEAD).max_each(want).min_each(MOST_AHEAD)
     }
 
-    /// Where an ask ahead brought nothing, the next one is due at half of what is left.
+    /// Records a finished prefetch. If it brought nothing, the next one is due when half of the remaining room is
+    /// spent.
     pub fn asked_ahead(&mut self, limits: Limits) {
         self.pots.entry(limits).and_modify(|pot| pot.granted = pot.granted.min_each(pot.room));
     }
 
-    /// The uploads that hold room, for an answer. What exceeds the list is summed into its youngest, so that others rather wait.
+    /// Lists the uploads that hold room, for a recall answer.
+    ///
+    /// Uploads that do not fit into the list are merged into one entry with the age of the youngest. Other uploads then
+    /// wait rather than fail.
     pub fn open_uploads(&self, node: NodeId) -> Vec<OpenUpload> {
         let open = |(upload, holding): (&u64, &Holding)| {
             Some(OpenUpload { order: self.order(*upload, node)?, room: self.held(*upload), failed: holding.comes_back })
@@ -164,7 +173,8 @@ impl Room {
         uploads
     }
 
-    /// What uploads hold without a grant counts as granted under no limit from here on (4.4). Returns how much that is.
+    /// Reclassifies the room that uploads hold without a grant as granted under no limit, and returns its amount
+    /// (protocol rule 4.4).
     pub fn adopt_ungranted(&mut self) -> Amount {
         let adopt = |holding: &mut Holding| {
             let held = holding.parts.remove(&None)?;
@@ -174,7 +184,8 @@ impl Room {
         self.holdings.values_mut().filter_map(adopt).sum()
     }
 
-    /// Undoes `adopt_ungranted` for what uploads still hold of `left`. One part is like another.
+    /// Undoes [`Self::adopt_ungranted`] for room that uploads still hold, up to `left`, and reduces `left` by it. It
+    /// does not matter which upload holds the room.
     pub fn disown_held(&mut self, left: &mut Amount) {
         for holding in self.holdings.values_mut() {
             let part = take_part(holding.parts.entry(Some(Limits::NONE)).or_default(), left);
@@ -183,7 +194,7 @@ impl Room {
         }
     }
 
-    /// Undoes it for what they have put back.
+    /// Undoes [`Self::adopt_ungranted`] for room that uploads have returned to the pool.
     pub fn disown_unspent(&mut self, left: &mut Amount) {
         self.pots.entry(Limits::NONE).and_modify(|pot| _ = take_part(&mut pot.room, left));
     }
@@ -199,7 +210,7 @@ impl Holding {
     }
 }
 
-/// Takes from both what both have.
+/// Subtracts the smaller of the two amounts from both, and returns it.
 pub(crate) fn take_part(from: &mut Amount, wanted: &mut Amount) -> Amount {
     let part = wanted.min_each(*from).at_least_zero();
     *from -= part;

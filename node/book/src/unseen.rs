@@ -1,15 +1,18 @@
-//! What the walk of a scan may miss (`docs/protocol.md` 7.3): renames and shrinks, and writes in place whose growth was judged by a size from before the scan.
+//! Tracks the operations that can disturb a scan's walk (protocol rule 7.3).
+//!
+//! These are renames, shrinks, and in-place writes whose growth was computed from a size that predates the scan.
 
 use flotilla_model::LogIndex;
 
-/// Of one book. What is over is told with the next settlement, what is under way in a report.
+/// One engine's disturbances. The next settlement reports the finished ones. A scan report also includes those in
+/// progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Unseen {
-    /// The scan that was confirmed last: sizes known from before it do not count any more.
+    /// The index of the last confirmed scan. File sizes recorded before it are stale.
     pub scan: LogIndex,
-    /// Renames and shrinks under way.
+    /// The number of renames and shrinks in progress.
     moving: u32,
-    /// Writes in place under way: those begun since the last confirmation, and earlier ones.
+    /// The number of running in-place writes that began after the last confirmation. The next field counts older ones.
     writing: u32,
     writing_before: u32,
     moved: bool,
@@ -39,13 +42,13 @@ impl Unseen {
         self.shrunk |= shrunk;
     }
 
-    /// Which scan was confirmed as it began.
+    /// Counts a new write, and returns the index of the last confirmed scan.
     pub fn begin_write(&mut self) -> LogIndex {
         self.writing += 1;
         self.scan
     }
 
-    /// Whether it began before the last confirmation.
+    /// Ends a write, and returns whether it began before the last confirmation.
     pub fn end_write(&mut self, scan: LogIndex) -> bool {
         if scan == self.scan {
             self.writing -= 1;
@@ -56,7 +59,7 @@ impl Unseen {
         true
     }
 
-    /// A scan is about to be confirmed, perhaps again.
+    /// Records that a scan is about to be confirmed. A repeated call for the same scan has no effect.
     pub fn begin_scan(&mut self, begun: LogIndex) {
         if begun <= self.scan {
             return;
@@ -69,8 +72,8 @@ impl Unseen {
         self.writing_before > 0
     }
 
-    /// What was renamed until now was renamed before the walk. What was made shorter counts still: another node may have learnt the
-    /// file's size just before that.
+    /// Forgets the finished renames, because they precede the walk. Shrinks still count, because another node may have
+    /// read the file's size just before one.
     pub fn forget_moves(&mut self) {
         self.moved = false;
     }

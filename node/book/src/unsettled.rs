@@ -1,4 +1,4 @@
-//! What the log has not heard yet.
+//! Collects changes of usage and builds settlements from them.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -9,18 +9,19 @@ use flotilla_model::{Amount, Limits, LogIndex};
 use crate::key::BookKey;
 use crate::room::{Parts, take_part};
 
+/// The changes of an account's usage that have not been reported to the log yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Unsettled {
     stored: Parts,
-    /// On its way back to the log, and not to be spent here.
+    /// The room to return to the log. This node must not spend it.
     returning: BTreeMap<Limits, Amount>,
     credits: Vec<CreditItem>,
-    /// Asks whose outcome the log may forget.
+    /// The numbers of the requests whose outcome the log may drop.
     seen: Vec<u64>,
     mark: bool,
-    /// Everything ever stored under this holder row.
+    /// The total ever stored under this holder row.
     total: Amount,
-    /// Counts the changes, and those that the log has.
+    /// The number of changes so far. The next field counts those that the log has accepted.
     changes: u64,
     told: u64,
 }
@@ -38,7 +39,7 @@ impl Unsettled {
         self.changes
     }
 
-    /// An earlier book of the same row has settled `total`.
+    /// Starts from the `total` that an earlier engine of the same holder row has settled.
     pub(crate) fn behind(total: Amount) -> Self {
         Unsettled { total, ..Unsettled::default() }
     }
@@ -84,7 +85,8 @@ impl Unsettled {
         }
     }
 
-    /// A settlement, and the count of changes that it covers. No capture from before `through` is under way.
+    /// Moves the pending changes into a settlement, and returns it with the change count that it covers. No running
+    /// capture may have begun before `through`.
     pub(crate) fn pack(&mut self, key: BookKey, through: LogIndex) -> (AccountSettlement, u64) {
         let credits = self.credits.drain(..self.credits.len().min(MAX_CREDITS)).collect();
         let counts = |(_, amount): &(Limits, Amount)| !amount.is_zero();
@@ -109,7 +111,7 @@ impl Unsettled {
         self.told = self.told.max(changes);
     }
 
-    /// The log will not get it, so everything goes back.
+    /// Restores the changes of a settlement that the log did not accept.
     pub(crate) fn unpack(&mut self, settlement: AccountSettlement) {
         let spent = settlement.spent.into_iter().map(|(limits, amount)| (Some(limits), amount));
         for (tag, amount) in spent.chain([(None, settlement.reported)]) {
@@ -122,17 +124,17 @@ impl Unsettled {
         self.touch();
     }
 
-    /// Undoes `Room::adopt_ungranted` for what was published or given back meanwhile.
+    /// Undoes `Room::adopt_ungranted` for room that has since been published or returned.
     pub(crate) fn disown(&mut self, left: &mut Amount) {
         let part = take_part(self.stored.entry(Some(Limits::NONE)).or_default(), left);
         *self.stored.entry(None).or_default() += part;
         take_part(self.returning.entry(Limits::NONE).or_default(), left);
     }
 
-    /// All that was ever stored under a dead epoch (7.1).
+    /// Builds a dead epoch's final settlement, which states the total that it ever stored (protocol rule 7.1).
     pub(crate) fn last(&self, BookKey { account, node, epoch, since }: BookKey) -> SettleDead {
         let credits = self.credits.iter().take(MAX_CREDITS).copied().collect();
-        // What does not fit stays charged until a scan.
+        // The files of credits that do not fit stay charged until a scan.
         let mark = self.mark || self.credits.len() > MAX_CREDITS;
         SettleDead { account, node, epoch, since, total: self.total, credits, mark }
     }

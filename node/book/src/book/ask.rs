@@ -1,4 +1,4 @@
-//! Charges uploads, and asks the log for the room that is not here (`docs/protocol.md` 4.2, 5).
+//! Charges uploads, and requests room from the log when the node's grants do not suffice (protocol rules 4.2 and 5).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,21 +9,23 @@ use flotilla_model::{Account, Amount, Done, Limits, LogIndex, Refusal, Reply, Sh
 use super::Book;
 use crate::event::{Action, Errand, QuotaRefused, Spender, Want};
 
+/// The engine's requests for room, from queued to decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Asks {
-    /// Uploads that wait for their turn.
+    /// The requests that have not been sent yet.
     queue: VecDeque<(u64, Want, Spender)>,
-    /// The `Grant` that has no reply yet.
+    /// The [`Grant`] command in flight.
     on_the_way: Option<Sent>,
-    /// Undecided asks that were sent, by upload.
+    /// The requests that were sent and are still undecided, by upload.
     open: BTreeMap<u64, Ask>,
-    /// Uploads whose present ask does not wait.
+    /// The uploads whose current request must fail instead of waiting.
     hurried: BTreeSet<u64>,
-    /// Refused asks by upload. The log may forget one once the upload's room is back.
+    /// The number and reason of each refused request, by upload. The log may drop a refusal once the upload has
+    /// returned its room.
     refused: BTreeMap<u64, (u64, Shortage)>,
-    /// Asks whose outcome was taken from the row, until they leave it.
+    /// The numbers of the requests whose outcome has been handled. Each stays until it leaves the account's row.
     taken: BTreeSet<u64>,
-    /// How many dead holders the row had last.
+    /// The number of dead holders that the account had at the last check.
     deaths: usize,
 }
 
@@ -35,12 +37,13 @@ enum Sent {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Ask {
-    /// Number of its `Grant`, from 1 on.
+    /// The number of the request's [`Grant`] command. Numbers start at 1, and 0 means not assigned yet.
     number: u64,
     need: Amount,
-    /// What it took from the pots, so that nobody else takes it meanwhile. A refusal frees it at once, so no write may use it.
+    /// The room that the request took from the local pools, so that no other upload takes it meanwhile. No write may
+    /// use it, because a refusal frees it at once.
     found: Amount,
-    /// Once it waits in the log: whether the log has heard that its time is over, and that its buffer is full.
+    /// The `time_over` and `buffer_full` flags that were sent to the log. `None` until the request waits in the log.
     urged: Option<(bool, bool)>,
 }
 
@@ -81,9 +84,9 @@ impl Book {
         }
     }
 
-    /// Charges all or nothing.
+    /// Charges all of `want` locally and returns `true`, or charges nothing.
     fn charge(&mut self, upload: u64, want: Want, limits: Option<Limits>) -> bool {
-        // The log counts on what the ask says that the upload holds, so that must not grow.
+        // The log relies on the amount that the open request reported as held, so that amount must not grow.
         if let Some(ask) = self.asks.open.get(&upload) {
             return want.beyond(self.room.held(upload) - ask.found).is_zero();
         }
@@ -105,7 +108,8 @@ impl Book {
         self.send_next_ask(state, out);
     }
 
-    /// An answer must overlook no grant, so it needs a moment without one on the way.
+    /// Returns whether a [`Grant`] command may be sent now. A pending recall answer goes first, because it must account
+    /// for every grant, and so needs a moment with none in flight.
     fn may_send_grant(&self) -> bool {
         !self.asks.is_on_the_way() && !self.post.is_about_to_answer()
     }
@@ -178,7 +182,7 @@ impl Book {
         }
     }
 
-    /// An upload that still asks gets its need. The rest goes into the pot.
+    /// Distributes a grant. If the upload's request is still open, it gets its need. The rest goes into the pool.
     fn deliver(&mut self, asker: Option<u64>, grant: (Limits, LogIndex), mut amount: Amount, out: &mut Vec<Action>) {
         if let Some((upload, ask)) = asker.and_then(|upload| self.asks.open.remove_entry(&upload)) {
             amount -= ask.need;
@@ -195,7 +199,7 @@ impl Book {
         }
     }
 
-    /// Takes the outcomes of this book's waits from the account's row.
+    /// Handles this engine's waiting requests that the account's row shows as decided.
     pub(super) fn take_outcomes(&mut self, row: &Account, out: &mut Vec<Action>) {
         let (node, epoch) = (self.key.node, self.key.epoch);
         let id = |number| WaiterId { node, epoch, number };
@@ -220,7 +224,8 @@ impl Book {
         }
     }
 
-    /// The end of an epoch touches no account's row. So apply must be asked to decide about the waiters again.
+    /// Makes apply reconsider the waiters when the number of dead holders changes. The end of an epoch does not do that
+    /// by itself, because it touches no account's row.
     pub(super) fn nudge(&mut self, deaths: usize, out: &mut Vec<Action>) {
         let is_news = std::mem::replace(&mut self.asks.deaths, deaths) != deaths;
         out.extend(self.asks.open.values().next().filter(|_| is_news).map(|ask| word(self.about(ask.number))));
@@ -243,7 +248,7 @@ impl Book {
         }
     }
 
-    /// The epoch is over, so the log decides nothing more.
+    /// Refuses all queued and open requests. The log will not decide them, because the epoch has ended.
     pub(super) fn stop_asks(&mut self, out: &mut Vec<Action>) {
         out.extend(
             self.asks

@@ -1,4 +1,7 @@
-//! Parcels for the log, one at a time: an answer that says "all is returned" must not overtake a settlement that returns some of it.
+//! The outbox, which sends settlements to the log.
+//!
+//! Only one settlement is in flight at a time. Otherwise a recall answer, which states that all room is returned, could
+//! overtake a settlement that returns some of it.
 
 use flotilla_model::command::{AccountCommand, AccountSettlement, ConfirmLimited, RecallAnswer, ScanWord};
 use flotilla_model::{Account, Amount, Holder, LoanStage, LogIndex, State};
@@ -6,20 +9,23 @@ use flotilla_model::{Account, Amount, Holder, LoanStage, LogIndex, State};
 use super::Book;
 use crate::event::{Action, Errand};
 
-/// Names of credited files that a node may hold up before it settles only to say how far it has come (`docs/protocol.md` 6.2).
+/// The number of credited file names that a node may pin in the log. At this number it sends a settlement only to
+/// report its progress, so that apply can drop them (protocol rule 6.2).
 const NAMES_HELD_UP: usize = 256;
 
+/// The settlement in flight, and the confirmations and answers that the log has accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Post {
     carried: Option<Parcel>,
-    /// What the log has taken, which a look's state may not show yet.
+    /// The last limit confirmation that the log accepted. The next two fields hold the last recall answer and scan
+    /// message. The local state may not show them yet.
     confirmed: LogIndex,
     answered: LogIndex,
     said: Option<Word>,
-    /// The count of changes at the last answer, unless uploads have changed since then.
+    /// The change count at the last recall answer. `None` if an upload has changed since then.
     answer_covers: Option<u64>,
     owes_answer: bool,
-    /// The last scan whose confirmation waits for no write any more.
+    /// The last scan whose confirmation has stopped waiting for earlier writes.
     writes_awaited: LogIndex,
     life: Life,
 }
@@ -39,7 +45,7 @@ enum Purpose {
     Scan(Word),
 }
 
-/// A scan's confirmation or report (7.3).
+/// A scan's confirmation or report (protocol rule 7.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Word {
     pub begun: LogIndex,
@@ -78,7 +84,7 @@ impl Post {
 }
 
 impl Book {
-    /// Whether a look may send something although the row has not changed.
+    /// Returns whether `Event::Look` may have something to send, although the account's row has not changed.
     pub(super) fn has_news(&self) -> bool {
         self.post.life == Life::Dead || (self.has_news_for_waiters() && !self.post.owes_answer)
     }
@@ -87,7 +93,7 @@ impl Book {
         self.short && self.post.answer_covers != Some(self.unsettled.changes())
     }
 
-    /// An answer that is owed goes first and takes everything along.
+    /// Sends a plain settlement if there are changes. A pending recall answer takes precedence, and includes them.
     pub(super) fn settle(&mut self, applied: LogIndex, out: &mut Vec<Action>) {
         if self.is_dirty() && !self.post.is_carrying() && !self.post.owes_answer && self.post.life == Life::Alive {
             out.push(Action::Settle(self.pack(Purpose::Settle, applied)));
@@ -130,14 +136,14 @@ impl Book {
             let said = self.say(word, applied);
             Some(if word.is_report { AccountCommand::ScanReport(said) } else { AccountCommand::ScanConfirm(said) })
         } else {
-            // A rename that is under way may not have seen the claim (10.2).
+            // A rename in progress may not have seen the claim, so the answer waits for it (protocol rule 10.2).
             let is_claimed = state.loans(row.id).iter().any(|loan| loan.stage == LoanStage::Claimed);
             let may_move_it = is_claimed && self.unseen.is_moving();
             (self.post.owes_answer && !may_move_it && !self.asks.is_on_the_way()).then(|| self.answer(applied))
         }
     }
 
-    /// From here on the node spends only grants (4.4).
+    /// Confirms the account's new limit. From now on the node spends only grants (protocol rule 4.4).
     fn confirm(&mut self, limited_since: LogIndex, applied: LogIndex) -> AccountCommand {
         let held = self.room.adopt_ungranted();
         let settlement = self.pack(Purpose::Confirm { limited_since, held }, applied);
@@ -154,7 +160,7 @@ impl Book {
         sent.max(logged) < wanted || self.has_news_for_waiters()
     }
 
-    /// Answers a recall: returns what is unspent and lists what is unpublished (5.1).
+    /// Answers a recall by giving back the unspent room and listing the unpublished uploads (protocol rule 5.1).
     fn answer(&mut self, begun: LogIndex) -> AccountCommand {
         self.unsettled.give_back(self.room.empty_pots());
         let settlement = self.pack(Purpose::Answer { begun }, begun);
@@ -162,7 +168,10 @@ impl Book {
         AccountCommand::Answer(RecallAnswer { settlement, begun, uploads: self.room.open_uploads(self.key.node) })
     }
 
-    /// A confirmation lets earlier writes in place end first, for a while. One that takes longer disturbs the scan.
+    /// Returns the scan confirmation or report that is due, if any.
+    ///
+    /// A confirmation waits a limited time for earlier in-place writes to end. A write that takes longer disturbs the
+    /// scan.
     fn due_word(&mut self, row: &Account, out: &mut Vec<Action>) -> Option<Word> {
         let scan = row.scan.as_ref()?;
         let live = scan.live.as_ref().filter(|live| live.awaited.contains(&(self.key.node, self.key.epoch)))?;
@@ -180,7 +189,8 @@ impl Book {
         out.push(Action::Look);
     }
 
-    /// A report also tells of what is under way, which the walk may have missed.
+    /// Builds a scan confirmation or report. A report also covers operations in progress, which the walk may have
+    /// missed.
     pub(super) fn say(&mut self, word: Word, applied: LogIndex) -> ScanWord {
         if word.is_report {
             self.room.doubt_all();
@@ -223,7 +233,7 @@ impl Book {
     fn unpack(&mut self, parcel: Parcel) {
         self.unseen.shrunk |= parcel.settlement.disturbed;
         self.unsettled.unpack(parcel.settlement);
-        // The log does not count it as granted, so it must not be settled as if it were.
+        // The log did not count this room as granted, so it must not be settled as granted.
         if let Purpose::Confirm { mut held, .. } = parcel.purpose {
             self.room.disown_held(&mut held);
             self.unsettled.disown(&mut held);
@@ -231,7 +241,7 @@ impl Book {
         }
     }
 
-    /// A process that outlived its lease settles the dead epoch once nothing of it runs (7.1).
+    /// Settles a dead epoch whose process outlived its lease, once all its work has ended (protocol rule 7.1).
     pub(super) fn settle_dead(&mut self, row: Option<&Account>, out: &mut Vec<Action>) {
         let is_open = |row| self.key.holder_in(row).is_some_and(|holder| !holder.settled) || self.is_dirty();
         self.post.life = match self.post.life {
@@ -246,7 +256,8 @@ impl Book {
     }
 }
 
-/// Whether a settlement would pass many names. Those behind a capture under way do not count, or settlements would never end.
+/// Returns whether a settlement would unpin at least [`NAMES_HELD_UP`] credited names. Names credited after a running
+/// capture began do not count. They stay pinned, so they would cause endless settlements.
 fn holds_up_names(row: &Account, holder: &Holder, through: LogIndex) -> bool {
     let passed = row.credited.values().filter(|index| (holder.settled_through + 1..=through).contains(index));
     row.credited.len() >= NAMES_HELD_UP && passed.count() >= NAMES_HELD_UP

@@ -1,4 +1,4 @@
-//! What a driver may read of a book.
+//! The quota engine's read-only queries for its driver.
 
 use flotilla_model::{Amount, Limits, LogIndex, State};
 
@@ -11,31 +11,33 @@ impl Book {
         self.key
     }
 
+    /// Returns the room that the upload holds.
     pub fn held(&self, upload: u64) -> Amount {
         self.room.held(upload)
     }
 
-    /// Whether the upload holds room that a user with these limits may not spend (4.4).
+    /// Returns whether the upload holds room that a user with these limits may not spend (protocol rule 4.4).
     pub fn is_outdated(&self, upload: u64, limits: Limits) -> bool {
         self.room.is_outdated(upload, limits)
     }
 
-    /// Granted room that no upload holds and that a user with these limits may spend.
+    /// Returns the granted room that no upload holds and that a user with these limits may spend.
     pub fn spendable(&self, limits: Limits) -> Amount {
         self.room.spendable(limits)
     }
 
-    /// Whether the upload's ask waits in the log.
+    /// Returns whether the upload's request is waiting in the log.
     pub fn is_waiting(&self, upload: u64) -> bool {
         self.asks.is_waiting(upload)
     }
 
-    /// Bytes of removed files that are still open here.
+    /// Returns the bytes of removed files whose credits are deferred, because they are still open on this node.
     pub fn held_back_bytes(&self) -> i64 {
         self.captures.held_bytes()
     }
 
-    /// The scan that this node confirmed last. Sizes of files in place from before it do not count.
+    /// Returns the index of the last scan that this node confirmed. For files written in place, sizes recorded before
+    /// that scan are stale.
     pub fn last_scan(&self) -> LogIndex {
         self.unseen.scan
     }
@@ -44,18 +46,19 @@ impl Book {
         &self.unsettled
     }
 
-    /// Whether the log has to hear of something.
+    /// Returns whether there are changes to settle, or unspent room to return after the last session has left.
     pub fn is_dirty(&self) -> bool {
         let has_idle_room = self.members == 0 && !self.room.spendable(Limits::NONE).is_zero();
         !self.unsettled.has_told(self.unsettled.changes()) || has_idle_room
     }
 
-    /// Whether a session that left at this count of changes may be closed in the log.
+    /// Returns whether a session that left at this change count may be closed in the log.
     pub fn may_close(&self, changes: u64) -> bool {
         self.unsettled.has_told(changes) && (self.members > 0 || !(self.is_dirty() || self.has_errands()))
     }
 
-    /// Whether the book may be forgotten. It stays while the log has its row: if the epoch ends, somebody must say that nothing runs.
+    /// Returns whether the driver may drop the engine. The engine must stay while its holder row exists. If the epoch
+    /// ends, it has to report that nothing is running.
     pub fn is_over(&self, state: &State) -> bool {
         if !state.epoch_alive(self.key.node, self.key.epoch) {
             return self.post.is_settled_dead();

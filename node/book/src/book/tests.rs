@@ -1,4 +1,4 @@
-//! Rules of the book that need no log.
+//! Tests of the quota engine's rules that need no log.
 
 use std::sync::Arc;
 
@@ -88,7 +88,7 @@ fn what_held_room_at_a_report_marks_when_it_is_settled() {
     assert!(report(&mut book).mark, "the walk may have found it");
 }
 
-/// Behind such a review the log may forget the name, and would count the credit a second time.
+/// After such a review the log may drop the name, and would then count the credit a second time.
 #[test]
 fn no_credit_comes_behind_a_review_that_saw_its_name_in_the_log() {
     let mut book = book_that_holds_a_credit();
