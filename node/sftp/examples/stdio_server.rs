@@ -1,5 +1,6 @@
-//! An SFTP server on stdin and stdout for the folder in `FLOTILLA_TEST_ROOT`: what `sftp -D` starts in the tests.
-//! `FLOTILLA_TEST_CACHED=0` lets every read be a job.
+//! An SFTP server on stdin and stdout, which the tests start through `sftp -D`.
+//!
+//! It serves the folder in `FLOTILLA_TEST_ROOT`. `FLOTILLA_TEST_CACHED=0` makes every read a job.
 
 use std::{fs::File, io, os::fd::AsFd as _, sync::Arc};
 
@@ -17,6 +18,6 @@ async fn main() -> io::Result<()> {
     let writer = tokio::fs::File::from_std(File::from(io::stdout().as_fd().try_clone_to_owned()?));
     let reason = serve_stream(files, Config::default(), reader, writer).await?;
     eprintln!("{reason}");
-    // A blocking thread may still read stdin which would keep the runtime.
+    // A blocking thread may still be reading stdin, which would prevent the runtime from shutting down.
     std::process::exit(0)
 }

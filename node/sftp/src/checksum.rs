@@ -10,6 +10,7 @@ use md5::Digest;
 
 const AT_ONCE: u64 = 256 << 10;
 
+/// An incremental MD5 or SHA computation.
 #[derive(Clone)]
 pub enum Checksum {
     Md5(md5::Md5),
@@ -44,7 +45,7 @@ impl Checksum {
         }
     }
 
-    /// Of a range, as far as the file reaches.
+    /// Computes the checksum of a range, stopping at the end of the file.
     pub async fn of(mut self, file: &dyn OpenFile, mut range: Range<u64>) -> Result<Vec<u8>, Failure> {
         while let Some(data) = next_piece(file, &mut range).await? {
             self.update(&data);
@@ -53,12 +54,13 @@ impl Checksum {
     }
 }
 
-/// A checksum tells of the content, so it needs the right to download. It is no download, though.
+/// Opens a file for a checksum. That reveals content, so it needs the download permission, but it is not a download.
 pub async fn open(files: &dyn Files, path: &[u8]) -> Result<Arc<dyn OpenFile>, Failure> {
     Via::Command.scope(files.open(path, OpenFlags { read: true, ..OpenFlags::default() }, SetStat::default())).await
 }
 
-/// Reads the beginning of a range, and takes it off. A long file lets other tasks run in between.
+/// Reads the next chunk of a range and advances the range. It yields first, so that a long file does not starve other
+/// tasks.
 pub async fn next_piece(file: &dyn OpenFile, range: &mut Range<u64>) -> Result<Option<Bytes>, Failure> {
     if range.is_empty() {
         return Ok(None);

@@ -1,4 +1,5 @@
-//! SFTP v3 packets (draft-ietf-secsh-filexfer-02): requests in, replies out. Names are bytes; nothing is trusted or converted.
+//! Decodes requests and encodes replies of SFTP version 3 (draft-ietf-secsh-filexfer-02). All input is untrusted. Names
+//! are raw bytes and are never converted.
 
 mod attributes;
 mod frame;
@@ -15,9 +16,9 @@ pub use long_name::long_name;
 pub use parse::parse;
 pub use request::{Check, Extended, Malformed, Request};
 
-/// What one SFTP packet may hold behind its length field, as OpenSSH has it.
+/// The maximum size of a packet without its length field, as in OpenSSH.
 pub const MAX_PACKET: usize = 256 * 1024;
-/// Clients whose largest WRITE leaves no room for its head go a little over.
+/// The bytes tolerated beyond [`MAX_PACKET`], for clients whose largest WRITE does not allow for its header.
 pub const PACKET_SLACK: usize = 1024;
-/// The largest READ answered and the largest WRITE announced: a packet less a head of 1 KiB, as OpenSSH has it.
+/// The largest READ served and the largest WRITE announced. As in OpenSSH, it leaves 1 KiB of a packet for the header.
 pub const MAX_TRANSFER: usize = MAX_PACKET - 1024;

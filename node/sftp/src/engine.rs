@@ -1,8 +1,10 @@
-//! Turns SFTP packets into calls on a session's [`Files`], many at a time, and answers them in the order in which they came (see `line`).
+//! Turns SFTP packets into concurrent calls on a session's [`Files`], and replies in request order.
 //!
-//! [`Engine::feed`] runs in the connection's own loop and **never waits for output**: what does not finish on the spot is a bounded job that
-//! answers through [`Out`]. It may wait for room for the payload of WRITEs and paths; that room comes back when
-//! the files have taken the bytes, so it never depends on the client reading. Where it would, the channel is closed instead.
+//! [`Engine::feed`] runs in the connection's own loop and **never waits for output**. A request that does not finish
+//! inline becomes a bounded job that replies through [`Out`].
+//!
+//! `feed` may wait for memory to hold WRITE payloads and paths. That memory is freed when the storage has taken the
+//! bytes. If the wait would depend on the client reading, the channel is closed instead.
 
 mod admit;
 mod budget;
@@ -31,23 +33,23 @@ use shared::Shared;
 
 use crate::codec::Assembler;
 
-/// Where the storage reads ahead, more READs at a time only take memory.
+/// The cap on reply memory if the storage reads ahead. More concurrent READs would only waste memory.
 const REPLIES_BEHIND_READING_AHEAD: usize = 1 << 20;
 
-/// What the loop that feeds the engine offers while it feeds.
+/// The output for inline replies, which the caller provides during [`Engine::feed`].
 pub trait InlineOut: Send {
     /// Queues a whole reply. Must not block.
     fn reply(&mut self, reply: Bytes);
-    /// Whether the peer can take more now: nothing that was sent before is still waiting.
+    /// Returns whether the peer can take more now, which means that no earlier reply is still waiting.
     fn window_open(&self) -> bool;
 }
 
-/// Where jobs send their replies. Called from one task at a time.
+/// The output for the replies of jobs. It is called from one task at a time.
 #[async_trait]
 pub trait Out: Send + Sync + 'static {
     /// Waits until the reply, which must stay contiguous on the channel, is accepted.
     async fn send(&self, reply: Bytes) -> Result<(), Gone>;
-    /// Asks for the end of the channel; nothing is sent after it. Called at most once, not after [`Feed::Close`].
+    /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after [`Feed::Close`].
     async fn close(&self, reason: CloseReason);
 }
 
@@ -56,7 +58,7 @@ pub trait Out: Send + Sync + 'static {
 #[error("channel is gone")]
 pub struct Gone;
 
-/// What the caller does after feeding.
+/// The caller's next step after [`Engine::feed`].
 #[must_use]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Feed {
@@ -69,7 +71,7 @@ pub enum Feed {
 pub enum CloseReason {
     #[error("protocol error: {0}")]
     Protocol(String),
-    /// More is outstanding than a client may have.
+    /// The client has exceeded a limit on outstanding work.
     #[error("too much is outstanding: {0}")]
     Overload(&'static str),
     #[error("session ended: {0}")]
@@ -81,30 +83,30 @@ pub enum CloseReason {
     Shutdown,
 }
 
-/// The bounds of one session's engine.
+/// The limits of one engine.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Jobs that run at the same time.
+    /// The maximum number of concurrent jobs.
     pub running_jobs: usize,
-    /// Requests that are queued, running or answered but not sent. More: the channel is closed.
+    /// The maximum number of requests whose reply has not been sent. Exceeding it closes the channel.
     pub outstanding_requests: usize,
-    /// Bytes of WRITE payloads and paths held at the same time; more makes `feed` wait.
+    /// The maximum bytes of WRITE payloads and paths held at once. Beyond it, `feed` waits.
     pub payload_bytes: usize,
-    /// Bytes of replies that carry data, listings or names, while they are being made or wait to be sent.
+    /// The maximum bytes of data, listing and name replies that are being built or wait to be sent.
     pub reply_bytes: usize,
-    /// While this much of them waits for nothing but the client, no further such request starts: to be ahead of a slow client gains
-    /// nothing. What waits behind an earlier answer is not in it.
+    /// The bytes of such replies that may wait only for the client, before further such requests are delayed. Running
+    /// ahead of a slow client gains nothing. Replies that wait for an earlier reply do not count.
     pub unsent_bytes: usize,
-    /// Bytes answered inside one `feed`.
+    /// The maximum bytes of inline replies in one `feed`.
     pub inline_bytes: usize,
     pub open_handles: usize,
-    /// The node's room for payloads, shared by its sessions. A session without any payload takes its first one regardless.
+    /// The payload memory that all sessions of the node share. A session can always hold one payload.
     pub node_payloads: Budget,
-    /// The node's room for replies, shared by its sessions. A session without any reply takes its first one regardless.
+    /// The reply memory that all sessions of the node share. A session can always hold one reply.
     pub node_replies: Budget,
     /// How long [`Engine::finish`] waits for jobs.
     pub finish_limit: Duration,
-    /// This client's SYMLINK names the link before its target, as the draft does and OpenSSH does not.
+    /// Whether the client's SYMLINK has the link before the target. That is the draft's order, and not OpenSSH's.
     pub links_come_first: bool,
 }
 
@@ -126,7 +128,7 @@ impl Default for Config {
     }
 }
 
-/// One SFTP channel. Dropping it shuts it down: open files are abandoned in the background.
+/// Serves one SFTP channel. Dropping it shuts it down, and abandons open files in the background.
 pub struct Engine {
     shared: Arc<Shared>,
     assembler: Assembler,
@@ -134,7 +136,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Must be called within a tokio runtime; jobs run on it.
+    /// Creates an engine. It must be called within a tokio runtime, on which the jobs then run.
     pub fn new(files: Arc<dyn Files>, mut config: Config, out: Arc<dyn Out>) -> Self {
         if files.reads_ahead() {
             config.reply_bytes = config.reply_bytes.min(REPLIES_BEHIND_READING_AHEAD);
@@ -143,7 +145,7 @@ impl Engine {
         Self { shared, assembler: Assembler::default(), initialized: false }
     }
 
-    /// Takes bytes from the channel. See the module's words on what it may wait for.
+    /// Processes bytes from the channel. It may wait for payload memory, but never for output.
     pub async fn feed(&mut self, bytes: &[u8], inline: &mut dyn InlineOut) -> Feed {
         match self.take(bytes, inline).await {
             Ok(()) => Feed::Go,
@@ -154,19 +156,24 @@ impl Engine {
         }
     }
 
-    /// Ends the session: nothing queued is started, nothing is sent, files are abandoned as soon as what runs on them has ended.
+    /// Ends the session. No queued request starts and nothing more is sent. Each open file is abandoned once its
+    /// running jobs have ended.
     pub fn shutdown(&mut self) {
         self.shared.end(CloseReason::Shutdown);
     }
 
-    /// The client has gone: what it asked for on open files is done, unanswered, then those still open are abandoned. `false` if that took
-    /// longer than the limit: what waits then is given up, what runs goes on in the background.
+    /// Completes the pending requests on open files after the client has left, without replies. Files that are still
+    /// open are then abandoned.
     ///
-    /// Operations on paths that have not begun are dropped: a late REMOVE or RENAME would undo what the client's next session was told.
+    /// Returns `false` if that exceeds [`Config::finish_limit`]. Queued requests are then dropped, and running ones
+    /// continue in the background.
+    ///
+    /// Path operations that have not begun are always dropped. A late REMOVE or RENAME could undo a result that the
+    /// client's next session has already seen.
     pub async fn finish(mut self) -> bool {
         let until = Instant::now() + self.shared.config.finish_limit;
         self.shared.change_and_tell(|state, _| state.leave());
-        // What is not done by then is not begun any more.
+        // Requests that have not started by the deadline are dropped.
         let _ = timeout_at(until, self.shared.done()).await;
         self.shutdown();
         timeout_at(until, self.shared.quiet()).await.is_ok()

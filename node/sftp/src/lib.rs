@@ -1,6 +1,7 @@
-//! SFTP version 3 without SSH: the byte codec, the engine that turns packets into calls on a session's files, and an adapter over byte streams.
+//! SFTP version 3 without SSH: the codec, the engine that turns packets into calls on a session's files, and an adapter
+//! for byte streams.
 //!
-//! The engine sits in the SSH session loop: it never waits for output. Start reading at [`engine`].
+//! The engine runs inside the SSH session loop, so it never waits for output. Start reading at [`engine`].
 
 pub mod checksum;
 pub mod codec;

@@ -1,4 +1,4 @@
-//! The one table from a failure to SFTP's status code and what the client shows behind the code's own words.
+//! Maps each failure to an SFTP status code and a detail message.
 
 use bytes::Bytes;
 use flotilla_session::Failure;
@@ -6,7 +6,7 @@ use flotilla_vfs::VfsError;
 
 use crate::codec::{numbers::code, reply};
 
-/// The answer to a failed request, or the reason to close the channel without one.
+/// Returns the reply to a failed request. If the session has ended, returns the reason to close the channel instead.
 pub fn answer(id: u32, failure: &Failure) -> Result<Bytes, String> {
     if let Failure::SessionOver(reason) = failure {
         return Err(reason.clone());
@@ -52,8 +52,8 @@ fn code_of_storage(error: &VfsError) -> u32 {
     }
 }
 
-/// What happened, in words for the user, less what the code says. An I/O error's own text may name paths of the server: only its kind is
-/// told.
+/// Returns the detail for the user, without repeating the code's own message. For an I/O error it gives only the kind,
+/// because the text may contain server paths.
 fn detail_of(failure: &Failure) -> String {
     match failure {
         Failure::NotFound | Failure::Denied | Failure::Storage(VfsError::NotFound) => String::new(),
@@ -84,7 +84,7 @@ mod tests {
         assert!(reply.ends_with(b"\0\0\0\x02en"));
     }
 
-    /// paramiko's own tests look for some of them, as scripts do.
+    /// Scripts and paramiko's own tests match some of these messages.
     #[test]
     fn every_text_begins_with_openssh_s_words_for_the_code() {
         let table = [

@@ -17,10 +17,11 @@ use tokio::{
 use crate::engine::{CloseReason, Config, Engine, Feed, Gone, InlineOut, Out};
 
 const READ_BYTES: usize = 64 << 10;
-/// Jobs wait, and nothing is answered on the spot, while this much is queued for the writer.
+/// The number of bytes queued for the writer at which jobs wait and inline replies stop.
 const QUEUED_BYTES: usize = 1 << 20;
 
-/// Serves one client until it leaves, breaks the protocol or the session ends. Files still open are abandoned before it returns.
+/// Serves one client until it leaves or violates the protocol, or the session ends. Abandons open files before it
+/// returns.
 pub async fn serve_stream(
     files: Arc<dyn Files>,
     config: Config,
@@ -33,7 +34,7 @@ pub async fn serve_stream(
     let result = tokio::select! {
         result = feed_all(&mut engine, &out, reader) => result,
         result = out.write_all(writer) => result,
-        // A client that does not read cannot keep a session that is over.
+        // A client that does not read must not prolong an ended session.
         reason = async { let reason = out.closed().await; tokio::time::sleep(limit).await; reason } => Ok(reason),
     };
     out.end(CloseReason::Gone);
@@ -46,7 +47,7 @@ async fn feed_all(engine: &mut Engine, out: &StreamOut, mut reader: impl AsyncRe
     loop {
         let length = tokio::select! {
             length = reader.read(&mut buffer) => length?,
-            // The writer ends with the reason once what is queued is written.
+            // The writer returns the reason once it has written the queued replies.
             _ = out.closed() => std::future::pending().await,
         };
         if length == 0 {

@@ -1,16 +1,16 @@
-//! ATTRS structures: in as wanted changes, out from a file's state.
+//! Decodes ATTRS structures into requested changes, and encodes them from a file's metadata.
 
 use flotilla_session::{FileKind, FileStat, SetStat};
 
 use super::numbers::{attribute, mode};
 use super::read::Cursor;
 
-/// Decodes an ATTRS structure that stands alone.
+/// Decodes a standalone ATTRS structure.
 pub fn read_attributes(bytes: &[u8]) -> Result<SetStat, &'static str> {
     take_attributes(&mut Cursor::new(bytes))
 }
 
-/// Unknown flag bits have no fields in version 3 and are ignored; extended pairs are skipped.
+/// Decodes an ATTRS structure. It skips extended pairs, and ignores unknown flags, which have no fields in version 3.
 pub(super) fn take_attributes(from: &mut Cursor<'_>) -> Result<SetStat, &'static str> {
     let flags = from.u32()?;
     let mut wanted = SetStat::default();
@@ -34,7 +34,7 @@ pub(super) fn take_attributes(from: &mut Cursor<'_>) -> Result<SetStat, &'static
 }
 
 fn skip_pairs(from: &mut Cursor<'_>) -> Result<(), &'static str> {
-    // A lying count ends with the packet: each turn takes at least eight bytes.
+    // The packet's end bounds a false count, because each iteration consumes at least eight bytes.
     for _ in 0..from.u32()? {
         from.string()?;
         from.string()?;
@@ -51,12 +51,12 @@ pub(super) fn put_attributes(out: &mut Vec<u8>, stat: &FileStat) {
     }
 }
 
-/// An ATTRS structure with no fields.
+/// Appends an ATTRS structure with no fields.
 pub(super) fn put_no_attributes(out: &mut Vec<u8>) {
     out.extend_from_slice(&0u32.to_be_bytes());
 }
 
-/// `st_mode`; a backend that knows no type bits gets those of the kind.
+/// Returns `st_mode`. If the backend sets no type bits, they are derived from the file's kind.
 pub(super) fn wire_mode(stat: &FileStat) -> u32 {
     if stat.mode & mode::TYPE != 0 {
         return stat.mode & 0o177_777;
@@ -70,7 +70,7 @@ pub(super) fn wire_mode(stat: &FileStat) -> u32 {
     kind | (stat.mode & 0o7777)
 }
 
-/// Version 3 has 32 bits for a time: from 1970 to 2106.
+/// Clamps a time to the 32 bits of version 3, which cover 1970 to 2106.
 fn wire_seconds(seconds: i64) -> u32 {
     u32::try_from(seconds.max(0)).unwrap_or(u32::MAX)
 }

@@ -1,4 +1,4 @@
-//! Cuts a byte stream into packets. Holds at most one packet, and nothing between packets.
+//! Splits a byte stream into packets. It buffers at most one packet, and holds no memory between packets.
 
 use bytes::Bytes;
 use flotilla_vfs::Buffer;
@@ -11,7 +11,7 @@ pub struct FrameTooLong {
     pub length: u32,
 }
 
-/// One packet without its length field: lent from the input when it came whole, else owned.
+/// One packet without its length field. It borrows from the input if it arrived in one piece, and is owned otherwise.
 pub enum Frame<'a> {
     Whole(&'a [u8]),
     Joined(Bytes),
@@ -25,7 +25,7 @@ impl Frame<'_> {
         }
     }
 
-    /// A part of [`Frame::bytes`] as `Bytes`: copied if the packet was lent, else shared.
+    /// Returns a part of [`Frame::bytes`] as `Bytes`. It copies only if the packet is borrowed.
     pub fn share(&self, part: &[u8]) -> Bytes {
         match self {
             Frame::Whole(_) => Bytes::copy_from_slice(part),
@@ -34,14 +34,14 @@ impl Frame<'_> {
     }
 }
 
-/// What is there of a packet that has not come whole yet, its length field included.
+/// Buffers an incomplete packet, including its length field.
 #[derive(Default)]
 pub struct Assembler {
     partial: Buffer,
 }
 
 impl Assembler {
-    /// Takes the next packet off the front of `input`, or keeps what there is of it.
+    /// Takes the next packet from the front of `input`. If it is incomplete, buffers it and returns `None`.
     pub fn next<'a>(&mut self, input: &mut &'a [u8]) -> Result<Option<Frame<'a>>, FrameTooLong> {
         if self.partial.is_empty()
             && let Some(length) = length_of(input)?

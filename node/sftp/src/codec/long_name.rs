@@ -12,7 +12,7 @@ const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Au
 const HALF_YEAR_S: i64 = 31_556_952 / 2;
 const DAY_S: i64 = 86_400;
 
-/// Appends the line for `name` to `out`. `now_s`: seconds since the epoch.
+/// Appends the line for `name` to `out`. `now_s` is the current Unix time in seconds.
 pub fn long_name(out: &mut Vec<u8>, name: &[u8], stat: &FileStat, now_s: i64) {
     let mode = wire_mode(stat);
     out.push(type_letter(mode));
@@ -68,8 +68,8 @@ fn put_date(out: &mut Vec<u8>, at_s: i64, now_s: i64) {
     }
 }
 
-/// Year, month (1 to 12) and day of a number of days since 1970-01-01, in the proleptic Gregorian calendar.
-/// Years are counted from 1 March, so that the leap day is a year's last.
+/// Converts days since 1970-01-01 to year, month (1 to 12) and day in the proleptic Gregorian calendar. The calculation
+/// starts years on 1 March, so that the leap day comes last.
 fn civil(days: i64) -> (i64, u32, u32) {
     // 719,468 days lie between 0000-03-01 and 1970-01-01; a cycle of 400 years has 146,097.
     let days = days.saturating_add(719_468);

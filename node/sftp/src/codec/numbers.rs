@@ -1,4 +1,5 @@
-//! The protocol's numbers. draft-ietf-secsh-filexfer-02 sections 3, 5, 6.3 and 7; OpenSSH's PROTOCOL for the extensions.
+//! The protocol's constants, from draft-ietf-secsh-filexfer-02 sections 3, 5, 6.3 and 7. OpenSSH's PROTOCOL defines the
+//! extensions.
 
 pub const VERSION: u32 = 3;
 
@@ -54,7 +55,7 @@ pub mod open {
     pub const EXCLUSIVE: u32 = 0x20;
 }
 
-/// Which fields an ATTRS structure has.
+/// Flags for the fields that an ATTRS structure contains.
 pub mod attribute {
     pub const SIZE: u32 = 0x01;
     pub const OWNER: u32 = 0x02;

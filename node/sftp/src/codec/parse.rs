@@ -1,4 +1,4 @@
-//! Decodes one packet (without its length field) into a request. Bytes behind the last field are ignored, as OpenSSH does.
+//! Decodes one packet, without its length field, into a request. Like OpenSSH, it ignores trailing bytes.
 
 use flotilla_session::OpenFlags;
 
@@ -84,7 +84,7 @@ fn check(from: &mut Cursor<'_>) -> Result<Check, &'static str> {
     Ok(Check { algorithm, offset: from.u64()?, length: from.u64()?, block: from.u32()?, names_extension: false })
 }
 
-/// Flags that version 3 does not know are ignored, as OpenSSH does.
+/// Decodes the flags of OPEN. Like OpenSSH, it ignores flags that version 3 does not define.
 fn open_flags(bits: u32) -> OpenFlags {
     OpenFlags {
         read: bits & open::READ != 0,

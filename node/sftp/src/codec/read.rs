@@ -1,4 +1,4 @@
-//! A cursor over a packet's bytes. Every length is checked against what is there before anything is taken.
+//! A cursor over a packet's bytes. It checks every length against the remaining bytes before it reads.
 
 use super::Malformed;
 
@@ -39,7 +39,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Ties a cursor's complaint to the request it arose in.
+/// Attaches the request id to a cursor's error.
 pub fn in_request<T>(id: Option<u32>, read: Read<T>) -> Result<T, Malformed> {
     read.map_err(|reason| Malformed { id, reason })
 }

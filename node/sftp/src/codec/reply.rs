@@ -7,9 +7,9 @@ use super::attributes::{put_attributes, put_no_attributes};
 use super::numbers::{VERSION, code, kind};
 use super::{MAX_PACKET, MAX_TRANSFER, long_name};
 
-/// Length field, type, request id and data length of a DATA reply.
+/// The size of a DATA reply's header: length field, type, request id and data length.
 pub const DATA_HEAD: usize = 13;
-/// A message is cut to this many bytes.
+/// The length in bytes at which a status message is truncated.
 const MAX_MESSAGE: usize = 1024;
 
 const EXTENSIONS: [(&str, &str); 13] = [
@@ -70,7 +70,8 @@ pub fn version() -> Bytes {
     finish(out)
 }
 
-/// The text begins with the words that OpenSSH's server has for the code, for scripts look for them; `detail`, which may be empty, follows.
+/// Builds a STATUS reply. The text begins with OpenSSH's message for the code, because scripts match it. `detail`
+/// follows unless it is empty.
 pub fn status(id: u32, code: u32, detail: &str) -> Bytes {
     let message = if detail.is_empty() { words(code).to_owned() } else { format!("{}: {detail}", words(code)) };
     let message = &message[..message.floor_char_boundary(MAX_MESSAGE)];
@@ -81,7 +82,7 @@ pub fn status(id: u32, code: u32, detail: &str) -> Bytes {
     finish(out)
 }
 
-/// sftp-server.c, `status_to_message`.
+/// Returns OpenSSH's message for a status code (`status_to_message` in its sftp-server.c).
 fn words(code: u32) -> &'static str {
     match code {
         code::OK => "Success",
@@ -108,7 +109,7 @@ pub fn handle(id: u32, handle: &[u8]) -> Bytes {
     finish(out)
 }
 
-/// A DATA reply into which up to `capacity` bytes are read directly: fill behind [`DATA_HEAD`], then [`finish_data`].
+/// Starts a DATA reply with space for `capacity` bytes. Append the data directly, and then call [`finish_data`].
 pub fn begin_data(id: u32, capacity: usize) -> Vec<u8> {
     let mut out = begin_answer(kind::DATA, id, 4 + capacity);
     put_u32(&mut out, 0);
@@ -116,7 +117,7 @@ pub fn begin_data(id: u32, capacity: usize) -> Vec<u8> {
 }
 
 pub fn finish_data(mut out: Vec<u8>) -> Bytes {
-    // A short read at the end of a file must not hold the room of a long one until it is sent.
+    // A short read at the end of a file must not hold a large allocation until it is sent.
     if out.capacity() > 4096 && out.len() < out.capacity() / 2 {
         out.shrink_to_fit();
     }
@@ -137,7 +138,7 @@ pub fn attributes(id: u32, stat: &FileStat) -> Bytes {
     finish(out)
 }
 
-/// A NAME reply with one name and no attributes: the answer to REALPATH and READLINK.
+/// Builds a NAME reply with one name and no attributes, for REALPATH and READLINK.
 pub fn one_name(id: u32, name: &[u8]) -> Bytes {
     let mut out = begin_answer(kind::NAME, id, 16 + 2 * name.len());
     put_u32(&mut out, 1);
@@ -147,7 +148,7 @@ pub fn one_name(id: u32, name: &[u8]) -> Bytes {
     finish(out)
 }
 
-/// A NAME reply that is filled entry by entry up to a size.
+/// Builds a NAME reply entry by entry.
 pub struct Names {
     out: Vec<u8>,
     count: u32,
@@ -178,12 +179,12 @@ impl Names {
         self.count
     }
 
-    /// Bytes so far, all fields included.
+    /// Returns the reply's current size in bytes, including all fields.
     pub fn size(&self) -> usize {
         self.out.len()
     }
 
-    /// What [`Names::push`] adds at most for a name of this length.
+    /// Returns the maximum number of bytes that [`Names::push`] adds for this name.
     pub fn entry_size(name: &[u8]) -> usize {
         2 * name.len() + 160
     }
@@ -194,7 +195,7 @@ impl Names {
     }
 }
 
-/// `statvfs@openssh.com`: eleven numbers, as in OpenSSH's PROTOCOL 3.4.
+/// Builds the reply to `statvfs@openssh.com`, with the eleven numbers of OpenSSH's PROTOCOL 3.4.
 pub fn space(id: u32, left: &SpaceLeft) -> Bytes {
     const READ_ONLY: u64 = 1;
     const NO_SET_UID: u64 = 2;
@@ -219,7 +220,7 @@ pub fn space(id: u32, left: &SpaceLeft) -> Bytes {
     )
 }
 
-/// `limits@openssh.com`: packet, read, write, handles.
+/// Builds the reply to `limits@openssh.com`: the maximum packet, read and write sizes, and number of handles.
 pub fn limits(id: u32, open_handles: usize) -> Bytes {
     numbers(id, &[MAX_PACKET as u64, MAX_TRANSFER as u64, MAX_TRANSFER as u64, open_handles as u64])
 }
@@ -242,7 +243,7 @@ pub fn checksums(id: u32, names_extension: bool, algorithm: &[u8], sums: &[u8]) 
     finish(out)
 }
 
-/// The names of users, then those of groups.
+/// Builds the reply to `users-groups-by-id@openssh.com` from the user names and the group names.
 pub fn owners(id: u32, lists: [Vec<&str>; 2]) -> Bytes {
     let mut out = begin_answer(kind::EXTENDED_REPLY, id, 64);
     for names in lists {

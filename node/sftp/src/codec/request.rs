@@ -85,7 +85,7 @@ pub enum Request<'a> {
         id: u32,
         path: &'a [u8],
     },
-    /// OpenSSH and every client that follows it send the target first; the draft says the link first.
+    /// SYMLINK, parsed in OpenSSH's order with the target first. The draft puts the link first.
     Symlink {
         id: u32,
         target: &'a [u8],
@@ -95,13 +95,14 @@ pub enum Request<'a> {
         id: u32,
         request: Extended<'a>,
     },
-    /// A packet type that is no request of version 3.
+    /// A packet type that version 3 does not define as a request.
     Unknown {
         id: u32,
         kind: u8,
     },
 }
 
+/// The body of an EXTENDED request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Extended<'a> {
     PosixRename {
@@ -132,7 +133,7 @@ pub enum Extended<'a> {
     Home {
         user: &'a [u8],
     },
-    /// Each a row of 32-bit ids.
+    /// `users-groups-by-id@openssh.com`. Each field is a sequence of 32-bit ids.
     Names {
         users: &'a [u8],
         groups: &'a [u8],
@@ -140,7 +141,7 @@ pub enum Extended<'a> {
     SpaceAvailable {
         path: &'a [u8],
     },
-    /// A length of 0 means up to the end.
+    /// `copy-data`. A length of 0 copies to the end of the file.
     Copy {
         from: &'a [u8],
         offset: u64,
@@ -161,20 +162,20 @@ pub enum Extended<'a> {
     },
 }
 
-/// What `check-file` asks for. A length of 0 means up to the end, and a block of 0 means one checksum of it all.
+/// The parameters of `check-file`. A length of 0 reads to the end, and a block size of 0 gives a single checksum.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Check {
-    /// The first of the client's that is known here.
+    /// The first of the client's algorithms that we support.
     pub algorithm: Option<Vec<u8>>,
     pub offset: u64,
     pub length: u64,
     pub block: u32,
-    /// paramiko asks for `check-file` and expects that name before the algorithm. The two requests of
-    /// draft-ietf-secsh-filexfer-extensions-00, section 3, are answered without it.
+    /// Whether the reply has the name `check-file` before the algorithm, as paramiko expects. The replies to the two
+    /// requests of draft-ietf-secsh-filexfer-extensions-00, section 3, omit it.
     pub names_extension: bool,
 }
 
-/// A packet that cannot be decoded. With an id it is answered BAD_MESSAGE; either way the channel is closed.
+/// A packet that cannot be decoded. It closes the channel. If it has an id, it can get a BAD_MESSAGE reply first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed packet: {reason}")]
 pub struct Malformed {

@@ -1,4 +1,4 @@
-//! Takes a request's bytes in, waiting for room where that is safe.
+//! Admission control. It limits outstanding requests, and waits for payload memory where that cannot deadlock.
 
 use std::sync::Arc;
 
@@ -23,8 +23,10 @@ impl Shared {
         Ok(())
     }
 
-    /// Room for the bytes of a request. The loop that waits here reads no input, so nothing that is waited for may depend on the
-    /// client's window: as long as something runs it ends by itself; when nothing runs, all that waits is waiting for output.
+    /// Reserves memory for a request's bytes.
+    ///
+    /// The connection's loop reads no input while it waits here, so the wait must not depend on the client's window.
+    /// Running jobs end by themselves. If none is running, all queued work waits for output, and this call fails.
     pub async fn payload(self: &Arc<Self>, bytes: usize) -> Result<Payload, CloseReason> {
         self.wait_for(|state| try_payload(state, bytes, &self.config)).await
     }

@@ -1,4 +1,5 @@
-//! A number of bytes that many sessions share. Nobody waits on it: who gets none waits for his own bytes to come back.
+//! A memory budget that many sessions share. It never blocks. A session that gets nothing waits for its own memory to
+//! be freed.
 
 use std::sync::{
     Arc,
@@ -7,12 +8,14 @@ use std::sync::{
 
 use super::memory;
 
-/// Of the memory that the process may have: an eighth for payloads and as much for replies. The rest is for the cluster's state, what the
-/// SSH library has on its way to clients, and the system's cache of the files.
+/// The divisor of the process's memory. Payloads and replies get an eighth each. The rest is for the cluster's state,
+/// the SSH library's send buffers and the page cache.
 const SHARE: usize = 8;
-/// Enough for one session at full speed on a small machine, and for any number of them on a large one.
+/// The minimum and maximum budget. They suffice for one session at full speed on a small machine, and for any number of
+/// sessions on a large one.
 const BOUNDS: (usize, usize) = (32 << 20, 1 << 30);
 
+/// A shared count of the bytes that may still be reserved.
 #[derive(Clone, Debug)]
 pub struct Budget {
     free: Arc<AtomicUsize>,
@@ -41,7 +44,7 @@ fn share_of(memory: usize) -> usize {
     (memory / SHARE).clamp(BOUNDS.0, BOUNDS.1)
 }
 
-/// Bytes taken from a budget; they go back when it is dropped.
+/// Bytes reserved from a budget. Dropping the value returns them.
 #[derive(Debug)]
 pub(super) struct Taken {
     bytes: usize,
@@ -49,12 +52,12 @@ pub(super) struct Taken {
 }
 
 impl Taken {
-    /// A session's first bytes, for which the node need not have room.
+    /// Returns a reservation outside any budget, for a request that must proceed even if the node's budget is used up.
     pub fn reserve() -> Self {
         Self { bytes: 0, from: None }
     }
 
-    /// Gives back what is more than `bytes`.
+    /// Returns the excess over `bytes` to the budget.
     pub fn shrink_to(&mut self, bytes: usize) {
         if let (Some(budget), Some(excess)) = (&self.from, self.bytes.checked_sub(bytes)) {
             budget.free.fetch_add(excess, Ordering::Relaxed);

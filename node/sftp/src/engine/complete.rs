@@ -1,4 +1,4 @@
-//! Runs a job and takes in how it ended.
+//! Runs a job and records its outcome.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{codec::reply, status};
 
-/// A running job. Should its task panic, the request fails and the session goes on.
+/// A running job. If its task panics, the request fails and the session continues.
 pub(super) struct Job {
     shared: Arc<Shared>,
     ticket: Option<Ticket>,
@@ -43,7 +43,7 @@ impl Job {
         self.end(outcome);
     }
 
-    /// Takes a closed handle away, before its CLOSE is answered and not under the lock: its descriptor closes with it.
+    /// Drops a closed handle before its CLOSE is answered. That closes its descriptor, so it happens outside the lock.
     async fn let_go(&self, target: Target) {
         let handle = self.ticket.as_ref().and_then(|ticket| ticket.handle);
         let held = handle.and_then(|handle| self.shared.lock().schedule.remove_handle(handle));
@@ -54,7 +54,8 @@ impl Job {
         }
     }
 
-    /// Path operations run one at a time, so no other OPEN can take the last handle meanwhile.
+    /// Returns whether the handle limit is reached. Path operations run one at a time, so this cannot race with another
+    /// OPEN.
     fn is_out_of_handles(&self) -> bool {
         self.shared.lock().schedule.open_handles() >= self.shared.config.open_handles
     }
@@ -75,7 +76,7 @@ impl Drop for Job {
             metrics::counter!("flotilla_panics_total", "in" => "sftp_job").increment(1);
             tracing::error!(sender = "sftp", "a job panicked: its request fails, its session goes on");
         } else {
-            // Dropped unfinished: the runtime is going away, so nothing more is started.
+            // The job was dropped unfinished, so the runtime is shutting down. Start nothing more.
             self.shared.end(CloseReason::Shutdown);
         }
         self.end(Outcome::Failed(Failure::Invalid("internal error".to_owned())));
@@ -102,7 +103,8 @@ fn complete(state: &mut State, next: &mut Next, ticket: Ticket, outcome: Outcome
     }
 }
 
-/// If the session is over meanwhile, the new handle is found idle and abandoned with the others.
+/// Registers a new handle and builds its reply. If the session has ended meanwhile, the handle is abandoned with the
+/// other idle ones.
 fn opened(state: &mut State, id: u32, target: Target, path: Vec<u8>) -> Bytes {
     handles::reply(id, state.schedule.add_handle(target, path))
 }

@@ -1,22 +1,23 @@
-//! Which requests may run at the same time: on one handle by what they touch, against paths by name.
+//! Decides which requests may run concurrently. Requests on one handle are compared by byte range, and path operations
+//! are compared with open files by name.
 //!
-//! draft-ietf-secsh-filexfer-02 section 4.1: requests on one file behave as if done in order.
+//! Requests on one file must behave as if they ran in order (draft-ietf-secsh-filexfer-02 section 4.1).
 
 use std::ops::Range;
 
-/// What a request on a handle touches.
+/// The part of a file that a request on a handle accesses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Read(Range<u64>),
     Write(Range<u64>),
-    /// The end of the file, wherever that is.
+    /// A write at the current end of the file.
     Append,
-    /// Everything: CLOSE, FSYNC, FSTAT, FSETSTAT, READDIR.
+    /// Exclusive access, as for CLOSE, FSYNC, FSTAT, FSETSTAT and READDIR.
     Alone,
 }
 
 impl Access {
-    /// Whether later requests on the file's path can see what it did.
+    /// Returns whether later requests on the file's path could observe the request's effect.
     pub fn is_change(&self) -> bool {
         !matches!(self, Access::Read(_))
     }
@@ -32,7 +33,8 @@ impl Access {
     }
 }
 
-/// A client path without `.`, `..` and empty components, for comparing only. Symlinks are not followed, so two names of one file differ.
+/// Normalizes `.`, `..` and empty components in a client path, for comparisons only. It does not follow symlinks, so
+/// two names of one file stay different.
 pub(super) fn canonical(path: &[u8]) -> Vec<u8> {
     let mut parts: Vec<&[u8]> = Vec::new();
     for part in path.split(|byte| *byte == b'/') {
@@ -47,7 +49,7 @@ pub(super) fn canonical(path: &[u8]) -> Vec<u8> {
     parts.join(&b'/')
 }
 
-/// Whether a change at `inner` matters to an operation on `outer`: the same, or below it.
+/// Returns whether `inner` equals `outer` or lies below it.
 pub(super) fn is_within(inner: &[u8], outer: &[u8]) -> bool {
     outer.is_empty() || inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest[0] == b'/')
 }

@@ -1,4 +1,4 @@
-//! From a packet to an answer on the spot or a job.
+//! Dispatches each packet to an inline reply or a job.
 
 use flotilla_session::Failure;
 use flotilla_vfs::VfsError;
@@ -21,9 +21,9 @@ use crate::{
     status,
 };
 
-/// `PATH_MAX`: no storage takes longer ones.
+/// `PATH_MAX`. No storage accepts longer paths.
 const MAX_PATH: usize = 4096;
-/// Files cannot reach beyond `off_t`.
+/// The largest file offset, which is the maximum of `off_t`.
 const MAX_OFFSET: u64 = i64::MAX as u64;
 
 type Taken = Result<(), CloseReason>;
@@ -50,7 +50,8 @@ impl Engine {
         }
     }
 
-    /// Both sides go by the lower version; older clients than 3 are told 3 and leave if they cannot, as with OpenSSH.
+    /// Answers INIT with version 3. Newer clients fall back to it. As with OpenSSH, older clients also get 3, and
+    /// disconnect if they cannot use it.
     fn init(&mut self, version: u32, inline: &mut Inline<'_>) -> Taken {
         if self.initialized || version == 0 {
             return Err(CloseReason::Protocol("unexpected INIT".to_owned()));
@@ -150,7 +151,7 @@ impl Engine {
             Err(failure) => return self.fail(id, failure, inline),
         };
         let at_once = match target {
-            // "Weird, but not strictly disallowed" (OpenSSH): no bytes, not the end.
+            // OpenSSH calls this "weird, but not strictly disallowed". Reply with empty data, and not with EOF.
             Target::File { .. } if length == 0 => Some(Ok(reply::data(id, &[]))),
             Target::File { .. } if offset > MAX_OFFSET - length as u64 => Some(Ok(reply::end_of_file(id))),
             Target::File { file, .. } if is_idle && inline.has_room(DATA_HEAD + length) => {
@@ -177,7 +178,7 @@ impl Engine {
         frame: &Frame<'_>,
         inline: &mut Inline<'_>,
     ) -> Taken {
-        // An offset beyond any file fails there: its CLOSE must fail, too.
+        // The file itself must refuse an impossible offset, so that its CLOSE fails too.
         let payload = self.shared.payload(data.len()).await?;
         let work = HandleWork::Write { offset, data: frame.share(data) };
         self.push(id, wire, work, Some(payload), inline).await
@@ -195,7 +196,7 @@ impl Engine {
         payload: Option<Payload>,
         inline: &mut Inline<'_>,
     ) -> Taken {
-        // Bytes that were not at hand when the READ came are read elsewhere.
+        // A READ gets here only if it could not be served inline from the cache, so it runs as a task.
         let here = !matches!(work, HandleWork::Read { .. }) && self.shared.may_run_here(work.reply_bytes(), inline);
         let pushed = self.take_up(here, inline, |state, _| match find(state, wire, &work) {
             Ok(found) => {
@@ -227,7 +228,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Changes the state; what starts thereby is run on the spot if it may be, else as a task.
+    /// Applies a change to the state. A job that it starts runs inline if that is allowed, and as a task otherwise.
     async fn take_up<T>(
         &self,
         here: bool,
@@ -250,7 +251,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Tells the client which request was broken, if it can be read and all before it are answered, before the channel is closed.
+    /// Returns the close reason for a malformed packet. It first sends BAD_MESSAGE, if the request id is readable and
+    /// all earlier requests are answered.
     fn refuse(&self, malformed: Malformed, inline: &mut Inline<'_>) -> CloseReason {
         if let Some(id) = malformed.id
             && self.shared.lock().is_idle()
@@ -264,7 +266,7 @@ impl Engine {
 struct Found {
     handle: Handle,
     target: Target,
-    /// Nothing else of the session waits, runs or is unsent.
+    /// Whether the session has no other queued request, running job or unsent reply.
     is_idle: bool,
 }
 

@@ -1,8 +1,8 @@
-//! A slab of open handles. A handle names its slot and the slot's generation: one that was closed never finds its successor.
+//! A slab of open handles. A handle includes its slot's generation, so a closed handle never matches a reused slot.
 
 use bytes::Bytes;
 
-/// What a client holds; on the wire sixteen hexadecimal digits, because some clients keep handles as text.
+/// A client's handle. It is sent as sixteen hexadecimal digits, because some clients store handles as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Handle {
     slot: u32,
@@ -85,7 +85,7 @@ impl<T> Handles<T> {
     }
 }
 
-/// A reply that carries the handle.
+/// Builds a HANDLE reply.
 pub(super) fn reply(id: u32, handle: Handle) -> Bytes {
     crate::codec::reply::handle(id, &handle.to_wire())
 }

@@ -1,4 +1,4 @@
-//! Answers on the spot, bounded per callback.
+//! Sends inline replies, within a limit for each call of `feed`.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use super::{InlineOut, line::Reply, shared::Shared};
 
-/// Jobs run on the spot in one `feed`; with 32 KiB of input, clients that do not flood need less.
+/// The maximum number of inline jobs in one `feed`. Only a flooding client has more in 32 KiB of input.
 const TURNS: usize = 64;
 
 /// The caller's output during one `feed`.
 pub(super) struct Inline<'a> {
     out: &'a mut dyn InlineOut,
     left: usize,
-    /// Jobs that may still be run within this `feed`: what a client may keep the loop busy with at a time.
+    /// The number of jobs that may still run in this `feed`. It limits how long a client can occupy the loop.
     turns: usize,
 }
 
@@ -26,7 +26,7 @@ impl<'a> Inline<'a> {
         bytes <= self.left && self.out.window_open()
     }
 
-    /// One more job may be run here.
+    /// Counts one inline job. Returns `false` if the limit is reached.
     pub fn take_turn(&mut self) -> bool {
         let has_turn = self.turns > 0;
         self.turns -= usize::from(has_turn);
@@ -38,7 +38,8 @@ impl<'a> Inline<'a> {
         self.out.reply(reply);
     }
 
-    /// The answer to a request that needed no job: here if it is its turn and there is room, else through the sender.
+    /// Replies to a request that needed no job. The reply goes inline if it is next in order and fits, and through the
+    /// sender task otherwise.
     pub fn answer(&mut self, shared: &Arc<Shared>, bytes: Bytes) {
         if self.has_room(bytes.len()) && shared.lock().is_idle() {
             self.reply(bytes);

@@ -1,9 +1,9 @@
-//! Answers leave in the order in which their requests came, whatever they are ready in: one order for the channel.
+//! Puts a channel's replies into request order, regardless of when they complete.
 //!
-//! draft-ietf-secsh-filexfer-02 section 6.1 lets a server answer in any order, but OpenSSH's never did, and clients came to rely on it:
-//! paramiko's `put` takes the next answer for that to its oldest WRITE and waits for ever on any other.
+//! draft-ietf-secsh-filexfer-02 section 6.1 allows any order, but OpenSSH's server never reorders, and clients rely on
+//! that. paramiko's `put` expects the next reply to belong to its oldest WRITE, and hangs on any other.
 //!
-//! The oldest request gets memory for its answer even when later answers hold the whole budget. The channel would
+//! The oldest request gets memory for its reply even when later replies hold the whole budget. The channel would
 //! deadlock otherwise.
 
 use std::collections::VecDeque;
@@ -17,16 +17,16 @@ pub(super) struct Reply {
     pub room: Option<Room>,
 }
 
-/// The requests that are not answered, or whose answer waits behind an earlier one.
+/// The requests that have no reply yet, or whose reply waits for an earlier one.
 #[derive(Default)]
 pub(super) struct Line {
-    /// The place of the first one.
+    /// The sequence number of the oldest request.
     first: u64,
     answers: VecDeque<Option<Reply>>,
 }
 
 impl Line {
-    /// For a request that has just come.
+    /// Adds a new request and returns its sequence number.
     pub fn join(&mut self) -> u64 {
         self.answers.push_back(None);
         self.first + self.answers.len() as u64 - 1
@@ -36,7 +36,7 @@ impl Line {
         self.answers.len()
     }
 
-    /// Whose answer may leave first.
+    /// Returns the sequence number of the request whose reply must be sent next.
     pub fn first(&self) -> u64 {
         self.first
     }
@@ -48,14 +48,14 @@ impl Line {
         }
     }
 
-    /// The next answer whose turn has come.
+    /// Removes and returns the oldest request's reply, if it is ready.
     pub fn leave(&mut self) -> Option<Reply> {
         let reply = self.answers.pop_front_if(|answer| answer.is_some())??;
         self.first += 1;
         Some(reply)
     }
 
-    /// Nobody waits for answers any more: returns those that were there.
+    /// Removes all requests, and returns the replies that were ready.
     pub fn disband(&mut self) -> impl Iterator<Item = Reply> {
         self.first += self.answers.len() as u64;
         std::mem::take(&mut self.answers).into_iter().flatten()

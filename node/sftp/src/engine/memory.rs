@@ -1,4 +1,4 @@
-//! How much memory this process may have: what its control groups leave it, else what the machine has.
+//! Determines the memory available to this process, from its cgroup limits and the machine's memory.
 
 use std::{
     fs,
@@ -6,10 +6,10 @@ use std::{
     sync::LazyLock,
 };
 
-/// Where nothing can be found out.
+/// The amount to assume if neither can be read.
 const UNKNOWN: usize = 1 << 30;
 
-/// Looked up once: whoever changes it starts the process anew.
+/// The available memory. It is read once, so a change needs a restart.
 static MEMORY: LazyLock<usize> = LazyLock::new(|| memory_under(Path::new("/")));
 
 pub(super) fn available() -> usize {
@@ -18,14 +18,15 @@ pub(super) fn available() -> usize {
 
 fn memory_under(root: &Path) -> usize {
     let limits = group_folders(root).into_iter().flat_map(|folder| {
-        // Version 2's two, then version 1's. A group without a limit says `max`, or a number beyond any machine.
+        // Two files of cgroup v2, then one of v1. A group without a limit has `max` or a huge number.
         ["memory.max", "memory.high", "memory.limit_in_bytes"].map(|name| number_in(&folder.join(name)))
     });
     let limits = limits.flatten().chain(machine_memory(root));
     usize::try_from(limits.min().unwrap_or(UNKNOWN as u64)).unwrap_or(usize::MAX)
 }
 
-/// The process's own memory groups and all above them. A container sees its group as the top one, whatever its path says.
+/// Returns the folders of the process's memory cgroups and their ancestors. A container sees its own group as the root,
+/// regardless of its path.
 fn group_folders(root: &Path) -> Vec<PathBuf> {
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let mut folders = Vec::new();
@@ -57,7 +58,7 @@ fn machine_memory(root: &Path) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// What is found where these files are.
+    /// Returns the memory detected under a root that contains these files.
     fn found(files: &[(&str, &str)]) -> usize {
         let root = tempfile::tempdir().unwrap();
         for (path, content) in files {

@@ -1,8 +1,9 @@
-//! Decides which request may start next. Pure: no tasks, no waiting, no clocks.
+//! Decides which request may start next. It has no tasks, waits or clocks.
 //!
-//! Requests on a handle start in the order they came, as soon as they conflict with nothing that runs on it; path operations run one at a
-//! time, each after the earlier changes of open files at or below its paths. A request whose reply needs room waits for that room, but for
-//! the one whose answer all others wait for: they may hold it all.
+//! - Requests on a handle start in order, as soon as they conflict with nothing that runs on that handle.
+//! - Path operations run one at a time. Each waits for earlier changes of open files at or below its paths.
+//! - A request waits for the memory that its reply needs. The request whose reply is due next does not, because later
+//!   replies may hold all the memory.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -19,14 +20,14 @@ use super::{
     work::{HandleWork, PathWork, Target},
 };
 
-/// Bytes of a request that are held until it is done.
+/// The memory reserved for a request's bytes until the request completes.
 #[derive(Debug)]
 pub(super) struct Payload {
     bytes: usize,
     _taken: Taken,
 }
 
-/// Room for a reply, held until it is sent.
+/// The memory reserved for a reply until it is sent.
 #[derive(Debug)]
 pub(super) struct Room {
     bytes: usize,
@@ -35,7 +36,7 @@ pub(super) struct Room {
 
 struct Job<W> {
     id: u32,
-    /// In the order of arrival.
+    /// The request's sequence number, in order of arrival.
     place: u64,
     work: W,
     payload: Option<Payload>,
@@ -48,18 +49,18 @@ struct Running {
 
 struct OpenHandle {
     target: Target,
-    /// As the client sent it.
+    /// The path as the client sent it.
     path: Arc<[u8]>,
-    /// For comparing.
+    /// The normalized path, for comparisons.
     canonical: Vec<u8>,
     closing: bool,
     waiting: VecDeque<Job<HandleWork>>,
     running: Vec<Running>,
-    /// Places of the unfinished requests that change the file or must be waited for like one.
+    /// The sequence numbers of the unfinished requests that change the file, or are ordered like a change.
     changes: BTreeSet<u64>,
 }
 
-/// A job that runs: what must be given back when it is done.
+/// Identifies a running job, and holds the memory to release when it completes.
 #[derive(Debug)]
 pub(super) struct Ticket {
     pub id: u32,
@@ -84,16 +85,17 @@ pub(super) struct Schedule {
     handles: Handles<OpenHandle>,
     paths: VecDeque<Job<PathWork>>,
     is_path_running: bool,
-    /// Handles on which something waits, each by the place of the first that does.
+    /// The handles with queued requests, keyed by the sequence number of the oldest.
     waiting_handles: BTreeMap<u64, Handle>,
-    /// Places of unfinished copies. A copy touches two files, so it runs alone: behind all that came before, and before the rest.
+    /// The sequence numbers of unfinished copies. A copy touches two files, so it runs alone, after all earlier
+    /// requests and before all later ones.
     copies: BTreeSet<u64>,
     running: usize,
     waiting: usize,
     payload_bytes: usize,
-    /// Room held by running jobs and unsent replies.
+    /// The reply memory held by running jobs and unsent replies.
     reply_bytes: usize,
-    /// Of that, what waits for nothing but the client.
+    /// The part of `reply_bytes` that waits only for the client.
     unsent_bytes: usize,
 }
 
@@ -110,7 +112,7 @@ impl Schedule {
         self.handles.len()
     }
 
-    /// What an open handle stands for; `None` also when its CLOSE has come.
+    /// Returns a handle's file or directory. Returns `None` if the handle is unknown or its CLOSE has arrived.
     pub fn target(&self, handle: Handle) -> Option<&Target> {
         self.handles.get(handle).filter(|open| !open.closing).map(|open| &open.target)
     }
@@ -127,7 +129,7 @@ impl Schedule {
         })
     }
 
-    /// Room for a request's bytes. A session that holds none gets its first whatever its size.
+    /// Tries to reserve memory for a request's bytes. That always succeeds for a session that holds none.
     pub fn try_payload(&mut self, bytes: usize, config: &Config) -> Option<Payload> {
         let taken = if self.payload_bytes == 0 {
             config.node_payloads.try_take(bytes).unwrap_or_else(Taken::reserve)
@@ -149,7 +151,7 @@ impl Schedule {
         self.paths.push_back(Job { id, place, work, payload: Some(payload) });
     }
 
-    /// The handle must be open: see [`Schedule::target`].
+    /// Queues a request on a handle, which must be open (see [`Schedule::target`]).
     pub fn push_handle(&mut self, id: u32, place: u64, handle: Handle, work: HandleWork, payload: Option<Payload>) {
         let Some(open) = self.handles.get_mut(handle) else { return };
         if work.access(&open.target).is_change() && matches!(open.target, Target::File { .. }) {
@@ -164,7 +166,7 @@ impl Schedule {
         self.waiting += 1;
     }
 
-    /// Takes a job that may start now. `awaited`: the request whose answer all others wait for.
+    /// Dequeues a job that may start now. `awaited` is the request whose reply all others wait for.
     pub fn start_next(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
         if self.running >= config.running_jobs {
             return None;
@@ -201,7 +203,7 @@ impl Schedule {
         })
     }
 
-    /// The oldest first: its answer leaves first.
+    /// Starts the oldest handle request that can start, because its reply is sent first.
     fn start_on_some_handle(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
         let mut from = 0;
         while let Some((&place, &handle)) = self.waiting_handles.range(from..).next() {
@@ -234,13 +236,15 @@ impl Schedule {
         Some(Started { ticket, work })
     }
 
-    /// `None`: the request has to wait. `Some(None)`: its reply needs no room.
+    /// Reserves reply memory. Returns `None` if the request must wait, and `Some(None)` if its reply needs none.
     fn room_for(&mut self, reply_bytes: usize, is_awaited: bool, config: &Config) -> Option<Option<Room>> {
         if reply_bytes == 0 { Some(None) } else { self.try_room(reply_bytes, is_awaited, config).map(Some) }
     }
 
-    /// A session that holds no room gets its first whatever the node has left. So does the request whose answer the holders of all room
-    /// wait for; the next such one comes only when that has been sent, so no more than one is ever beyond the bounds.
+    /// Tries to reserve reply memory.
+    ///
+    /// That always succeeds for a session that holds none, and for the request whose reply all others wait for. The
+    /// next request is awaited only after that reply is sent, so at most one reply exceeds the limits.
     fn try_room(&mut self, bytes: usize, is_awaited: bool, config: &Config) -> Option<Room> {
         let taken = if self.reply_bytes == 0 || is_awaited {
             config.node_replies.try_take(bytes).unwrap_or_else(Taken::reserve)
@@ -253,7 +257,8 @@ impl Schedule {
         Some(Room { bytes, taken })
     }
 
-    /// A job has ended with a reply of this size. The room for it, if it needed any, is held until it is sent or nobody hears it.
+    /// Records that a job has ended with a reply of this size. Returns its reply memory, if any, which is held until
+    /// the reply is sent or discarded.
     pub fn done(&mut self, ticket: Ticket, reply_bytes: usize) -> Option<Room> {
         self.running -= 1;
         self.copies.remove(&ticket.place);
@@ -263,7 +268,7 @@ impl Schedule {
             Some(handle) => self.done_on(handle, ticket.place),
         }
         let mut room = ticket.room?;
-        // Statuses need no room, so a reply that is one gives all of it back.
+        // Release the memory that the reply did not use. For a status, that is nearly all of it.
         let kept = reply_bytes.min(room.bytes);
         self.reply_bytes -= room.bytes - kept;
         room.bytes = kept;
@@ -277,18 +282,18 @@ impl Schedule {
         open.changes.remove(&place);
     }
 
-    /// The turn of a reply has come.
+    /// Records that a reply is ready to send and waits only for the client.
     pub fn due(&mut self, room: &Room) {
         self.unsent_bytes += room.bytes;
     }
 
-    /// A reply that was due has left.
+    /// Releases the memory of a reply that was ready to send.
     pub fn sent(&mut self, room: Room) {
         self.reply_bytes -= room.bytes;
         self.unsent_bytes -= room.bytes;
     }
 
-    /// A reply whose turn never came.
+    /// Releases the memory of a reply that was discarded before it was ready to send.
     pub fn unheard(&mut self, room: Room) {
         self.reply_bytes -= room.bytes;
     }
@@ -297,17 +302,17 @@ impl Schedule {
         self.handles.remove(handle).map(|open| open.target)
     }
 
-    /// Forgets everything that waits.
+    /// Drops all queued requests.
     pub fn clear(&mut self) {
         self.keep(|_| false);
     }
 
-    /// The client has gone: forgets path operations, and what waits to tell it something (data, listings).
+    /// Drops queued path operations, and requests that only fetch data or listings, after the client has left.
     pub fn leave(&mut self) {
         self.keep(|work| work.reply_bytes() == 0);
     }
 
-    /// Of all that waits only some requests on handles.
+    /// Drops all queued requests except the handle requests that match the predicate.
     fn keep(&mut self, keeps: impl Fn(&HandleWork) -> bool) {
         let mut forgotten: Vec<Option<Payload>> = self.paths.drain(..).map(|job| job.payload).collect();
         for handle in std::mem::take(&mut self.waiting_handles).into_values() {
@@ -328,7 +333,7 @@ impl Schedule {
         forgotten.into_iter().for_each(|payload| self.release(payload));
     }
 
-    /// Takes out the handles on which nothing runs and returns their files.
+    /// Removes the handles that have no running job, and returns their files.
     pub fn take_idle_files(&mut self) -> Vec<Arc<dyn OpenFile>> {
         let idle: Vec<Handle> =
             self.handles.iter().filter(|(_, open)| open.running.is_empty()).map(|(handle, _)| handle).collect();

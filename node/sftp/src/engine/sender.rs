@@ -1,10 +1,10 @@
-//! Sends replies, one after the other, as long as there are any. The only part of the engine that waits for output.
+//! The sender task, which sends replies in order. It is the only part of the engine that waits for output.
 
 use std::sync::Arc;
 
 use super::{Gone, line::Reply, shared::Shared};
 
-/// Started when there is a reply and no sender; ends when there is none left.
+/// Sends replies until none is left. It is spawned when a reply is ready and no sender is running.
 pub(super) async fn run(shared: Arc<Shared>) {
     while let Some(Reply { bytes, room }) = next_reply(&shared) {
         let result = send(&shared, bytes).await;

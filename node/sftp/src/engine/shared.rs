@@ -1,4 +1,4 @@
-//! What the engine and its jobs share: the schedule, the replies to be sent, and whether the session is over.
+//! The state that the engine and its jobs share: the schedule, the unsent replies, and whether the session has ended.
 
 use std::{
     collections::VecDeque,
@@ -24,9 +24,9 @@ pub(super) struct Shared {
     pub out: Arc<dyn Out>,
     pub config: Config,
     state: Mutex<State>,
-    /// Something ended: a job, a send, an abandonment, the session.
+    /// Notified when a job, a send, the abandoning of a file, or the session ends.
     changed: Notify,
-    /// Turns true when nobody reads answers any more.
+    /// Becomes `true` when replies can no longer be delivered.
     pub unheard: watch::Sender<bool>,
     runtime: Runtime,
 }
@@ -35,18 +35,18 @@ pub(super) struct Shared {
 pub(super) struct State {
     pub schedule: Schedule,
     pub line: Line,
-    /// Whose turn has come: to be sent, in this order.
+    /// The replies that are ready to send, in order.
     pub replies: VecDeque<Reply>,
     pub is_sending: bool,
-    /// A job is being run by the loop that feeds: it sends the answer itself.
+    /// Whether a job is running inline. The connection's loop then sends the reply itself.
     pub is_here: bool,
     pub over: Option<CloseReason>,
-    /// Nobody reads answers any more; what was asked for on open files is still done.
+    /// Whether the client has left. Pending requests on open files still run.
     pub unheard: bool,
     pub abandoning: usize,
 }
 
-/// What a change of the state leads to. Carried out after the lock is released.
+/// The effects of a state change. They are carried out after the lock is released.
 #[derive(Default)]
 pub(super) struct Next {
     start: Vec<Started>,
@@ -60,12 +60,12 @@ impl State {
         self.line.len() + self.replies.len()
     }
 
-    /// Nothing waits, runs or is unsent.
+    /// Returns whether there is no queued request, running job or unsent reply.
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0 && !self.is_sending
     }
 
-    /// The request whose answer would be sent at once: all others wait for it.
+    /// Returns the request whose reply could be sent at once. All other replies wait for it.
     fn awaited(&self) -> Option<u64> {
         (self.replies.is_empty() && !self.is_sending).then(|| self.line.first())
     }
@@ -79,7 +79,7 @@ impl State {
         }
     }
 
-    /// The client has gone. What it asked for on open files is still done, but for what only tells it something.
+    /// Records that the client has left. Requests on open files still run, unless they only fetch data.
     pub fn leave(&mut self) {
         self.unheard = true;
         self.schedule.leave();
@@ -90,7 +90,7 @@ impl State {
         self.line.disband().filter_map(|reply| reply.room).for_each(|room| self.schedule.unheard(room));
     }
 
-    /// For the sender once its turn has come, if there is anybody to read it.
+    /// Queues a reply to be sent in order. Discards it if the session has ended or the client has left.
     pub fn answer(&mut self, place: u64, reply: Reply) {
         if self.over.is_some() || self.unheard {
             reply.room.into_iter().for_each(|room| self.schedule.unheard(room));
@@ -103,7 +103,8 @@ impl State {
         }
     }
 
-    /// Ends the session from within: the channel has to be told, unless the loop that feeds is here, which tells it by [`Feed::Close`].
+    /// Ends the session from within a job, and closes the channel. For an inline job, `feed` returns `Feed::Close`
+    /// instead.
     pub fn end_and_close(&mut self, reason: CloseReason, next: &mut Next) {
         if self.over.is_none() {
             next.close = (!self.is_here).then(|| reason.clone());
@@ -111,7 +112,7 @@ impl State {
         }
     }
 
-    /// Starts what may start now, or takes leave of what is left.
+    /// Starts the jobs and the sender that can start now. After the session's end, it abandons idle files instead.
     fn settle(&mut self, config: &Config, next: &mut Next) {
         if self.over.is_some() {
             let idle = self.schedule.take_idle_files();
@@ -145,12 +146,12 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the state, then does what follows from it. The only way in which anything is started.
+    /// Changes the state and then carries out the effects. All work is started this way.
     pub fn change<T>(self: &Arc<Self>, change: impl FnOnce(&mut State, &mut Next) -> T) -> T {
         self.change_and_keep(false, change).0
     }
 
-    /// As [`Shared::change`], for a change after which one job may be run by the caller instead of as a task.
+    /// Like [`Shared::change`], but returns one started job for the caller to run inline.
     pub fn change_to_run<T>(self: &Arc<Self>, change: impl FnOnce(&mut State, &mut Next) -> T) -> (T, Option<Started>) {
         self.change_and_keep(true, change)
     }
@@ -174,7 +175,7 @@ impl Shared {
         (result, kept)
     }
 
-    /// As [`Shared::change`], for what others may wait for.
+    /// Like [`Shared::change`], but also wakes the callers of [`Shared::wait_for`].
     pub fn change_and_tell<T>(self: &Arc<Self>, change: impl FnOnce(&mut State, &mut Next) -> T) -> T {
         let result = self.change(change);
         self.changed.notify_waiters();
@@ -197,9 +198,10 @@ impl Shared {
         }
     }
 
-    /// On a thread that may wait: a file that was removed is freed when its last descriptor closes.
+    /// Drops a value on a blocking thread. Closing the last descriptor of a removed file frees its blocks, which can
+    /// block.
     pub async fn drop_aside<T: Send + 'static>(&self, last: T) {
-        // It fails when the runtime goes away: then it was dropped all the same.
+        // This fails if the runtime is shutting down, and the value is dropped anyway.
         let _ = self.runtime.spawn_blocking(move || drop(last)).await;
     }
 
@@ -217,7 +219,7 @@ impl Shared {
         self.change_and_tell(|state, _| state.end(reason));
     }
 
-    /// Waits until `look` finds something. It is asked again after every change.
+    /// Waits until the closure returns `Some`. It is called again after every notified change.
     pub async fn wait_for<T>(&self, mut look: impl FnMut(&mut State) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
@@ -230,12 +232,12 @@ impl Shared {
         }
     }
 
-    /// Waits until all that was asked for is done, or nothing more is begun.
+    /// Waits until all requests have completed or the session has ended.
     pub async fn done(&self) {
         self.wait_for(|state| (state.over.is_some() || state.schedule.outstanding() == 0).then_some(())).await;
     }
 
-    /// Waits until nothing runs, is being sent or abandoned.
+    /// Waits until no job is running, no reply is being sent and no file is being abandoned.
     pub async fn quiet(&self) {
         let is_quiet = |state: &State| state.schedule.running() == 0 && state.abandoning == 0 && !state.is_sending;
         self.wait_for(|state| is_quiet(state).then_some(())).await;

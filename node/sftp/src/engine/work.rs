@@ -1,4 +1,4 @@
-//! What a job does: one call on the session's files or on an open one, and the reply made of its result.
+//! The work of a job: one call on the session's files or on an open file, and the reply built from its result.
 
 mod extension;
 mod on_handle;
@@ -14,26 +14,26 @@ pub(super) use on_path::PathWork;
 pub(super) use read_dir::{Listing, REPLY_BYTES as LISTING_REPLY_BYTES};
 use tokio::sync::Mutex;
 
-/// What a handle stands for.
+/// The file or directory that a handle refers to.
 #[derive(Clone)]
 pub(super) enum Target {
     File {
         file: Arc<dyn OpenFile>,
         append: bool,
     },
-    /// Requests on one handle of a directory run alone, so nobody waits for this lock.
+    /// An open directory. Its requests run one at a time, so the lock is never contended.
     Directory(Arc<Mutex<Listing>>),
 }
 
 /// How a job ended.
 pub(super) enum Outcome {
     Reply(Bytes),
-    /// OPEN or OPENDIR succeeded: the handle is made, then told.
+    /// OPEN or OPENDIR succeeded. The engine creates a handle and replies with it.
     Opened {
         target: Target,
         path: Vec<u8>,
     },
-    /// The handle is gone, whatever the result.
+    /// CLOSE has finished. The handle is removed even if it failed.
     Closed(Result<(), Failure>),
     Failed(Failure),
 }

@@ -1,4 +1,4 @@
-//! Answers leave in the order of their requests, over all handles and paths of a channel, whatever is done first.
+//! Tests that replies follow request order across all handles and paths of a channel, regardless of completion order.
 
 use std::sync::atomic::Ordering;
 
@@ -22,7 +22,7 @@ impl Random {
     }
 }
 
-/// One request of any kind, the call that it leads to, if any, and the kind of its answer.
+/// Returns a random request, the call that it causes, if any, and the type of its reply.
 fn request(random: &mut Random, id: u32, handles: &[Bytes; 2]) -> (Vec<u8>, Option<String>, u8) {
     let file = random.below(2);
     let (handle, name) = (&handles[file], ["a", "b"][file]);
@@ -40,7 +40,7 @@ fn request(random: &mut Random, id: u32, handles: &[Bytes; 2]) -> (Vec<u8>, Opti
     }
 }
 
-/// Everything stands at a gate; one after the other is let go, by chance. A reply that waits for its turn holds room for which others wait.
+/// Blocks all calls and then releases them in random order. Early replies hold memory that other requests wait for.
 async fn all_are_answered_in_order(seed: u64, config: Config) {
     const REQUESTS: u32 = 60;
     let mut random = Random(seed);
@@ -107,7 +107,7 @@ async fn replies_that_wait_their_turn_do_not_keep_the_room_that_an_earlier_one_n
     let (slow, fast) = (rig.open("slow", READ | WRITE).await, rig.open("fast", READ).await);
     rig.gates.hold("write slow 0");
     rig.feed(&packet::write(1, &slow, 0, b"x")).await;
-    // Waits for the write; the one behind it takes all room meanwhile.
+    // This read waits for the write. Meanwhile the next read takes all the reply memory.
     rig.feed(&packet::read(2, &slow, 0, 900)).await;
     rig.feed(&packet::read(3, &fast, 0, 900)).await;
     rig.gates.wait_for("end read fast 0").await;
@@ -131,7 +131,7 @@ async fn what_is_done_behind_a_slow_request_is_bounded() {
         rig.settle().await;
     }
     let ahead = rig.gates.bytes_read.load(Ordering::Relaxed);
-    // More than waits for a slow client, which gains nothing by it.
+    // This is more than a slow client gets, for which reading ahead gains nothing.
     assert!((8 << 20..=16 << 20).contains(&ahead), "{ahead} bytes wait behind a slow request");
     rig.gates.release("write slow 0");
     rig.reply_to(1).await;

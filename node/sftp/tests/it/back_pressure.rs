@@ -1,4 +1,4 @@
-//! A client that does not read, or writes faster than the storage takes: bounded memory, no deadlock.
+//! Tests that memory is bounded and nothing deadlocks when a client does not read, or writes faster than the storage.
 
 use std::sync::atomic::Ordering;
 
@@ -22,7 +22,7 @@ async fn feed_never_waits_for_output_and_reads_ahead_a_bounded_amount() {
     rig.set_window(false);
     rig.feed(&reads(&handle, 2000)).await;
     rig.blocked().await;
-    // Requests are still taken in, and answered behind the others.
+    // Requests are still accepted, and answered after the others.
     rig.feed(&packet::stat(5000, "x")).await;
     rig.gates.wait_for("end stat x").await;
     for _ in 0..1000 {
@@ -39,7 +39,7 @@ async fn feed_never_waits_for_output_and_reads_ahead_a_bounded_amount() {
     assert_eq!(data, 2000 * MOST as usize);
 }
 
-/// REALPATH and READLINK: a link of 4 KiB is told twice in each answer.
+/// Each reply to REALPATH or READLINK contains its name of 4 KiB twice.
 #[tokio::test]
 async fn names_are_not_told_far_ahead_of_a_client_that_does_not_read() {
     for kind in [16, 19] {
@@ -141,7 +141,7 @@ async fn writes_that_wait_for_unread_replies_end_the_channel_instead_of_hanging_
     rig.set_window(false);
     rig.feed(&packet::read(1, &handle, 0, 900)).await;
     rig.gates.wait_for("end read a 0").await;
-    // This read waits for room, the overlapping write behind it for the read.
+    // This read waits for reply memory, and the overlapping write after it waits for the read.
     rig.feed(&packet::read(2, &handle, 1000, 900)).await;
     rig.feed(&packet::write(3, &handle, 1000, &[1; 90])).await;
     let fed = crate::fixtures::rig::soon("feed", rig.try_feed(&packet::write(4, &handle, 1000, &[1; 90]))).await;

@@ -58,7 +58,7 @@ async fn a_client_that_sends_all_before_it_reads_anything_is_served() {
     let version = next(&mut reader).await;
     assert_eq!(version[4], 2);
     let handle = packet::Reply::parse(&next(&mut reader).await).handle();
-    // 128 MiB of answers before the first is read: they do not fit anywhere, the requests do.
+    // Request 128 MiB before reading any reply. The requests fit into the buffers, but the replies do not.
     let reads: Vec<u8> =
         (0..512u32).flat_map(|n| packet::read(n, &handle, u64::from(n % 32) * 261_120, 261_120)).collect();
     soon("sending", writer.write_all(&reads)).await.unwrap();

@@ -1,4 +1,4 @@
-//! Directories of any size in replies of bounded size (F-09).
+//! Tests that directories of any size are listed in replies of bounded size.
 
 use std::{collections::HashSet, sync::atomic::Ordering};
 

@@ -1,4 +1,4 @@
-//! What goes wrong: failed writes, stale handles, ended sessions, lost connections.
+//! Tests of failed writes, stale handles, ended sessions and lost connections.
 
 use flotilla_sftp::{CloseReason, Config};
 
@@ -128,7 +128,7 @@ async fn finish_waits_for_what_runs_and_abandons_what_opens_late() {
     assert!(rig.gates.has("end abandon late"));
 }
 
-/// As after a client that does not wait for its last answers.
+/// Simulates a client that does not wait for its last replies.
 #[tokio::test]
 async fn finish_does_what_was_asked_for_on_open_files_and_tells_nothing() {
     let mut rig = Rig::new().await;
@@ -148,7 +148,7 @@ async fn finish_does_what_was_asked_for_on_open_files_and_tells_nothing() {
     assert_eq!(rig.replies_there(), 0);
 }
 
-/// The same client's next session may have been told by then what is at these names: a late REMOVE would undo it.
+/// The client's next session may already rely on these names, so a late REMOVE must not run.
 #[tokio::test]
 async fn finish_drops_path_operations_that_have_not_begun() {
     let mut rig = Rig::new().await;
@@ -188,7 +188,8 @@ async fn a_lost_connection_ends_a_send_that_waits() {
     assert!(rig.gates.has("end abandon a"));
 }
 
-/// With its last descriptor a removed file's extents are freed: not on the thread that serves its session, nor under its lock.
+/// Closing a removed file's last descriptor frees its extents. That must not happen on the session's thread or under
+/// its lock.
 #[tokio::test]
 async fn a_removed_file_is_let_go_elsewhere_before_its_close_is_answered() {
     let mut rig = Rig::new().await;

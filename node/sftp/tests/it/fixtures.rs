@@ -1,4 +1,4 @@
-//! What the tests share.
+//! Shared test fixtures.
 
 pub mod disk;
 pub mod gated;

@@ -1,11 +1,11 @@
-//! Damaged conversations: nothing that a client sends makes the engine panic, hang, or hold more than its bounds.
+//! Tests that corrupted input never makes the engine panic, hang or exceed its memory limits.
 
 use bytes::Bytes;
 use flotilla_sftp::{Budget, Config, Feed, codec::parse};
 
 use crate::fixtures::{packet, rig::Rig};
 
-/// A generator that a seed decides (Marsaglia, "Xorshift RNGs", 2003).
+/// A seeded random generator (Marsaglia, "Xorshift RNGs", 2003).
 struct Dice(u64);
 
 impl Dice {
@@ -47,7 +47,7 @@ fn conversation(handle: &Bytes) -> Vec<Vec<u8>> {
     packets
 }
 
-/// Lengths that have hurt others (0, 1, 2³¹, 2³²−1).
+/// Boundary lengths that have broken other servers (0, 1, 2³¹, 2³²−1).
 const LENGTHS: [u32; 6] = [0, 1, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff, 262_144];
 
 fn damage(dice: &mut Dice, bytes: &mut Vec<u8>) {

@@ -1,4 +1,4 @@
-//! The engine from outside: packets in, packets out, with other people's clients where there are any.
+//! Black-box tests of the engine, with raw packets and with third-party clients.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod answers;

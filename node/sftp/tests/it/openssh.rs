@@ -10,7 +10,7 @@ use std::{
 
 const SFTP: &str = "/usr/bin/sftp";
 
-/// The example program stands beside the test binary's folder; `cargo test` builds both.
+/// Returns the path of the example server, which `cargo test` builds next to the test binary's folder.
 fn server() -> PathBuf {
     let own = std::env::current_exe().unwrap();
     own.parent().unwrap().parent().unwrap().join("examples/stdio_server")

@@ -1,4 +1,4 @@
-//! What may run at the same time and what waits for what. Answers wait for those before them: see `answers`.
+//! Tests of which requests run concurrently and which wait. `answers` tests the order of replies.
 
 use crate::fixtures::{packet, rig::Rig};
 

@@ -1,4 +1,4 @@
-//! The edges of the protocol: the greeting, broken packets, odd lengths.
+//! Tests of the protocol's edge cases: INIT, malformed packets and unusual lengths.
 
 use std::sync::atomic::Ordering;
 

@@ -6,11 +6,11 @@ use flotilla_session::{Failure, Files, OpenFile};
 use crate::checksum::{self, Checksum, next_piece};
 use crate::codec::{Check, reply};
 
-/// The checksums of one request, in bytes.
+/// The maximum total size of one request's checksums, in bytes.
 pub(super) const MAX_SUMS: usize = 32 << 10;
 const MIN_BLOCK: u32 = 256;
 
-/// Reads and writes as the client could have. A copy that fails half-way is not published by the CLOSE that follows.
+/// Copies a range with ordinary reads and writes. If it fails midway, the following CLOSE does not publish the file.
 pub(super) async fn copy(
     id: u32,
     from: &dyn OpenFile,
@@ -67,7 +67,7 @@ pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: C
     file.close().await.and(checked)
 }
 
-/// `~` and `~NAME` are the root. Other users have no home here.
+/// Resolves a path, expanding `~` and the user's own `~NAME` to the root. Other users' homes are not found.
 pub(super) async fn expand(files: &dyn Files, path: &[u8]) -> Result<Vec<u8>, Failure> {
     let Some(rest) = path.strip_prefix(b"~") else { return files.real_path(path).await };
     let (user, below) = rest.split_at(rest.iter().position(|byte| *byte == b'/').unwrap_or(rest.len()));
@@ -77,7 +77,8 @@ pub(super) async fn expand(files: &dyn Files, path: &[u8]) -> Result<Vec<u8>, Fa
     files.real_path(&[b"/", below].concat()).await
 }
 
-/// The ids of the home's owner bear the user's name. The node's own accounts are nobody's business.
+/// Maps the uid and gid of the home's owner to the user's name. Other ids get no name, so that the node's system
+/// accounts stay hidden.
 pub(super) async fn names(id: u32, files: &dyn Files, users: &[u8], groups: &[u8]) -> Bytes {
     let (uid, gid) = files.stat(b"/").await.ok().map(|home| (home.uid, home.gid)).unzip();
     let named = |ids: &[u8], mut own: Option<u32>| {

@@ -26,7 +26,7 @@ pub(in crate::engine) enum HandleWork {
     Space,
     ReadDir,
     Check(Check),
-    /// Into this handle's file.
+    /// A copy into this handle's file.
     Copy {
         from: Target,
         offset: u64,
@@ -46,7 +46,7 @@ impl HandleWork {
         }
     }
 
-    /// Room its reply needs; status and the like need none.
+    /// Returns the memory to reserve for the reply. Small replies, such as statuses, need none.
     pub fn reply_bytes(&self) -> usize {
         match self {
             Self::Read { length, .. } => DATA_HEAD + length,
@@ -56,7 +56,7 @@ impl HandleWork {
         }
     }
 
-    /// Whether the request makes sense for what the handle stands for.
+    /// Returns whether the request is valid for this kind of handle.
     pub fn fits(&self, target: &Target) -> bool {
         match self {
             Self::Close | Self::Stat | Self::SetStat(_) | Self::Space => true,
@@ -67,7 +67,7 @@ impl HandleWork {
         }
     }
 
-    /// `path`: what the handle was opened by.
+    /// Runs the request. `path` is the path with which the handle was opened.
     pub async fn run(self, id: u32, files: &dyn Files, target: &Target, path: &[u8]) -> Outcome {
         if let Self::Space = self {
             return Outcome::of(files.space(path).await, |left| reply::space(id, &left));
@@ -114,7 +114,7 @@ async fn read(id: u32, file: &dyn OpenFile, offset: u64, length: usize) -> Outco
     Outcome::of(result, |reply| reply)
 }
 
-/// Reads what is in the page cache straight into the reply. `None` when not all of it is there.
+/// Reads from the page cache directly into a reply. Returns `None` unless the whole range is cached.
 pub(in crate::engine) fn read_cached(
     id: u32,
     file: &dyn OpenFile,
@@ -123,7 +123,7 @@ pub(in crate::engine) fn read_cached(
 ) -> Option<Result<Bytes, Failure>> {
     let mut out = reply::begin_data(id, length);
     loop {
-        // Short may mean "the rest is not cached" as well as "the file ends": only an empty read tells the end.
+        // A short read can mean that the rest is not cached. Only an empty read means the end of the file.
         let have = out.len() - DATA_HEAD;
         if have >= length {
             break;

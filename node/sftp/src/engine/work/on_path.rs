@@ -1,4 +1,4 @@
-//! Jobs of the session's one ordered queue of path operations.
+//! Jobs on paths. They run one at a time, in order.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::{
     engine::conflict::canonical,
 };
 
-/// A NAME reply tells one name twice, of `PATH_MAX` at most.
+/// The maximum size of a NAME reply with one name. It contains the name, of up to `PATH_MAX` bytes, twice.
 const NAME_REPLY_BYTES: usize = 2 * 4096 + 32;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(in crate::engine) enum PathWork {
 }
 
 impl PathWork {
-    /// The paths as the client sent them; the second is empty for most.
+    /// Returns the paths as the client sent them. Most requests have only one.
     pub fn paths(&self) -> (&[u8], Option<&[u8]>) {
         match self {
             Self::Open { path, .. }
@@ -65,10 +65,10 @@ impl PathWork {
         }
     }
 
-    /// The canonical paths whose open files' earlier changes must be done first.
+    /// Returns the normalized paths of the request. Earlier changes of open files at or below them must finish first.
     pub fn touches(&self) -> Vec<Vec<u8>> {
         match self {
-            // Names no file, and clients ask it all the time.
+            // These access no file, and clients send them often.
             Self::RealPath { .. } | Self::Expand { .. } | Self::Names { .. } => Vec::new(),
             Self::Symlink { link, .. } => vec![canonical(link)],
             other => {
@@ -78,7 +78,7 @@ impl PathWork {
         }
     }
 
-    /// Room its reply needs; handles, attributes and the like need none.
+    /// Returns the memory to reserve for the reply. Small replies, such as handles and attributes, need none.
     pub fn reply_bytes(&self) -> usize {
         match self {
             Self::RealPath { .. } | Self::ReadLink { .. } | Self::Expand { .. } | Self::Names { .. } => {

@@ -1,4 +1,4 @@
-//! READDIR: NAME replies of bounded size out of a directory of any size.
+//! READDIR. It lists a directory of any size in NAME replies of bounded size.
 
 use std::{
     collections::VecDeque,
@@ -11,20 +11,20 @@ use flotilla_session::{DirEntry, Failure, FileKind, FileStat, Files, OpenDir};
 use crate::codec::reply::{self, Names};
 
 const ENTRIES: usize = 100;
-/// No NAME reply is larger.
+/// The maximum size of a NAME reply.
 pub(in crate::engine) const REPLY_BYTES: usize = 200 << 10;
 
 pub(in crate::engine) struct Listing {
     source: Box<dyn OpenDir>,
-    /// Read from the source and not told yet: at most one batch.
+    /// The entries that were read but not sent yet. They are at most one batch.
     ready: VecDeque<DirEntry>,
     ended: bool,
-    /// Came after entries that were told first.
+    /// An error to report after the entries that preceded it.
     failure: Option<Failure>,
 }
 
 impl Listing {
-    /// `.` and `..` come first.
+    /// Starts a listing with `.` and `..`.
     pub async fn new(files: &dyn Files, path: &[u8], source: Box<dyn OpenDir>) -> Self {
         let mut ready = VecDeque::with_capacity(2);
         for name in [".", ".."] {
@@ -49,7 +49,7 @@ impl Listing {
         }
     }
 
-    /// Whether there is an entry to tell.
+    /// Reads the next batch if necessary, and returns whether an entry is ready.
     async fn refill(&mut self, wanted: usize) -> bool {
         if self.ready.is_empty() && !self.ended && self.failure.is_none() {
             match self.source.next(wanted).await {
@@ -61,7 +61,7 @@ impl Listing {
         !self.ready.is_empty()
     }
 
-    /// Moves entries as long as there is room for them; `false` when the next one has to wait.
+    /// Moves entries into the reply while they fit. Returns `false` if one must wait for the next reply.
     fn move_to(&mut self, names: &mut Names) -> bool {
         while let Some(entry) = self.ready.front() {
             let is_full =
@@ -69,7 +69,7 @@ impl Listing {
             if is_full && names.count() > 0 {
                 return false;
             }
-            // An entry too long for any reply cannot be told; no storage has such names.
+            // Skip an entry that is too long for any reply. No storage has such names.
             if !is_full {
                 names.push(&entry.name, &entry.stat);
             }
@@ -84,7 +84,7 @@ fn now_s() -> i64 {
     i64::try_from(now.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// For a directory that may be listed but not be asked about.
+/// Returns placeholder attributes for a directory that can be listed but whose stat fails.
 fn unknown_directory() -> FileStat {
     FileStat {
         kind: FileKind::Directory,
