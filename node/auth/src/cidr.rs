@@ -1,18 +1,18 @@
-//! Address ranges: who may log in from where, and which peers may speak for others with the PROXY protocol.
+//! IP address ranges, for login filters and for the peers that may use the PROXY protocol.
 
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// An address and how many of its leading bits count. IPv4 that is written as IPv6 (`::ffff:192.0.2.1`) is IPv4: clients are known by
-/// that.
+/// An IP address with a prefix length. An IPv4-mapped address (`::ffff:192.0.2.1`) counts as IPv4, because clients are
+/// identified by that form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cidr {
     address: IpAddr,
     prefix: u8,
 }
 
-/// Why a range cannot be read.
+/// An error from parsing a [`Cidr`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid address range {0:?}: expected ADDRESS or ADDRESS/BITS")]
 pub struct InvalidCidr(String);

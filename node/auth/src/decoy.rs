@@ -1,8 +1,8 @@
-//! Hashes to compute for names that have none, so that the clock does not tell which names exist.
+//! Decoy hashes for unknown names, so that login timing does not reveal which names exist.
 //!
-//! An unknown name gets a real record's hash, drawn by a keyed digest of the name. So unknown names cost what known ones do, in the same
-//! shares, and one name costs the same each time and on each node. The hash of the next name in order would not do: the cost would change
-//! exactly at existing names, and a search by halves would spell them out.
+//! An unknown name gets a real record's hash, chosen by a keyed digest of the name. Unknown and known names thus have
+//! the same distribution of costs, and one name costs the same each time and on each node. Using the hash of the next
+//! name in order would be unsafe. The cost would change exactly at existing names, and a binary search would find them.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,24 +13,25 @@ use sha2::{Digest, Sha256};
 use crate::name;
 use crate::password::check_hash;
 
-/// Records that are looked at, evenly spread.
+/// The maximum number of records in a sample. They are evenly spread.
 const SAMPLE: usize = 1024;
-/// A sample serves for so long, unless records come or go.
+/// How long a sample is reused, unless the number of records changes.
 const KEPT: Duration = Duration::from_secs(10);
 
-/// For one kind of records.
+/// A cached sample of the password hashes of one kind of record.
 #[derive(Default)]
 pub struct Decoys(Mutex<Option<Sample>>);
 
 struct Sample {
     taken: Instant,
     records: usize,
-    /// Cheapest first: a name keeps its cost while other records change.
+    /// Sorted cheapest first, so that a name keeps its cost while other records change.
     hashes: Vec<Arc<str>>,
 }
 
 impl Decoys {
-    /// `hashes` has an item for each record. `None`: no record has a password.
+    /// Returns the decoy hash for a name, or `None` if no sampled record has a password. `hashes` has one item per
+    /// record.
     pub fn pick<'a>(
         &self,
         state: &State,
@@ -54,7 +55,8 @@ impl Sample {
     }
 }
 
-/// The bytes of a sealed secret are the same on all nodes, and no stranger knows them.
+/// Returns a keyed digest of the name. The key is a sealed secret, which is the same on all nodes and unknown to
+/// clients.
 fn lot(state: &State, typed: &str) -> u16 {
     let key = state.secrets().next().map_or(&[][..], |secret| &secret.sealed);
     let digest = Sha256::new_with_prefix(key).chain_update(name::folded(typed)).finalize();

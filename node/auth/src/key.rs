@@ -1,4 +1,4 @@
-//! SSH public keys as comparable blobs: one line of `authorized_keys`, or what a client offers (RFC 4253 6.6, RFC 5656, PROTOCOL.u2f).
+//! Parses SSH public keys from `authorized_keys` lines and from the wire format (RFC 4253 6.6, RFC 5656, PROTOCOL.u2f).
 
 pub mod file;
 
@@ -6,12 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use subtle::ConstantTimeEq;
 
-/// The smallest RSA modulus that is taken, in bits.
+/// The smallest accepted RSA modulus, in bits.
 const MIN_RSA_BITS: usize = 2048;
-/// RSA 16384 has a blob of about 2.1 KiB; nothing legitimate is longer.
+/// The size limit of a key blob. The largest legitimate key, RSA 16384, takes about 2.1 KiB.
 const MAX_BLOB_BYTES: usize = 4096;
 
-/// Kinds of keys that are taken. DSA is not.
+/// The supported key types. DSA is not supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyKind {
     Ed25519,
@@ -43,7 +43,7 @@ impl KeyKind {
     }
 }
 
-/// Why a key is not taken.
+/// An error from parsing a [`PublicKey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     #[error("not a public key line: expected TYPE BASE64 [COMMENT]")]
@@ -54,7 +54,7 @@ pub enum InvalidKey {
     Base64,
     #[error("key type is not supported")]
     UnknownType,
-    #[error("the type before the key is not the key's")]
+    #[error("the type before the key does not match the key")]
     TypeMismatch,
     #[error("the key is damaged")]
     Damaged,
@@ -62,7 +62,7 @@ pub enum InvalidKey {
     RsaTooShort(usize),
 }
 
-/// A public key in SSH's wire format, checked.
+/// A validated public key in SSH's wire format.
 #[derive(Clone, Debug)]
 pub struct PublicKey {
     kind: KeyKind,
@@ -77,7 +77,7 @@ impl PartialEq for PublicKey {
 impl Eq for PublicKey {}
 
 impl PublicKey {
-    /// Reads a wire blob.
+    /// Parses a key in wire format.
     pub fn from_blob(blob: &[u8]) -> Result<Self, InvalidKey> {
         if blob.len() > MAX_BLOB_BYTES {
             return Err(InvalidKey::Damaged);
@@ -88,7 +88,7 @@ impl PublicKey {
         Ok(PublicKey { kind, blob: blob.to_vec() })
     }
 
-    /// Reads a line of `authorized_keys` without options: type, base64, comment.
+    /// Parses an `authorized_keys` line of type, base64 and comment. Options are not supported.
     pub fn parse_line(line: &str) -> Result<Self, InvalidKey> {
         let mut words = line.split_ascii_whitespace();
         let name = words.next().ok_or(InvalidKey::NotALine)?;
@@ -110,7 +110,7 @@ impl PublicKey {
         &self.blob
     }
 
-    /// As OpenSSH prints it: `SHA256:` and unpadded base64.
+    /// Returns the fingerprint as OpenSSH prints it: `SHA256:` and unpadded base64.
     pub fn fingerprint(&self) -> String {
         use sha2::Digest;
         let digest = sha2::Sha256::digest(&self.blob);
@@ -142,7 +142,7 @@ fn take_sized(fields: &[u8], length: usize) -> Result<&[u8], InvalidKey> {
     if value.len() == length { Ok(rest) } else { Err(InvalidKey::Damaged) }
 }
 
-/// Curve name, then an uncompressed point (SEC 1, 2.3.3).
+/// Consumes a curve name and an uncompressed point (SEC 1, 2.3.3), and returns the remaining bytes.
 fn take_point<'a>(fields: &'a [u8], curve: &[u8], length: usize) -> Result<&'a [u8], InvalidKey> {
     let (name, rest) = take_string(fields)?;
     let (point, rest) = take_string(rest)?;

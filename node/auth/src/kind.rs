@@ -1,4 +1,4 @@
-//! The kinds of hashes that are verified, one file each. A file takes a hash apart, bounds its cost and says how to compute it.
+//! The supported kinds of password hash. Each submodule parses one kind, bounds its cost and verifies it.
 
 pub(crate) mod argon2;
 pub(crate) mod bcrypt;
@@ -18,12 +18,12 @@ use subtle::ConstantTimeEq;
 use crate::password::{Cost, HashError};
 use crate::stored::{self, Kind, Text};
 
-/// What the log takes.
+/// The longest hash that the Raft log accepts.
 const MAX_HASH_BYTES: usize = 512;
 
 type Check = Box<dyn FnOnce(&[u8]) -> bool>;
 
-/// A hash that is whole and within its bounds.
+/// A well-formed hash whose cost is within bounds.
 pub(crate) struct Hash {
     pub cost: Cost,
     pub opens_with: Check,
@@ -35,7 +35,7 @@ impl Hash {
     }
 }
 
-/// `None`: the text is damaged. An error names the bound that it is over.
+/// The result of parsing a hash. `None` means malformed. An error names the cost limit that the hash exceeds.
 type Parsed = Option<Result<Hash, &'static str>>;
 
 pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
@@ -59,22 +59,22 @@ pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
     parsed.ok_or(HashError::Damaged(kind))?.map_err(HashError::TooCostly)
 }
 
-/// What stands between the dollar signs.
+/// Splits a hash at its dollar signs.
 fn fields(text: &str) -> Vec<&str> {
     text.strip_prefix('$').unwrap_or(text).split('$').collect()
 }
 
-/// With or without padding; passlib writes `.` for `+`.
+/// Decodes base64 with or without padding. Accepts passlib's `.` for `+`.
 fn base64(text: &str) -> Option<Vec<u8>> {
     Base64Unpadded::decode_vec(&text.trim_end_matches('=').replace('.', "+")).ok()
 }
 
-/// The base64 of `crypt`: another alphabet, lowest bits first.
+/// Decodes the base64 of `crypt`, which has its own alphabet and puts the lowest bits first.
 fn crypt64(text: &str) -> Option<Vec<u8>> {
     Base64ShaCrypt::decode_vec(text).ok()
 }
 
-/// A number of at most five digits of that alphabet.
+/// Decodes a number of at most five digits in the `crypt` alphabet.
 fn crypt_number(digits: &str) -> Option<u32> {
     let value = |digit| "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".find(digit);
     digits.chars().rev().try_fold(0, |number, digit| Some(number << 6 | value(digit)? as u32))

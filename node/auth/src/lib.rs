@@ -1,4 +1,5 @@
-//! Credentials: password hashes, SSH public keys, the text that they come in and the addresses that may use them. Knows no socket and no session.
+//! Password hashes, SSH public keys, address ranges and the decoding of input files. This crate knows no sockets or
+//! sessions.
 
 pub mod cidr;
 pub mod decoy;

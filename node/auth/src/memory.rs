@@ -1,16 +1,18 @@
-//! Memory of password hashing, kept for the next one: 19 MiB that each thread frees stay with that thread's arena in glibc, and a
-//! node's blocking threads together then hold a gigabyte (seen after 600 logins).
+//! A pool of Argon2 working memory.
+//!
+//! glibc retains the 19 MiB that a thread frees in that thread's arena. Without the pool, a node's blocking threads
+//! hold a gigabyte after 600 logins.
 
 use std::sync::{Mutex, PoisonError};
 
 use argon2::{Block, Params};
 
-/// Arrays kept: as many computations as a small machine runs at one time.
+/// The number of pooled arrays. A small machine computes this many hashes concurrently.
 const KEPT: usize = 4;
 
 static BLOCKS: Mutex<Vec<Vec<Block>>> = Mutex::new(Vec::new());
 
-/// Lends the memory that the parameters ask for. More than the default's 19 MiB is freed afterwards.
+/// Runs `compute` with the memory that `params` require. An array larger than the default 19 MiB is not pooled.
 pub(crate) fn with_blocks<R>(params: &Params, compute: impl FnOnce(&mut [Block]) -> R) -> R {
     let count = params.block_count();
     let mut blocks = lock().pop().unwrap_or_default();

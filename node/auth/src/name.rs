@@ -1,5 +1,7 @@
-//! Names as people type them. Systems write `ë` as one character or as two; records hold the composed form (NFC). That is made here, at
-//! the edge: apply must not depend on a library's Unicode tables.
+//! Unicode normalization and case folding of names.
+//!
+//! Systems encode `ë` as one character or as two, and records hold the composed form (NFC). Names are normalized here,
+//! because apply must not depend on a library's Unicode tables.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -11,22 +13,24 @@ pub fn username(typed: &str) -> Result<Username, InvalidName> {
     Username::parse(&composed(typed))
 }
 
-/// Of an admin, a group, a folder or a role.
+/// Normalizes and parses the name of an admin, group, folder or role.
 pub fn record_name(typed: &str) -> Result<Name, InvalidName> {
     Name::parse(&composed(typed))
 }
 
-/// Names that a person would take for one are equal in this form.
+/// Returns the name in lowercase NFC, for comparing names that people would consider equal.
 pub fn folded(typed: &str) -> String {
     composed(typed).to_lowercase()
 }
 
-/// Whom a login means: the name as typed, else in small letters. Servers on MySQL compared names without case.
+/// Finds the user for a login name, first as typed and then in lowercase. Servers backed by MySQL compare names
+/// case-insensitively.
 pub fn user_meant<'a>(state: &'a State, typed: &str) -> Option<&'a Arc<User>> {
     state.user(&username(typed).ok()?).or_else(|| state.user(&username(&folded(typed)).ok()?))
 }
 
-/// The users whose names differ from this one only by case. It follows the beginnings that some name has, so it reads few rows.
+/// Returns the users whose names differ from this one only by case. The search extends only prefixes that exist, so it
+/// reads few rows.
 pub fn twins<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
     let mut beginnings = vec![String::new()];
     for letter in folded(username.as_str()).chars() {

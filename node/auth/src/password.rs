@@ -1,15 +1,15 @@
-//! Password hashes: new ones are argon2id, those of other systems are verified as they are. What a stored string asks for is bounded
-//! before it is computed.
+//! Password hashing and verification. New hashes use argon2id, and hashes from other systems are verified as they are.
+//! The cost of a stored hash is checked before it is computed.
 
 use std::time::Duration;
 
 use crate::kind::{self, argon2};
 use crate::stored::Kind;
 
-/// A longer password is refused when set and never hashed when presented.
+/// The maximum password length. A longer password cannot be set, and never matches at a login.
 pub const MAX_PASSWORD_BYTES: usize = 1024;
 
-/// Why a hash cannot be made or used.
+/// An error from creating or parsing a password hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HashError {
     #[error("the password is empty")]
@@ -28,7 +28,7 @@ pub enum HashError {
     Failed,
 }
 
-/// What one verification takes.
+/// The time and memory that one verification takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cost {
     /// An estimate, for one core of a server.
@@ -36,7 +36,8 @@ pub struct Cost {
     pub memory_bytes: u64,
 }
 
-/// Hashes a password with a fresh salt (argon2id, 19 MiB, 2 passes, 1 lane: OWASP's first choice). Takes tens of milliseconds.
+/// Hashes a password with a fresh salt, in tens of milliseconds. Uses OWASP's first choice: argon2id with 19 MiB, 2
+/// passes and 1 lane.
 pub fn hash_password(password: &[u8]) -> Result<String, HashError> {
     if password.is_empty() {
         return Err(HashError::Empty);
@@ -47,17 +48,18 @@ pub fn hash_password(password: &[u8]) -> Result<String, HashError> {
     argon2::hash(password, &rand::random()).ok_or(HashError::Failed)
 }
 
-/// A digest of secret bytes that is the same each time and costs as much to guess at as a stored password.
+/// Returns a deterministic digest of a secret. A guess at it costs as much as a guess at a stored password.
 pub fn harden(secret: &[u8; 32], salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     argon2::digest(secret, salt).ok_or(HashError::Failed)
 }
 
-/// Whether a hash can be used at all: its form and its cost. Nothing is computed.
+/// Validates the format and cost of a hash without computing it, and returns the cost.
 pub fn check_hash(stored: &str) -> Result<Cost, HashError> {
     kind::parse(stored).map(|hash| hash.cost)
 }
 
-/// Compares in constant time. Takes as long as the stored hash asks for.
+/// Returns whether the password matches the hash. The hash's parameters set the cost, and the comparison takes constant
+/// time.
 pub fn verify_password(stored: &str, password: &[u8]) -> Result<bool, HashError> {
     kind::parse(stored).map(|hash| (hash.opens_with)(password))
 }

@@ -1,4 +1,4 @@
-//! A text that is never printed and is wiped when dropped.
+//! Secret bytes that are never printed and are zeroed on drop.
 
 use zeroize::Zeroizing;
 

@@ -1,9 +1,11 @@
-//! What a text is that somebody gives as a password: a password, or the hash of one. It is decided here alone and by the whole
-//! form, for a hash that is taken for a password lets in whoever has read it.
+//! Classifies the value of a password field as a plaintext password or a hash.
+//!
+//! Only this module decides that, and it checks the whole format. A hash mistaken for a password would let anyone who
+//! has read the hash log in.
 
 use std::borrow::Cow;
 
-/// Kinds of hashes, by the computation that verifies them.
+/// The algorithm of a password hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Argon2id,
@@ -16,12 +18,12 @@ pub enum Kind {
     GostYescrypt,
     Scrypt,
     Pbkdf2,
-    /// One round of MD5 or SHA, with or without salt, and phpass's many of MD5.
+    /// One round of MD5 or SHA, with or without salt, or phpass's iterated MD5.
     Digest,
 }
 
 impl Kind {
-    /// As people call it.
+    /// Returns the algorithm's common name.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Argon2id => "argon2id",
@@ -38,27 +40,27 @@ impl Kind {
         }
     }
 
-    /// Whether `verify_password` can tell the right password. What it cannot would lock a user out.
+    /// Returns whether `verify_password` supports this kind. An unsupported hash would lock its user out.
     pub fn is_verified(self) -> bool {
         !matches!(self, Kind::DesCrypt | Kind::GostYescrypt)
     }
 }
 
-/// What a text is.
+/// The classification of a password field's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Text {
     /// A hash of a known kind.
     Known(Kind),
-    /// Built like a hash, of no kind that is known.
+    /// Shaped like a hash, but of no known kind.
     LikeAHash,
-    /// As many hexadecimal digits as a digest has, or the form of an old `crypt`: programs make passwords of these forms too.
+    /// Shaped like a hex digest or an old `crypt` hash. Generated passwords can have these shapes too.
     Either,
-    /// What account files hold instead of a hash so that no password fits.
+    /// A placeholder that account files use to disable password logins.
     Lock,
     Clear,
 }
 
-/// How kinds begin. Schemes in braces are written in any case.
+/// The prefixes of the known kinds. Schemes in braces are case-insensitive.
 const HEADS: [(&str, Kind); 34] = [
     ("$argon2id$", Kind::Argon2id),
     ("$argon2i$", Kind::Argon2),
@@ -98,16 +100,17 @@ const HEADS: [(&str, Kind); 34] = [
     ("{PBKDF2", Kind::Pbkdf2),
 ];
 
-/// The shortest digest of the kinds above: md5-crypt's.
+/// The length of the shortest encoded digest of a known kind, which is md5-crypt's.
 const LEAST_DIGEST: usize = 22;
-/// The least of a hash of a kind that is not known: salt and digest.
+/// The minimum length of a hash of unknown kind, with salt and digest.
 const LEAST_HASH: usize = 28;
-/// The same of a known kind that a short column has cut off.
+/// The minimum length of a hash of a known kind that a short database column has truncated.
 const LEAST_STUMP: usize = 16;
-/// What Werkzeug and home-made schemes put before a colon.
+/// The algorithm names that Werkzeug and custom schemes put before a colon.
 const NAMES: [&str; 9] = ["argon2", "bcrypt", "md5", "pbkdf2", "scrypt", "sha1", "sha256", "sha384", "sha512"];
 
-/// White space and byte-order marks around a text are a file's, not its own: `jq --rawfile` and Terraform's `file()` bring them.
+/// Strips surrounding whitespace and byte-order marks. `jq --rawfile` and Terraform's `file()` carry them over from a
+/// file.
 pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
@@ -123,7 +126,7 @@ pub fn read(text: &str) -> Text {
     }
 }
 
-/// Returns whether a hash of a known kind stands anywhere in a text that is short enough for a password.
+/// Returns whether a hash of a known kind occurs in the text. Searches only up to the maximum password length.
 pub fn contains_hash(text: &str) -> bool {
     let text = &text[..text.floor_char_boundary(crate::password::MAX_PASSWORD_BYTES)];
     let is_of_hash = |c: char| c.is_ascii() && (is_digest(c as u8) || ",${}".contains(c));
@@ -134,7 +137,7 @@ pub fn contains_hash(text: &str) -> bool {
         })
 }
 
-/// A known hash in the form in which it is stored: without what LDAP and Django put before it, with its scheme in capitals.
+/// Returns a known hash in its stored form, without LDAP's or Django's wrapper prefix and with its scheme in uppercase.
 pub fn canonical(hash: &str) -> Cow<'_, str> {
     let hash = trimmed(hash);
     let within = |head| after(head, hash).filter(|rest| rest.starts_with('$'));
@@ -145,12 +148,12 @@ pub fn canonical(hash: &str) -> Cow<'_, str> {
     }
 }
 
-/// The kind that a text begins as, whole or not.
+/// Returns the kind that the text's prefix indicates, even if the rest is malformed.
 pub fn begins_as(text: &str) -> Option<Kind> {
     HEADS.iter().find(|(head, _)| after(head, text).is_some()).map(|(_, kind)| *kind)
 }
 
-/// Whether SFTPGo verifies a stored hash. It takes the text of most others for the password itself.
+/// Returns whether SFTPGo can verify this hash. SFTPGo treats most other hashes as plaintext passwords.
 pub fn is_known_to_sftpgo(hash: &str) -> bool {
     let crypts = ["$argon2id$", "$2a$", "$1$", "$apr1$", "$5$", "$6$", "$y$", "$pbkdf2-"];
     let in_small_hex = |digest: &str| is_hex(digest) && !digest.bytes().any(|digit| digit.is_ascii_uppercase());
@@ -168,7 +171,7 @@ fn known(text: &str) -> Option<Kind> {
     }
     let kind = begins_as(text)?;
     let digest = text.rsplit(['$', '}']).next().unwrap_or_default();
-    // Nobody's password begins like argon2id's: a damaged one is said to be damaged.
+    // No real password has argon2id's prefix, so a malformed hash is reported as damaged.
     let whole = kind == Kind::Argon2id || (digest.len() >= LEAST_DIGEST && digest.bytes().all(is_digest));
     whole.then_some(kind)
 }
@@ -179,7 +182,7 @@ fn after<'a>(head: &str, text: &'a str) -> Option<&'a str> {
     is_same.then_some(rest)
 }
 
-/// The alphabets of base64 and of `crypt`.
+/// Returns whether the byte is in the alphabet of base64 or `crypt`.
 fn is_digest(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"./+=-_".contains(&byte)
 }
@@ -205,7 +208,7 @@ fn is_like_a_hash(text: &str) -> bool {
     text.len() >= least && only_such && (named || of_postgres || has_fields_of_a_hash(text))
 }
 
-/// `pbkdf2:sha256:1000$SALT$DIGEST`, `DIGEST:SALT` and the like.
+/// Recognizes formats such as `pbkdf2:sha256:1000$SALT$DIGEST` and `DIGEST:SALT`.
 fn has_fields_of_a_hash(text: &str) -> bool {
     let is_digest = |field: &str| matches!(field.len(), 32 | 40 | 64 | 128) && is_hex(field);
     let is_named =

@@ -1,5 +1,5 @@
-//! Text as people save it: with a byte-order mark, in UTF-16, with the line ends of any system. The one place where the bytes of
-//! a file or a body become text.
+//! Decodes text with byte-order marks, UTF-16 and any system's line endings. All input files and request bodies are
+//! decoded here.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -8,19 +8,19 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 pub use flotilla_model::is_hidden;
 
-/// Why bytes are not taken for text.
+/// An error from decoding text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
     #[error("it is in UTF-32: save it as UTF-8")]
     Utf32,
-    #[error("it begins as {0} and is damaged behind that: save it as UTF-8")]
+    #[error("it begins as {0} but is not valid {0}: save it as UTF-8")]
     Damaged(&'static str),
     #[error("line {0} is not UTF-8: save it as UTF-8")]
     Unmarked(usize),
 }
 
-/// UTF-8, or UTF-16 that says so by its mark or by its first character, which is ASCII in all that is read here. The mark is left
-/// out.
+/// Decodes UTF-8 or UTF-16 and strips the byte-order mark. UTF-16 without a mark is detected by its first character,
+/// which is ASCII in all our inputs.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (encoding, text) = encoding_of(bytes)?;
     let decoded = encoding.decode_without_bom_handling_and_without_replacement(text);
@@ -30,8 +30,8 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     })
 }
 
-/// As `decode`, for what means something in its ASCII part alone, with comments beside: those in an old code page are read as
-/// Windows' western one.
+/// Like [`decode`], but falls back to Windows-1252. Use it for ASCII formats whose comments may be in a legacy code
+/// page.
 pub fn decode_commented(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     match decode(bytes) {
         Err(NotText::Unmarked(_)) => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
@@ -39,7 +39,7 @@ pub fn decode_commented(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
-/// A file of at most 1 MiB, decoded as `decode_commented` does it.
+/// Reads a file of at most 1 MiB and decodes it with [`decode_commented`].
 pub fn read_small(file: &Path) -> io::Result<String> {
     const MOST: usize = 1 << 20;
     let mut bytes = Vec::new();
@@ -49,12 +49,12 @@ pub fn read_small(file: &Path) -> io::Result<String> {
     decode_commented(&bytes).map(Cow::into_owned).map_err(io::Error::other)
 }
 
-/// Lines that end with LF, CR LF or CR; blank ones may come twice.
+/// Splits text at LF, CR LF or CR. Each CR LF yields an extra empty line.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.split(['\n', '\r'])
 }
 
-/// The encoding that a text's first bytes show, and what stands behind its mark.
+/// Detects the encoding from the first bytes, and returns it with the bytes after any byte-order mark.
 pub fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> {
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err(NotText::Utf32);

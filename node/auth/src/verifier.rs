@@ -1,4 +1,4 @@
-//! Verifies passwords off the event loop, a bounded number at a time, at equal cost for users that do not exist.
+//! Verifies passwords on blocking threads, with bounded concurrency. Unknown users cost the same as known ones.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,18 +14,18 @@ use crate::kind::bcrypt;
 use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
 
-/// Computations that take more memory than this run two at a time, however many workers there are.
+/// The memory threshold for large hashes. Only [`LARGE_AT_ONCE`] of them run concurrently, whatever the worker count.
 const LARGE_BYTES: u64 = 32 << 20;
 const LARGE_AT_ONCE: usize = 2;
 
-/// Bounds of the verifier.
+/// The limits of a [`Verifier`].
 #[derive(Clone, Debug)]
 pub struct VerifierConfig {
-    /// Hashes computed at one time.
+    /// The number of hashes computed concurrently.
     pub workers: usize,
-    /// Logins that may wait for a worker; more are told to try later.
+    /// The number of logins that may wait for a worker. Further logins get [`Verdict::Busy`].
     pub queue: usize,
-    /// How long a right password is remembered, as a keyed digest.
+    /// How long a correct password is cached, as a keyed digest.
     pub cache_ttl: Duration,
     pub cache_entries: usize,
 }
@@ -41,18 +41,18 @@ impl Default for VerifierConfig {
     }
 }
 
-/// What became of a password.
+/// The result of a password verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Right,
     Wrong,
-    /// Too many logins are being verified: nothing can be said.
+    /// The password was not checked, because too many logins are waiting.
     Busy,
 }
 
 type CacheKey = [u8; 32];
 
-/// Cheap to share behind an `Arc`.
+/// A password verifier with a bounded queue and a cache of recent successes. Share it in an `Arc`.
 pub struct Verifier {
     config: VerifierConfig,
     workers: Arc<Semaphore>,
@@ -88,7 +88,8 @@ impl Verifier {
         }
         let (hash, is_large) = self.usable(stored);
         let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
-        // A client that opens many connections at once brings one password: those that waited need no hash of their own.
+        // Check the cache again. A client's concurrent connections share one password, so those that waited need no
+        // hash.
         if is_known() {
             return Verdict::Right;
         }
@@ -102,18 +103,20 @@ impl Verifier {
         }
     }
 
-    /// For users that do not exist, may not log in or have no password: computes `decoy`, or a hash of nobody's password, and throws the
-    /// result away.
+    /// Refuses a login at the cost of a real verification, by computing `decoy` or a dummy hash. Use it for users that
+    /// do not exist, may not log in or have no password.
     pub async fn refuse(&self, decoy: Option<&str>, password: &Secret) -> Verdict {
         let (hash, is_large) = self.usable(decoy.unwrap_or(&self.dummy));
         let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
         turn.run(opens(hash, password)).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
     }
 
-    /// The command that puts argon2id in the place of a hash that this password has just opened. `None`: there is no need, or logins are
-    /// waiting and a later one will do it.
+    /// Returns the command that replaces a hash with argon2id, after `password` has matched it.
+    ///
+    /// Returns `None` if the upgrade is needless or unsafe. Also returns `None` under load, and a later login upgrades.
     pub async fn upgrade(&self, of: PasswordOwner, stored: &str, password: &Secret) -> Option<UpgradePassword> {
-        // Then other passwords open the old hash too, and the one that was set may be among them. HMAC and bcrypt pad with NUL.
+        // In these cases several passwords match the old hash, and this may not be the original. HMAC and bcrypt pad
+        // with NUL.
         let is_one_of_many = bcrypt::ignores_tail(stored, password.expose()) || password.expose().contains(&0);
         if is_argon2id(stored) || is_one_of_many {
             return None;
@@ -124,7 +127,8 @@ impl Verifier {
         Some(UpgradePassword::new(of, stored, now))
     }
 
-    /// The hash to compute, and whether it takes much memory. One that cannot be used costs as much as a wrong password.
+    /// Returns the hash to compute and whether it is large. An invalid hash is replaced by the dummy, so it costs as
+    /// much as a wrong password.
     fn usable(&self, stored: &str) -> (Arc<str>, bool) {
         match check_hash(stored) {
             Ok(cost) => (stored.into(), cost.memory_bytes > LARGE_BYTES),
@@ -132,7 +136,7 @@ impl Verifier {
         }
     }
 
-    /// Waits for a worker. `None`: `queue` others are waiting for one.
+    /// Waits for a worker. Returns `None` if `queue` others are already waiting.
     async fn turn(&self, queue: usize, is_large: bool) -> Option<Turn<'_>> {
         let place = Place::take(&self.waiting, queue + self.config.workers)?;
         let memory = if is_large { Some(Arc::clone(&self.large).acquire_owned().await.ok()?) } else { None };
@@ -140,7 +144,7 @@ impl Verifier {
         Some(Turn { _place: place, permits: Arc::new((worker, memory)) })
     }
 
-    /// HMAC-SHA-256 under a secret of this process (RFC 2104), over the fields with their lengths.
+    /// Computes HMAC-SHA-256 (RFC 2104) of the unambiguously encoded fields, under a secret of this process.
     fn cache_key(&self, user: &str, revision: u64, password: &Secret) -> CacheKey {
         let pad = |byte: u8| self.secret.map(|b| b ^ byte);
         let mut inner = Sha256::new_with_prefix(pad(0x36));
@@ -167,21 +171,21 @@ impl Verifier {
     }
 }
 
-/// The computation of whether a password opens a hash.
+/// Returns a closure that checks the password against the hash.
 fn opens(hash: Arc<str>, password: &Secret) -> impl FnOnce() -> bool + use<> {
     let presented = Secret::new(&password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)]);
     move || verify_password(&hash, presented.expose()) == Ok(true)
 }
 
-/// The right to compute one hash.
+/// A permit to compute one hash.
 struct Turn<'a> {
     _place: Place<'a>,
-    /// A worker, and for a large hash its memory.
+    /// The worker permit and, for a large hash, the memory permit.
     permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
 }
 
 impl Turn<'_> {
-    /// The worker stays taken until the computation is over, also if the login is given up before.
+    /// Runs `compute` on a blocking thread. The permits are held until it ends, even if the login is cancelled.
     async fn run<T: Send + 'static>(&self, compute: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let permits = Arc::clone(&self.permits);
         let work = tokio::task::spawn_blocking(move || {

@@ -1,4 +1,4 @@
-//! Public keys as files hold them: lines of `authorized_keys`, or RFC 4716, which PuTTYgen and `ssh-keygen -e` write.
+//! Reads public key files in the format of `authorized_keys`, or of RFC 4716 as PuTTYgen and `ssh-keygen -e` write it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,14 +7,14 @@ use super::{InvalidKey, PublicKey};
 use crate::stored::trimmed;
 use crate::text;
 
-/// Why no keys are read from a text.
+/// An error from reading a public key file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoKeys {
     #[error("it holds no key")]
     Empty,
     #[error("this is a private key; the public one is in the file with .pub")]
     Private,
-    #[error("this is a PEM file; `ssh-keygen -i -m PKCS8 -f FILE` (RSA: also `-m PEM`) makes a line of it")]
+    #[error("this is a PEM file; `ssh-keygen -i -m PKCS8 -f FILE` (RSA: also `-m PEM`) converts it")]
     Pem,
     #[error("it ends within a key")]
     Unfinished,
@@ -25,7 +25,8 @@ pub enum NoKeys {
 const BEGIN: &str = "---- BEGIN SSH2 PUBLIC KEY ----";
 const END: &str = "---- END SSH2 PUBLIC KEY ----";
 
-/// Each key as a line of `authorized_keys`, without comments and blank lines. Only RFC 4716 is checked: it has to be taken apart.
+/// Returns each key as an `authorized_keys` line, skipping comments and blank lines. Only RFC 4716 keys are validated,
+/// because they must be parsed for the conversion.
 pub fn read(text: &str) -> Result<Vec<String>, NoKeys> {
     let mut lines = text::lines(text).map(trimmed).filter(|line| !line.is_empty());
     let mut keys = Vec::new();
@@ -41,12 +42,13 @@ pub fn read(text: &str) -> Result<Vec<String>, NoKeys> {
     if keys.is_empty() { Err(NoKeys::Empty) } else { Ok(keys) }
 }
 
-/// Whether a line begins a private key, in any of the forms in which they are kept.
+/// Returns whether a line begins a private key, in any of the usual formats.
 fn is_private(line: &str) -> bool {
     line.starts_with("PuTTY-User-Key-File") || (line.starts_with("----") && line.contains("PRIVATE KEY"))
 }
 
-/// What stands behind `BEGIN`: headers, of which a backslash continues one on the next line, and the key in base64.
+/// Converts the RFC 4716 block after [`BEGIN`] to an `authorized_keys` line. The block holds headers and the key in
+/// base64. A trailing backslash continues a header on the next line.
 fn block<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String, NoKeys> {
     let (mut encoded, mut comment) = (String::new(), String::new());
     loop {

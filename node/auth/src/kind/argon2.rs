@@ -1,4 +1,4 @@
-//! Argon2 as PHC strings (RFC 9106): the kind that new hashes have.
+//! Argon2 (RFC 9106) in PHC string format. All new hashes are of this kind.
 
 use argon2::password_hash::phc::{Output, ParamsString, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Params, Version};

@@ -1,11 +1,11 @@
-//! bcrypt, and Django's form of it over the password's SHA-256.
+//! bcrypt, and Django's variant that hashes the password's SHA-256.
 
 use sha2::{Digest, Sha256};
 
 use super::{Hash, Parsed};
 
 const NS_PER_ROUND: u64 = 65_000;
-/// bcrypt reads no more of a password.
+/// The number of password bytes that bcrypt reads.
 const READ_BYTES: usize = 72;
 
 pub(super) fn parse(text: &str) -> Parsed {
@@ -22,7 +22,7 @@ pub(super) fn parse(text: &str) -> Parsed {
     }
 }
 
-/// Whether passwords with another tail open this hash too.
+/// Returns whether bcrypt's length limit lets passwords with a different ending match this hash too.
 pub(crate) fn ignores_tail(hash: &str, password: &[u8]) -> bool {
     hash.starts_with("$2") && password.len() >= READ_BYTES
 }

@@ -1,4 +1,5 @@
-//! One round of MD5 or SHA: LDAP's `{SSHA}` and its kin in base64 or hexadecimal digits, Django's old forms, MySQL's `PASSWORD()`.
+//! Single-round MD5 and SHA hashes: LDAP schemes such as `{SSHA}` in base64 or hex, Django's old formats and MySQL's
+//! `PASSWORD()`.
 
 use aws_lc_rs::digest::{self, Algorithm};
 
@@ -55,7 +56,7 @@ fn of_mysql(digest: &str) -> Option<Hash> {
     Some(Hash::new(TIME_NS, 0, move |password| same(&sha1.of(&[&sha1.of(&[password])]), &expected)))
 }
 
-/// A scheme with an `S` in front has its salt behind the digest.
+/// Parses an LDAP hash. In a salted scheme, marked by a leading `S`, the salt follows the digest.
 fn of_ldap(scheme: &str, encoded: &str) -> Option<Hash> {
     let salted = scheme.strip_prefix('S').and_then(Function::named);
     let function = salted.or_else(|| Function::named(scheme))?;

@@ -1,11 +1,12 @@
-//! md5-crypt (`$1$`) and Apache's twin (`$apr1$`), which differ in their head alone. No kept library computes both.
+//! md5-crypt (`$1$`) and Apache's variant (`$apr1$`), which differ only in their prefix. No maintained library computes
+//! both.
 
 use md5::{Digest, Md5};
 
 use super::{Hash, Parsed, crypt64, fields, same};
 
 const TIME_NS: u64 = 200_000;
-/// In which order the digest's bytes are written.
+/// The order in which the digest's bytes are encoded.
 const WRITTEN: [usize; 16] = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11];
 
 pub(super) fn parse(text: &str) -> Parsed {

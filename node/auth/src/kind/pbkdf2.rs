@@ -18,7 +18,7 @@ pub(super) fn parse(text: &str) -> Parsed {
         _ => return None,
     };
     let expected = base64(digest).filter(|digest| digest.len() >= 16)?;
-    // Without padding it is passlib's and one block long, or a column was too short for it.
+    // An unpadded digest is either passlib's, which is one block long, or was truncated by a short database column.
     if !digest.len().is_multiple_of(4) && (expected.len() != block || digest.ends_with('=')) {
         return None;
     }
@@ -33,7 +33,8 @@ pub(super) fn parse(text: &str) -> Parsed {
     })))
 }
 
-/// passlib and SFTPGo use the same heads. passlib encodes the salt and pads nothing; SFTPGo's salt is text and its digest is padded.
+/// Returns whether the hash is in passlib's format, which shares its prefixes with SFTPGo's. passlib encodes the salt
+/// and uses no padding. SFTPGo stores the salt as text and pads the digest.
 pub(crate) fn is_of_passlib(text: &str) -> bool {
     text.starts_with("$pbkdf2") && text.rsplit('$').next().is_some_and(|digest| !digest.len().is_multiple_of(4))
 }

@@ -1,4 +1,5 @@
-//! phpass of WordPress (`$P$`) and phpBB (`$H$`): one digit for the rounds, eight of salt, the digest.
+//! phpass, as used by WordPress (`$P$`) and phpBB (`$H$`). A hash has one character for the rounds, eight of salt, and
+//! the digest.
 
 use super::md5_crypt::md5;
 use super::{Hash, Parsed, crypt_number, crypt64, same};

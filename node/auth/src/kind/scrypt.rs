@@ -36,7 +36,8 @@ fn bounded([log_n, r, p]: [u32; 3], salt: Vec<u8>, expected: Vec<u8>) -> Parsed 
     })))
 }
 
-/// Bytes of `n` blocks of the size `r`; `None` over 64 MiB. Each lane holds a block besides, so their size has a bound too.
+/// Returns the bytes needed for `n` blocks of size `r`, or `None` above 64 MiB. `r` is bounded too, because each lane
+/// holds one more block.
 pub(super) fn memory(n: u64, r: u32) -> Option<u64> {
     n.checked_mul(128 * u64::from(r)).filter(|bytes| *bytes <= 64 << 20 && r <= 1024)
 }

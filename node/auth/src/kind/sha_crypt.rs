@@ -22,7 +22,8 @@ pub(super) fn parse(text: &str) -> Parsed {
     }
     let hash = text.to_owned();
     Some(Ok(Hash::new(rounds * NS_PER_ROUND, 0, move |password| {
-        // Each round reads the password: a stranger's long one would multiply the cost. libxcrypt takes no longer ones.
+        // Each round reads the password, so an attacker could multiply the cost with a long one. libxcrypt accepts no
+        // longer ones either.
         password.len() <= 512 && ShaCrypt::default().verify_password(password, hash.as_str()).is_ok()
     })))
 }

@@ -10,7 +10,7 @@ pub(super) fn parse(text: &str) -> Parsed {
     let ["y", params, salt, digest] = fields(text)[..] else { return None };
     let params: Params = Some(params).filter(|params| params.is_ascii())?.parse().ok()?;
     let (salt, expected) = (crypt64(salt)?, crypt64(digest).filter(|digest| digest.len() == 32)?);
-    // Lanes and added time, which libxcrypt never asks for, would escape the bound on memory.
+    // Extra lanes or time would escape the memory bound. libxcrypt never uses them.
     let is_plain = Params::new(Mode::default(), params.n(), params.r(), 1).ok()? == params;
     let Some(memory) = scrypt::memory(params.n(), params.r()).filter(|_| is_plain) else {
         return Some(Err("64 MiB, one lane or one pass of yescrypt"));

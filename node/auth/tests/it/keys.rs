@@ -1,4 +1,4 @@
-//! Public keys: lines of `authorized_keys` and wire blobs. The keys were made with OpenSSH 9.2's `ssh-keygen` for these tests.
+//! Tests of public key parsing. The keys were generated for these tests with OpenSSH 9.2's `ssh-keygen`.
 
 use flotilla_auth::{InvalidKey, KeyKind, PublicKey};
 

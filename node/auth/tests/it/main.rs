@@ -1,4 +1,4 @@
-//! Tests of password hashes, the verifier, public keys and the texts that they come in.
+//! Tests of password hashes, the verifier, public keys and text decoding.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

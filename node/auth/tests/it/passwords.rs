@@ -1,4 +1,4 @@
-//! Passwords: what a hash may cost, what is remembered, what happens when too many come at once.
+//! Tests of hash cost limits, and of the verifier's cache and queue.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -90,7 +90,7 @@ async fn a_right_password_is_remembered_for_that_revision_of_that_user_only() {
     let verifier = verifier(64);
     let hash = hash_password(b"secret").unwrap();
     assert_eq!(verifier.verify("demo", 7, &hash, &"secret".into()).await, Verdict::Right);
-    // Remembered: the stored text is not looked at.
+    // The password is cached, so the stored hash is not read.
     assert_eq!(verifier.verify("demo", 7, "damaged", &"secret".into()).await, Verdict::Right);
     assert_eq!(verifier.verify("demo", 8, "damaged", &"secret".into()).await, Verdict::Wrong);
     assert_eq!(verifier.verify("dem", 7, "damaged", &"secret".into()).await, Verdict::Wrong);
@@ -102,7 +102,7 @@ async fn a_right_password_is_remembered_for_that_revision_of_that_user_only() {
 async fn logins_that_wait_behind_the_same_right_password_compute_no_hash() {
     let verifier = verifier(64);
     let (hash, right, wrong) = (hash_password(b"secret").unwrap(), "secret".into(), "other".into());
-    // All are in the queue before the first is through. The damaged text would open for none of them.
+    // All are queued before the first finishes. The damaged hash would match none of them.
     let verdicts = tokio::join!(
         biased;
         verifier.verify("demo", 7, &hash, &right),

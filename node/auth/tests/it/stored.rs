@@ -1,5 +1,7 @@
-//! Hashes are told from passwords. `hashes.tsv` holds one of each kind, made for these tests with openssl, mkpasswd, passlib, bcrypt,
-//! argon2-cffi and Django, each of the password beside it.
+//! Tests that hashes are distinguished from passwords.
+//!
+//! `hashes.tsv` holds one hash of each kind with its password. They were generated for these tests with openssl,
+//! mkpasswd, passlib, bcrypt, argon2-cffi and Django.
 
 use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{Kind, Text, canonical, read};
@@ -7,7 +9,7 @@ use flotilla_auth::{HashError, verify_password};
 
 const HASHES: &str = include_str!("hashes.tsv");
 
-/// Kind, password, hash.
+/// Returns rows of kind, password and hash.
 fn hashes() -> Vec<[&'static str; 3]> {
     let row = |line: &'static str| {
         let columns: Vec<_> = line.split('\t').collect();
@@ -45,7 +47,7 @@ fn what_is_verified_lets_the_password_in_and_not_the_hash() {
     assert_eq!(seen, 42);
 }
 
-/// A column that was too short, or a slip of a key, must show in the plan and not at a login.
+/// A truncated or mistyped hash must be reported in the import plan, before any login.
 #[test]
 fn a_hash_that_is_cut_or_damaged_anywhere_is_judged_without_a_panic() {
     for [_, _, hash] in hashes() {

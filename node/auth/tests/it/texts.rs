@@ -1,4 +1,4 @@
-//! Text and keys as people save them.
+//! Tests of text encodings and key file formats.
 
 use flotilla_auth::key::file::{NoKeys, read};
 use flotilla_auth::text::{NotText, decode, decode_commented};
@@ -47,7 +47,8 @@ fn keys_are_read_whatever_ends_their_lines() {
     }
 }
 
-/// `ssh-keygen -e` of the keys above; the second with PuTTYgen's width, a header that goes on, and a comment without quotes.
+/// The keys above, exported with `ssh-keygen -e`. The second has PuTTYgen's line width, a continued header and an
+/// unquoted comment.
 const RFC_4716: &str = r#"---- BEGIN SSH2 PUBLIC KEY ----
 Comment: "demo@example"
 AAAAC3NzaC1lZDI1NTE5AAAAIK2OYVpIxoLECvCAHJNwTJ2qluH/68RivyRZIcCfbdIa
