@@ -1,4 +1,4 @@
-//! A request to a store, repeated where that is safe, with the guard checked before each attempt.
+//! Requests to a store. They are retried where that is safe, and the guard is checked before each attempt.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 use crate::http::{Http, LONGEST_ANSWER, unsure};
 use crate::store::{Attributes, CHANGED, Draft, Object};
 
-/// Their pauses come to some 3 s.
+/// The maximum number of attempts. The pauses between them total about 3 s.
 const ATTEMPTS: u32 = 7;
-/// No attempt begins later than this after the first.
+/// The time since the first attempt after which a request is no longer retried.
 const REPEATED_FOR: Duration = Duration::from_secs(90);
 const IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_PATHS: &AsciiSet = &IN_VALUES.remove(b'/');
@@ -26,15 +26,18 @@ pub fn escaped(path: &str) -> String {
     utf8_percent_encode(path, IN_PATHS).to_string()
 }
 
+/// The store-specific steps of sending a [`Call`].
 #[async_trait]
 pub trait Server: Sync {
     fn http(&self) -> &Http;
-    /// Adds the address and the credentials.
+    /// Builds the HTTP request, with the base URL and credentials.
     async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>>;
-    /// May correct the status. `true`: the credentials had expired, and the next attempt gets new ones.
+    /// Inspects a response and may correct its status. Returns `true` if the credentials have expired. The next attempt
+    /// then gets new ones.
     async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool>;
 }
 
+/// A request to a store, without the base URL and credentials.
 pub struct Call {
     method: Method,
     target: String,
@@ -60,14 +63,14 @@ impl Call {
         if value.is_empty() { self } else { self.query(name, value) }
     }
 
-    /// Replaces an earlier one of this name. An empty one changes nothing.
+    /// Sets a header, replacing any earlier value. An empty value is ignored.
     pub fn header(mut self, name: &str, value: &str) -> Self {
         self.headers.retain(|(other, _)| other != name || value.is_empty());
         self.headers.extend((!value.is_empty()).then(|| (name.to_owned(), value.to_owned())));
         self
     }
 
-    /// Adds what `Answer::object` reads.
+    /// Adds the draft's metadata headers, which [`Answer::object`] reads back.
     pub fn describe(mut self, draft: &Draft, meta: &str) -> Self {
         self = draft.attributes.foreign.iter().fold(self, |call, (name, value)| call.header(name, value));
         let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
@@ -78,7 +81,7 @@ impl Call {
         self.header(name, &format!("bytes={}-{}", range.start, range.end - 1))
     }
 
-    /// A longer answer is an error.
+    /// Requests a byte range, and limits the size of the response accordingly.
     pub fn reading(self, range: &Range<u64>) -> Self {
         Call { longest: ((range.end - range.start) as usize).max(1 << 16), ..self }.range("range", range)
     }
@@ -87,7 +90,7 @@ impl Call {
         Call { body: body.into(), ..self }
     }
 
-    /// It is not repeated once it may have had its effect.
+    /// Disables retries after an attempt that may have taken effect.
     pub fn once(self) -> Self {
         Call { is_once: true, ..self }
     }
@@ -120,7 +123,7 @@ impl Call {
             metrics::counter!("flotilla_store_requests_total", "result" => result).increment(1);
             if !again || attempts == ATTEMPTS || begun.elapsed() > REPEATED_FOR {
                 if result != "answered" {
-                    // Clients are not told why.
+                    // Log the reason, because clients do not see it.
                     let error = outcome.as_ref().map_or_else(ToString::to_string, Answer::said);
                     tracing::warn!(sender = "storage", method = %self.method, attempts, error, "request to a store failed");
                 }
@@ -130,11 +133,11 @@ impl Call {
         }
     }
 
-    /// The outer error ends all attempts.
+    /// Sends the request once. The outer error is final, and the inner one may be retried.
     async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<Answer>> {
         let request = server.address(self).await?;
         guard.check()?;
-        // A change is awaited also after a cut, or it might arrive after its session has cleared up.
+        // Wait for a change even after a cut, or it might arrive after its session has cleaned up.
         let check = || if self.method.is_safe() { guard.check() } else { guard.check_lease() };
         match unless_stopped(check, server.http().send(request, self.longest)).await {
             Err(stopped) if self.is_once => Err(unsure(stopped)),
@@ -142,7 +145,8 @@ impl Call {
         }
     }
 
-    /// A range of the content that has this ETag.
+    /// Reads a byte range. Fails with [`CHANGED`] if the object is missing, is too short or has an ETag other than
+    /// `tag`.
     pub async fn read(
         self,
         range: Range<u64>,
@@ -180,9 +184,10 @@ pub async fn unless_stopped<T>(
     }
 }
 
+/// A store's response, with its body in memory.
 pub struct Answer {
     pub status: u16,
-    /// The store's own word for an error.
+    /// The store's error code.
     pub code: String,
     headers: http::HeaderMap,
     pub body: Bytes,
@@ -214,7 +219,7 @@ impl Answer {
         })
     }
 
-    /// As `ok`, but these statuses give `None`.
+    /// Like [`Self::ok`], but returns `None` for these statuses.
     pub fn unless(self, statuses: &[u16]) -> VfsResult<Option<Answer>> {
         if statuses.contains(&self.status) { Ok(None) } else { self.ok().map(Some) }
     }
@@ -223,7 +228,7 @@ impl Answer {
         self.headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok()).unwrap_or_default()
     }
 
-    /// Returns the ETag of a stored object. A 2xx without one, as a proxy may give it, proves nothing.
+    /// Returns the ETag of a stored object. A 2xx without one is an error, because it may come from a proxy.
     pub fn stored(self) -> VfsResult<String> {
         Some(self.ok()?.header("etag").to_owned()).filter(|tag| !tag.is_empty()).ok_or_else(unconfirmed)
     }
@@ -236,12 +241,12 @@ impl Answer {
         serde_json::from_slice(&self.body).map_err(|_| unsure("the store's answer is not the expected JSON"))
     }
 
-    /// What a HEAD says, where the names of metadata begin with `meta`.
+    /// Builds an [`Object`] from the response headers. `meta` is the prefix of the store's metadata headers.
     pub fn object(&self, key: &str, meta: &str) -> VfsResult<Object> {
         let (size, tag, time) = (self.size()?, self.header("etag"), self.header("last-modified"));
         let own = |name: &str| self.header(&[meta, name].concat());
         let is_kept = |name: &&str| match name.strip_prefix(meta) {
-            // rclone's sum would be wrong for a new version.
+            // rclone's checksum would be wrong for a new version.
             Some(name) => !["flotilla", "mtime", "md5chksum"].contains(&name),
             None => [
                 "content-type",
@@ -287,7 +292,7 @@ pub fn is_folder_type(content_type: &str) -> bool {
         .any(|one| content_type.starts_with(one))
 }
 
-/// Of a time in UTC as listings write it.
+/// Parses a UTC timestamp from a listing. Returns the Unix epoch if it is malformed.
 pub fn listed_time(text: &str) -> chrono::DateTime<chrono::Utc> {
     chrono::NaiveDateTime::parse_and_remainder(text, "%FT%T%.f").unwrap_or_default().0.and_utc()
 }

@@ -1,4 +1,4 @@
-//! A layer that encrypts the content of files on any storage (`docs/protocol.md` 14). All sizes above it are those of the content.
+//! A layer that encrypts file content on any storage (protocol section 14). Its callers see only plaintext sizes.
 
 mod format;
 mod reader;
@@ -19,6 +19,7 @@ use crate::memory::Memory;
 pub use format::Passphrase;
 use root::EncryptedRoot;
 
+/// A [`Storage`] that encrypts the files of an inner storage.
 #[derive(Clone)]
 pub struct Encrypted {
     inner: Arc<dyn Storage>,
@@ -27,7 +28,7 @@ pub struct Encrypted {
 }
 
 impl Encrypted {
-    /// The storage that `open` gives, under the layer if there is a passphrase.
+    /// Calls `open`, and wraps the storage in the encryption layer if there is a passphrase.
     pub fn open(
         passphrase: Option<Passphrase>,
         memory: &Arc<Memory>,
@@ -60,7 +61,8 @@ impl Storage for Encrypted {
         self.inner.place_of(path).await
     }
 
-    /// Nodes with different passphrases would store files that the others cannot read.
+    /// Reads the marker and verifies its passphrase proof. Nodes with different passphrases could not read each other's
+    /// files.
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
         let Some(marker) = self.inner.read_marker().await? else { return Ok(None) };
         let why = match marker.storage_id.split_once(Marker::ENCRYPTED) {

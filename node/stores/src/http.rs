@@ -1,4 +1,5 @@
-//! One HTTP exchange, bounded in time and size. No redirection is followed, and no error names a path.
+//! An HTTP client with limits on time and response size. It follows no redirects, and its errors never contain a URL
+//! path.
 
 mod connector;
 mod trust;
@@ -23,13 +24,15 @@ use tokio::time::timeout;
 use self::connector::Connector;
 
 const SILENCE: Duration = Duration::from_secs(60);
-/// Shorter than servers keep a connection: a request on one that was just closed has an unknown outcome.
+/// The idle timeout of pooled connections. It is shorter than the servers' timeouts, because a request on a connection
+/// that has just closed has an unknown outcome.
 const IDLE: Duration = Duration::from_secs(4);
-/// Of an answer that holds no range of a file. Tahoe-LAFS lists a folder in one.
+/// The size limit of responses other than file ranges. Tahoe-LAFS lists a whole folder in one response.
 pub const LONGEST_ANSWER: usize = 64 << 20;
 
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
+/// A pooling HTTP client that connects only to allowed addresses.
 #[derive(Clone)]
 pub struct Http {
     client: Client<HttpsConnector<Connector>, Body>,
@@ -37,7 +40,7 @@ pub struct Http {
 }
 
 impl Http {
-    /// It trusts the system's CA certificates.
+    /// Creates a client that trusts the system's CA certificates.
     pub fn new(may_reach: impl Fn(IpAddr) -> bool + Send + Sync + 'static) -> io::Result<Self> {
         let tls = ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
         let tls = tls.with_safe_default_protocol_versions().map_err(io::Error::other)?;
@@ -58,14 +61,14 @@ impl Http {
         Http { client: client.build(tls.wrap_connector(connector.clone())), connector }
     }
 
-    /// `StorageRefused`: nothing was sent.
+    /// Sends a request and reads the whole response. [`VfsError::StorageRefused`] means that nothing was sent.
     pub(crate) async fn send(&self, request: Request<Bytes>, longest: usize) -> VfsResult<Response<Bytes>> {
-        // A second for each 64 KiB.
+        // Allow one more second per 64 KiB.
         let patience = SILENCE + Duration::from_secs(request.body().len() as u64 >> 16);
         collect(timeout(patience, self.begin(request.map(whole))).await.map_err(broken)??, longest).await
     }
 
-    /// The caller bounds the wait.
+    /// Sends a request and waits for the response headers. The caller must apply a timeout.
     pub(crate) async fn begin(&self, request: Request<Body>) -> VfsResult<Response<Incoming>> {
         let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
         let answer = self.client.request(request).await;
@@ -93,13 +96,14 @@ pub async fn collect(answer: Response<Incoming>, longest: usize) -> VfsResult<Re
     Ok(Response::from_parts(head, Bytes::from_owner(data)))
 }
 
-/// A configured URL, without a `/` at its end.
+/// Validates the URL of the setting `key`, and returns it without a trailing `/`.
 pub fn base_url(key: &str, text: &str) -> Result<String, String> {
     let is_plain = |url: Uri| matches!(url.scheme_str(), Some("http" | "https")) && !text.contains(['@', '?', '#']);
     let text = text.trim().trim_end_matches('/');
     text.parse().is_ok_and(is_plain).then(|| text.to_owned()).ok_or(format!("{key}: give a URL like https://host:port"))
 }
 
+/// Returns the error for a request that may have taken effect.
 pub fn unsure(text: impl ToString) -> VfsError {
     io::Error::other(text.to_string()).into()
 }
@@ -112,7 +116,7 @@ fn cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| with_advice(error.to_string()), cause)
 }
 
-/// Adds the remedy to the errors that a wrong endpoint gives.
+/// Appends a hint to errors that a misconfigured endpoint causes.
 fn with_advice(error: String) -> String {
     let remedies = [
         ("Connection refused", "check the endpoint's host and port"),

@@ -1,5 +1,7 @@
-//! Storages on S3, Swift and Tahoe-LAFS (`docs/protocol.md` 13). `objects/` has the rules, over the requests that `store.rs` names.
-//! `encrypted/` is a layer over them, and over folders.
+//! Storage on S3, Swift and Tahoe-LAFS (protocol section 13).
+//!
+//! [`ObjectStorage`] implements the protocol's rules on top of the [`Store`] trait. [`Encrypted`] adds encryption to
+//! any storage, including local folders.
 
 mod call;
 mod encrypted;

@@ -1,4 +1,4 @@
-//! A node's budget for parts and for blocks that are read ahead.
+//! A node's memory budget for upload parts and read-ahead blocks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,22 +6,23 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, oneshot};
 
-/// So long a slow upload keeps others from their turn.
+/// The longest time that a slow upload can hold the [`Turn`].
 const TURN: Duration = Duration::from_millis(250);
 
+/// Counts the bytes that a node's transfers buffer, against a soft limit.
 pub struct Memory {
     budget: usize,
     held: AtomicUsize,
     turn: Arc<Mutex<()>>,
 }
 
-/// Bytes that count until it is dropped.
+/// A number of bytes that count against the budget until this is dropped.
 pub struct Held {
     memory: Arc<Memory>,
     bytes: usize,
 }
 
-/// The right to go beyond the budget. It closes by itself.
+/// A permit to exceed the budget. The channel closes when the permit expires.
 pub type Turn = oneshot::Sender<()>;
 
 impl Memory {
@@ -39,7 +40,9 @@ impl Memory {
         held
     }
 
-    /// Only a full part can be sent. So one upload at a time goes on, or all would wait for each other.
+    /// Waits for the permit to exceed the budget. Returns `None` if the budget is no longer full.
+    ///
+    /// Only a full part can be sent, so one upload at a time must proceed or all would deadlock.
     pub(crate) async fn take_turn(&self) -> Option<Turn> {
         let (alone, (turn, ended)) = (Arc::clone(&self.turn).lock_owned().await, oneshot::channel());
         self.is_full().then(|| {

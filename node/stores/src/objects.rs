@@ -1,4 +1,4 @@
-//! The storage traits over any `Store`.
+//! Implements the storage traits on top of any [`Store`].
 
 mod fence;
 mod home;
@@ -24,12 +24,13 @@ pub use home::Options;
 use home::{Home, Shared};
 pub(crate) use remove::Gone;
 
-/// The node asks for the marker every 1.5 s, and requests cost money.
+/// How long the marker is cached. The node polls it every 1.5 s, and requests cost money.
 const MARKER_KEPT: Duration = Duration::from_secs(30);
 
-/// The marker is stored again this often, so that no lifecycle rule finds it a day old.
+/// How often the marker is rewritten, so that a lifecycle rule never finds it a day old.
 const MARKER_RENEWED: Duration = Duration::from_secs(6 * 3_600);
 
+/// A [`Storage`] in an object store.
 pub struct ObjectStorage {
     name: String,
     shared: Arc<Shared>,
@@ -38,7 +39,7 @@ pub struct ObjectStorage {
 }
 
 impl ObjectStorage {
-    /// Sends nothing yet.
+    /// Creates the storage without sending any request.
     pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<Memory>) -> Arc<Self> {
         let shared = Arc::new(Shared { store, options, memory, unsure_since: Mutex::default() });
         Arc::new(ObjectStorage {
@@ -92,7 +93,7 @@ impl Storage for ObjectStorage {
         let marker: Marker = serde_json::from_slice(&text).map_err(|_| VfsError::Invalid("it is damaged"))?;
         *kept() = Some((Instant::now(), marker.clone()));
         if self.is_renewal_due() {
-            // Keys that may only read still serve.
+            // Ignore a failure, so that read-only credentials still work.
             let _ = self.shared.store.save(&self.marker_key()?, text, &NoGuard::shared()).await;
         }
         Ok(Some(marker))
@@ -120,7 +121,7 @@ impl Storage for ObjectStorage {
 
     async fn open_root_as(&self, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {
         let (home, guard) = (self.home(path, account)?, &NoGuard::shared());
-        // Wrong keys and a missing bucket show at the login.
+        // This request makes wrong credentials or a missing bucket fail the login.
         if home.peek(&home.prefix, guard).await?.is_empty() {
             home.store.prepare(&home.prefix, guard).await?;
         }

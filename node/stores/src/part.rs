@@ -1,4 +1,4 @@
-//! A part of an upload that is being filled, in any order.
+//! A buffer for one part of an upload, which accepts writes in any order.
 
 use std::ops::Range;
 
@@ -8,14 +8,14 @@ use flotilla_vfs::{Buffer, VfsError, VfsResult};
 use crate::memory::Held;
 
 pub const GAP: VfsError = VfsError::Unsupported("so many writes out of order");
-/// An upload of up to this size never waits for memory, and may be stored by one request.
+/// The size up to which an upload never waits for memory and may be stored by one request.
 pub const SMALL: u64 = 1 << 20;
 const MOST_GAPS: usize = 1024;
 
 pub struct Part {
     data: Buffer,
     capacity: usize,
-    /// What has not been written of `data`.
+    /// The unwritten ranges of `data`.
     gaps: Vec<Range<usize>>,
     held: Held,
 }
@@ -25,7 +25,7 @@ impl Part {
         Part { data: Buffer::default(), capacity, gaps: Vec::new(), held }
     }
 
-    /// Makes room for all of it at once.
+    /// Allocates the part's full capacity.
     pub fn reserve(&mut self) {
         self.data.widen_to(self.capacity);
     }
@@ -52,7 +52,7 @@ impl Part {
         self.close_gaps(length..usize::MAX);
     }
 
-    /// Ends the part at this length. Bytes that were not written are zeros, as in a sparse file.
+    /// Pads the part to this length and marks it complete. Unwritten bytes are zeros, as in a sparse file.
     pub fn fill(&mut self, length: usize) {
         if self.data.len() < length {
             self.data.resize(length, 0);
@@ -70,7 +70,7 @@ impl Part {
         self.gaps.is_empty() && self.data.len() as u64 == length
     }
 
-    /// Copies what was written, and leaves the rest of `under` as it is.
+    /// Copies the written ranges into `under`, and leaves its other bytes unchanged.
     pub fn lay_over(&self, under: &mut [u8]) {
         let (end, mut from) = (self.data.len(), 0);
         for gap in self.gaps.iter().chain([&(end..end)]) {
@@ -79,7 +79,7 @@ impl Part {
         }
     }
 
-    /// It counts as held until the last request has let go of it.
+    /// Converts the part to [`Bytes`]. It counts against the memory budget until the last clone is dropped.
     pub fn into_bytes(self) -> Bytes {
         Bytes::from_owner(self)
     }

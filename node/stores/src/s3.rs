@@ -50,14 +50,14 @@ impl Store for S3 {
         self.probed.get_or_try_init(|| self.probe(scratch, guard)).await.copied()
     }
 
-    /// SeaweedFS takes a backslash for a slash.
+    /// Refuses backslashes, which SeaweedFS treats as slashes.
     fn check_spelling(&self, path: &str) -> VfsResult<()> {
         if path.contains('\\') { Err(VfsError::Invalid("this storage takes no backslash in a name")) } else { Ok(()) }
     }
 
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
         let answer = self.keyed(Method::HEAD, key).send(self, guard).await?;
-        // Keys that may not list the whole bucket can get 403 for what is missing.
+        // Credentials that cannot list the whole bucket may get 403 for a missing object.
         let first = Listing { prefix: key, is_deep: true, after: "", most: 1 };
         if answer.status == 403 && self.list(first, guard).await?.objects.iter().all(|found| found.key != key) {
             return Ok(None);
@@ -162,7 +162,7 @@ impl Store for S3 {
         let call = self.part(draft, number);
         let call = call.header("x-amz-copy-source", &escaped(&format!("/{}/{}", self.settings.bucket, source.key)));
         let call = if range == (0..source.size) { call } else { call.range("x-amz-copy-source-range", &range) };
-        // Without a condition: SeaweedFS fails it for every source that was uploaded in parts.
+        // Send no condition, because SeaweedFS fails it for every source that was uploaded in parts.
         let answer = call.send(self, guard).await?;
         if matches!(answer.status, 405 | 501) || answer.code == "NotImplemented" {
             self.copies_parts.store(false, Ordering::Relaxed);

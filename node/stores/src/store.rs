@@ -1,6 +1,8 @@
-//! What the rules need of a kind of store. A key has no `/` at its ends. A prefix is empty or ends with one.
+//! The interface that each kind of object store implements.
 //!
-//! `VfsError::Io` means that a request may have had its effect. After any other error it has not.
+//! A key has no leading or trailing `/`. A prefix is empty or ends with `/`.
+//!
+//! [`VfsError::Io`] means that a request may have taken effect. Any other error means that it has not.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,48 +13,49 @@ use flotilla_vfs::{GuardRef, InodeName, VfsError, VfsResult};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The folder of markers, drafts and segments. No client's path holds this name.
+/// The internal folder for markers, drafts and segments. Client paths must not contain this name.
 pub const OURS: &str = ".flotilla";
 pub const CHANGED: VfsError = VfsError::Invalid("the file was changed by another meanwhile");
 pub const OVER: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
 
-/// A file or folder as one look saw it. It has no `Debug`, since a tag may be a capability.
+/// The metadata of a file or folder at one moment. It has no `Debug`, because a tag may be a secret Tahoe capability.
 #[derive(Clone, Default)]
 pub struct Object {
     pub key: String,
     pub is_folder: bool,
     pub size: u64,
     pub modified: i64,
-    /// Names the content: an ETag, or a capability.
+    /// The identifier of the content: an ETag or a Tahoe capability.
     pub tag: String,
-    /// Names the file for ever (13.3). Listings may leave it out.
+    /// The file's identifier, which is never reused (protocol rule 13.3). Listings may omit it.
     pub stamp: String,
-    /// Removing it may not free its size, so it earns no credit and lends no room.
+    /// Whether the bytes may outlive this name. Such a file earns no credit and backs no loan.
     pub is_shared: bool,
-    /// Another program has stored it.
+    /// Whether another program stored the file.
     pub is_foreign: bool,
     pub has_tags: bool,
     pub attributes: Attributes,
     pub layout: Layout,
 }
 
-/// What a copy or a new version takes over.
+/// The attributes that a copy or a new version inherits.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub time: Option<i64>,
     pub no_write: bool,
-    /// What other programs have stored with the file.
+    /// Metadata that other programs have stored with the file.
     pub foreign: Vec<(String, String)>,
 }
 
+/// The way in which a store represents a file.
 #[derive(Clone, Default)]
 pub enum Layout {
     #[default]
     Plain,
     StaticManifest,
-    /// Its segments have this prefix.
+    /// A Swift large object whose segments have this prefix.
     DynamicManifest(String),
-    /// A link in the folder that has this capability.
+    /// A link in the Tahoe folder that has this capability.
     LinkIn(String),
 }
 
@@ -70,7 +73,7 @@ impl Object {
     }
 }
 
-/// Without a birth, so that a second credit of a name marks the account.
+/// Derives a file identity from a stamp or key. It has no birth time, so a second credit for it marks the account.
 pub fn name_of(text: &str) -> InodeName {
     InodeName { inode: u64::from_be_bytes(*Sha256::digest(text).first_chunk().expect("32 bytes")), birth_ns: 0 }
 }
@@ -80,42 +83,43 @@ pub fn is_older(time: i64, age: Duration) -> bool {
     time > 0 && std::time::UNIX_EPOCH.elapsed().is_ok_and(|now| now.saturating_sub(age).as_secs() > time.unsigned_abs())
 }
 
-/// The folder and the last name.
+/// Splits a key into its folder and its last component.
 pub fn split(key: &str) -> (&str, &str) {
     key.rsplit_once('/').unwrap_or(("", key))
 }
 
+/// A request for one page of a listing.
 #[derive(Clone, Copy)]
 pub struct Listing<'a> {
     pub prefix: &'a str,
-    /// A deep listing names only those folders whose files it leaves out.
+    /// Whether to list recursively. A recursive listing returns only those folders that it does not descend into.
     pub is_deep: bool,
-    /// The last page's `next`, or nothing.
+    /// The previous page's `next`, or empty for the first page.
     pub after: &'a str,
     pub most: usize,
 }
 
 #[derive(Default)]
 pub struct Page {
-    /// The listed folder's own marker may be among them.
+    /// The entries, which may include the listed folder's own marker.
     pub objects: Vec<Object>,
     pub next: Option<String>,
 }
 
-/// An upload where a fence can destroy it. Its JSON is stored at `record` (13.1).
+/// An unpublished upload that a fence can destroy. Its JSON is stored at the key `record` (protocol rule 13.1).
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Draft {
     pub key: String,
     pub stamp: String,
-    /// What `Store::begin` gave.
+    /// The upload id from [`Store::begin`].
     pub id: String,
-    /// Key and name of the file that a rename removes once this is published.
+    /// For a rename, the key and inode number of the file to remove after publishing.
     pub source: Option<(String, u64)>,
     #[serde(skip)]
     pub record: String,
     #[serde(skip)]
     pub attributes: Attributes,
-    /// It has one part.
+    /// Whether the upload has only one part.
     #[serde(skip)]
     pub is_single: bool,
     #[serde(skip)]
@@ -125,62 +129,65 @@ pub struct Draft {
 impl Draft {
     pub const STAGED: &str = ".data";
 
-    /// Where a store without upload ids keeps the whole file until its commit.
+    /// Returns the key at which a store without upload ids holds the file until its commit.
     pub fn staged(&self) -> String {
         [&self.record, Draft::STAGED].concat()
     }
 }
 
-/// The answer to `Store::create`.
+/// The outcome of [`Store::create`].
 pub enum Created {
     Yes,
     /// Nothing was stored.
     No,
-    /// The store has failed, and asks for a repeat. It may have stored the file all the same.
+    /// The store reported a retryable error. It may have stored the file anyway.
     Perhaps(VfsError),
 }
 
-/// What a kind of store is like.
+/// The limits and features of a kind of store.
 #[derive(Clone, Copy)]
 pub struct Nature {
+    /// How long an unanswered request may still take effect, or a listing may lag.
     pub late: Duration,
     pub most_parts: usize,
-    /// Parts of one upload that may be under way together.
+    /// The number of parts of one upload that may be in flight.
     pub lanes: usize,
     pub equal_parts: bool,
-    /// A commit uses its draft up, so repeating it publishes nothing twice.
+    /// Whether a commit consumes its draft, so that a retry cannot publish twice.
     pub commits_once: bool,
-    /// It serves `copy_part`. Otherwise copies pass through the node.
+    /// Whether [`Store::copy_part`] is supported. Otherwise copies pass through the node.
     pub copies: bool,
     pub keeps_times: bool,
     pub keeps_no_write: bool,
     pub links_folders: bool,
 }
 
-/// The conditions that a server checks.
+/// The request conditions that a server enforces.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Conditions {
-    /// `create` has one winner.
+    /// Only one of several concurrent [`Store::create`] calls succeeds.
     pub create: bool,
     /// A commit to a name that is no longer free fails.
     pub free: bool,
-    /// A commit over another content fails.
+    /// A commit fails if the content that it should replace has changed.
     pub same: bool,
     pub delete: bool,
 }
 
+/// The primitive operations of an object store.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     fn nature(&self) -> Nature;
-    /// Names the top of its keys, without the server's address.
+    /// Returns a name for the store's key space, without the server's address.
     fn place(&self) -> String;
-    /// Comes before any change. It may try things out below `scratch`.
+    /// Returns the conditions that the server enforces. Call it before any change. It may write probes below `scratch`.
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions>;
-    /// Makes what must exist before files are stored below the prefix.
+    /// Creates any container or folders needed to store files below the prefix.
     async fn prepare(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Refuses a name that the store would take for another. Permissions are judged by the client's spelling.
+    /// Refuses a name that the store would treat as a different name. Permissions are checked against the client's
+    /// spelling.
     fn check_spelling(&self, _path: &str) -> VfsResult<()> {
         Ok(())
     }
@@ -189,13 +196,14 @@ pub trait Store: Send + Sync + 'static {
         Ok(())
     }
 
-    /// A folder that only its files imply is not found.
+    /// Returns the metadata at a key. Does not find a folder that exists only as a prefix of other keys.
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>>;
-    /// A file with its first bytes, where one request gives both. `None` says nothing about the key.
+    /// Returns a file's metadata and first bytes, if one request can fetch both. `None` does not mean that it is
+    /// missing.
     async fn head_with(&self, _key: &str, _most: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
         Ok(None)
     }
-    /// Adds the attributes that a copy keeps and a HEAD does not give.
+    /// Adds the attributes that a copy must preserve and a HEAD does not return.
     async fn with_tags(&self, object: Object, _guard: &GuardRef) -> VfsResult<Object> {
         Ok(object)
     }
@@ -206,28 +214,28 @@ pub trait Store: Send + Sync + 'static {
     }
 
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page>;
-    /// Completes a page that a client will see.
+    /// Adds the details that a listing lacks, before a client sees the page.
     async fn show(&self, objects: Vec<Object>, _guard: &GuardRef) -> VfsResult<Vec<Object>> {
         Ok(objects)
     }
-    /// Exactly that range of that content.
+    /// Reads exactly this range of this version of the object.
     async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes>;
 
-    /// `load`, `save` and `erase` serve small objects of our own, without conditions.
+    /// Reads a small internal object. `save` and `erase` write and delete such objects, without conditions.
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>>;
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()>;
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()>;
 
     async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()>;
-    /// It was found empty.
+    /// Removes a folder. It is up to the caller to check that the folder is empty.
     async fn remove_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()>;
-    /// Programs mark an empty folder by `NAME/`, or by the content type of `NAME`.
+    /// Deletes both kinds of folder marker: the key `NAME/`, and the key `NAME` with a folder's content type.
     async fn erase_markers(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         self.erase(&format!("{key}/"), guard).await?;
         let is_marked = self.head(key, guard).await?.is_some_and(|found| found.is_folder);
         if is_marked { self.erase(key, guard).await } else { Ok(()) }
     }
-    /// `false`: the store cannot.
+    /// Moves a folder in one step. Returns `false` if the store does not support that.
     async fn move_folder(&self, _from: &str, _to: &str, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)
     }
@@ -237,9 +245,10 @@ pub trait Store: Send + Sync + 'static {
         Ok(Created::No)
     }
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String>;
-    /// Parts are numbered from 0. Each gives a tag.
+    /// Uploads a part and returns its tag. Parts are numbered from 0.
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String>;
-    /// The source may have changed. The caller looks at it again before the commit.
+    /// Copies a range of a stored file into a part. The source may have changed, so the caller checks it again before
+    /// the commit.
     async fn copy_part(
         &self,
         _: &Draft,
@@ -250,18 +259,18 @@ pub trait Store: Send + Sync + 'static {
     ) -> VfsResult<String> {
         Err(VfsError::Unsupported("copying within the store"))
     }
-    /// A tag that stands for all of a stored file, where no copy is needed.
+    /// Returns a tag for a whole stored file, if the store can link the file without copying it.
     fn link(&self, _source: &Object) -> Option<String> {
         None
     }
-    /// All parts are sent.
+    /// Prepares the draft for its commit, after all parts are sent.
     async fn seal(&self, _draft: &Draft, _tags: &[String], _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Publishes over what was seen at the name. `false`: something else is there now.
+    /// Publishes the draft in place of `old`. Returns `false` if the name has changed concurrently.
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool>;
-    /// No commit succeeds after this. What one has published stays whole.
+    /// Aborts the draft, so that no later commit succeeds. A file that is already published stays intact.
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()>;
-    /// `false`: something else is there now, or nothing.
+    /// Deletes the object. Returns `false` if it was already removed or replaced.
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool>;
 }

@@ -1,4 +1,5 @@
-//! OpenStack Swift. A key begins with its container. A draft is a staged object or static manifest, and a copy publishes it.
+//! OpenStack Swift. A key begins with its container. A draft is a staged object or static manifest, and a copy
+//! publishes it.
 
 mod client;
 mod keystone;
@@ -23,7 +24,7 @@ pub use settings::SwiftSettings;
 
 const META: &str = "x-object-meta-";
 
-/// Any replica answers otherwise, also one that is behind.
+/// Builds a request for the newest replica. By default any replica may respond, even a stale one.
 fn newest(method: Method, key: &str) -> Call {
     Call::new(method, key).header("x-newest", "true")
 }
@@ -44,7 +45,7 @@ impl Store for Swift {
         }
     }
 
-    /// Swift also serves a container as an S3 bucket.
+    /// Uses the same name as S3, because Swift also serves a container as an S3 bucket.
     fn place(&self) -> String {
         "objects".into()
     }
@@ -62,8 +63,8 @@ impl Store for Swift {
         }
     }
 
-    /// Old versions of a large file need its segments, and a DELETE may bring an old version back. So a versioned
-    /// container is only read.
+    /// Refuses keys outside a container or in a versioned one. Old versions of a large file need its segments, and a
+    /// DELETE may restore an old version.
     async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         let (container, _) = key.split_once('/').ok_or(VfsError::Unsupported("a file outside a container"))?;
         let Some(head) = Call::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])? else {
@@ -95,7 +96,7 @@ impl Store for Swift {
     }
 
     async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
-        // Without `If-Match`: Swift judges it wrongly for the copy of a large file.
+        // Send no `If-Match`, because Swift evaluates it wrongly for the copy of a large file.
         newest(Method::GET, &object.key).read(range, Some(&object.tag), self, guard).await
     }
 
@@ -131,7 +132,7 @@ impl Store for Swift {
         Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[409])?.map(drop).ok_or(VfsError::NotEmpty)
     }
 
-    /// A scan leaves out containers of another policy, so nothing is stored there.
+    /// Refuses a container with another storage policy, because scans skip those.
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
         self.check_policy(&draft.key, guard).await.map(|()| String::new())
     }
@@ -168,11 +169,11 @@ impl Store for Swift {
     async fn commit(&self, draft: &Draft, _tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
         let mut spent = self.segments(old, guard).await?;
         let call = newest(Method::PUT, &draft.key).query("multipart-manifest", "get").describe(draft, META);
-        // Not for a manifest: its type holds the size that listings show and scans count.
+        // A manifest must keep its content type, which holds the size that listings show and scans count.
         let detects = draft.is_single && draft.attributes.foreign.is_empty();
         let call = call.header("x-detect-content-type", if detects { "true" } else { "" });
         let answer = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
-        // Nothing was stored, because what is there has a later time.
+        // 202 means that nothing was stored, because the existing object has a later timestamp.
         if answer.unless(&[202])?.map(Answer::stored).transpose()?.is_none() {
             return Ok(false);
         }
@@ -181,7 +182,7 @@ impl Store for Swift {
         Ok(true)
     }
 
-    /// The staged object goes first. Then no commit can come to need the segments.
+    /// Deletes the staged object before the segments, so that no later commit can refer to them.
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         self.erase(&draft.staged(), guard).await?;
         if self.head(&draft.key, guard).await?.is_none_or(|found| found.stamp != draft.stamp) {

@@ -1,6 +1,6 @@
 //! Tahoe-LAFS, through a gateway's web API. A draft is a link in the staging folder, and a relink publishes it.
 //!
-//! Every URL holds a capability, and the gateway repeats them in its errors. So neither is ever shown.
+//! URLs and the gateway's error texts contain secret capabilities, so they are never shown.
 
 mod gateway;
 mod node;
@@ -35,12 +35,12 @@ impl Store for Tahoe {
         }
     }
 
-    /// A folder's capabilities for writing and for reading end with the same fingerprint.
+    /// Uses the root's fingerprint, which its read and write capabilities share.
     fn place(&self) -> String {
         format!("tahoe/{}", self.path("").rsplit(':').next().unwrap_or_default())
     }
 
-    /// No relink compares contents. Versions are served all the same, as Tahoe's own frontend serves them.
+    /// Claims `same`, although a relink does not compare contents. That allows versions, as Tahoe's own frontend does.
     async fn conditions(&self, _scratch: &str, _guard: &GuardRef) -> VfsResult<Conditions> {
         Ok(Conditions { free: true, same: true, ..Conditions::default() })
     }
@@ -57,7 +57,7 @@ impl Store for Tahoe {
         Ok(())
     }
 
-    /// The gateway composes names, and trims those that it gets as arguments.
+    /// Refuses names that the gateway would change. It normalizes names to NFC, and trims those passed as arguments.
     fn check_spelling(&self, path: &str) -> VfsResult<()> {
         let is_trimmed =
             |name: &str| name.trim_matches(|letter: char| letter.is_whitespace() || letter.is_control()) == name;
@@ -83,7 +83,7 @@ impl Store for Tahoe {
         Ok(self.call(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
     }
 
-    /// The PUT would make missing folders itself, but two at once would replace each other's.
+    /// Creates missing folders first. The PUT would create them too, but concurrent PUTs would replace each other's.
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         if self.head(split(key).0, guard).await?.is_none() {
             self.prepare(split(key).0, guard).await?;
@@ -159,13 +159,14 @@ impl Store for Tahoe {
     }
 }
 
-/// What was seen is changed through its folder's capability. By its path, a renamed folder would keep a file that is credited.
+/// Returns the capability of the object's folder. Changes use it instead of the path, or a concurrently renamed folder
+/// could retain a file that is credited.
 fn folder_of(object: &Object) -> VfsResult<&str> {
     if let Layout::LinkIn(folder) = &object.layout { Ok(folder) } else { Err(VfsError::Denied) }
 }
 
 impl Tahoe {
-    /// `false`: the name is taken.
+    /// Moves a link. Returns `false` if the new name is taken.
     async fn relink(&self, from: &str, to: &str, old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
         let ((from_folder, from_name), (to_folder, to_name)) = (split(from), split(to));
         let call = self.call(Method::POST, from_folder).query("t", "relink").query("from_name", from_name);
@@ -184,7 +185,7 @@ impl Tahoe {
         Ok(call.query("replace", "false").send(self, guard).await?.unless(&[409])?.is_some())
     }
 
-    /// A mutable file keeps its capability, which others may hold.
+    /// Writes the staged content into a mutable file. This preserves its capability, which others may hold.
     async fn overwrite(&self, mutable: &Object, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         const STEP: u64 = 8 << 20;
         let staged = self.head(&draft.staged(), guard).await?.ok_or(VfsError::Fenced)?;

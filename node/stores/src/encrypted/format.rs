@@ -1,4 +1,4 @@
-//! The bytes of an encrypted file, as `docs/encryption.md` gives them: a header, then each block of the content with its tag.
+//! The encrypted file format of `docs/encryption.md`: a header, then each block with its authentication tag.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -13,13 +13,13 @@ pub const HEADER: usize = 40;
 const TAG: u64 = 16;
 const SEALED: u64 = BLOCK + TAG;
 const MAGIC: &[u8] = flotilla_vfs::sample::ENCRYPTED_MAGIC;
-/// HKDF does not slow a guess down, so the passphrase itself must be hard to guess.
+/// The minimum passphrase length. HKDF does not slow down guessing, so the passphrase itself must be strong.
 const SHORTEST: usize = 16;
 
 const NOT_ENCRYPTED: VfsError = VfsError::Invalid("the stored file is not encrypted");
 pub const DAMAGED: VfsError = VfsError::Undecryptable("the stored file is damaged, or has another passphrase");
 
-/// An empty file is stored empty.
+/// Returns the stored size for a plaintext size. An empty file is stored empty.
 pub fn stored_size(content: u64) -> u64 {
     if content == 0 { 0 } else { content.saturating_add(HEADER as u64 + content.div_ceil(BLOCK) * TAG) }
 }
@@ -29,11 +29,12 @@ pub fn content_size(stored: u64) -> u64 {
     blocks / SEALED * BLOCK + (blocks % SEALED).saturating_sub(TAG)
 }
 
-/// Where a block is stored.
+/// Returns a block's offset in the stored file.
 pub fn start_of(number: u64) -> u64 {
     HEADER as u64 + number * SEALED
 }
 
+/// The secret from which each file's key is derived.
 #[derive(Clone)]
 pub struct Passphrase(Arc<[u8]>);
 
@@ -45,13 +46,13 @@ impl Passphrase {
         Ok(Passphrase(text.as_bytes().into()))
     }
 
-    /// Tells this passphrase from others.
+    /// Returns a MAC of the storage id, which identifies this passphrase.
     pub(super) fn proof(&self, storage_id: &str) -> String {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
         BASE64_URL_SAFE_NO_PAD.encode(&hmac::sign(&key, storage_id.as_bytes()).as_ref()[..16])
     }
 
-    /// Writes the content of a stored file. After an error, what was written is only its beginning.
+    /// Decrypts a stored file into `content`. After an error, the output is only a prefix of the plaintext.
     pub fn decrypt(&self, mut stored: impl Read, mut content: impl Write) -> VfsResult<()> {
         let mut next = |length| -> io::Result<Vec<u8>> {
             let mut bytes = Vec::new();
@@ -74,7 +75,7 @@ impl Passphrase {
     }
 }
 
-/// The key of one content. It never seals one number twice: whoever changes a file takes a new key.
+/// The key of one version of a file. It must never seal a block number twice, so each change of a file takes a new key.
 pub struct FileKey {
     pub header: [u8; HEADER],
     cipher: LessSafeKey,
@@ -92,7 +93,7 @@ impl FileKey {
         Ok(FileKey { header: header.try_into().map_err(|_| DAMAGED)?, cipher: LessSafeKey::new(key) })
     }
 
-    /// Appends the sealed block.
+    /// Encrypts a block and appends it to `out`, with its tag.
     pub fn seal(&self, number: u64, is_last: bool, block: &[u8], out: &mut Vec<u8>) {
         let at = out.len();
         out.extend_from_slice(block);
@@ -104,7 +105,7 @@ impl FileKey {
         Ok(self.cipher.open_in_place(nonce(number, is_last), Aad::empty(), sealed).map_err(|_| DAMAGED)?)
     }
 
-    /// The content of blocks that are stored behind each other, in a file of this size.
+    /// Decrypts consecutive blocks, starting at block `first`. `size` is the file's plaintext size.
     pub fn open_all(&self, first: u64, size: u64, sealed: &mut [u8]) -> VfsResult<Vec<u8>> {
         let mut content = Vec::with_capacity(sealed.len());
         for (number, sealed) in (first..).zip(sealed.chunks_mut(SEALED as usize)) {
@@ -118,7 +119,7 @@ pub fn is_last(number: u64, size: u64) -> bool {
     (number + 1) * BLOCK >= size
 }
 
-/// It binds a block to its place, and shows a file that was cut short.
+/// Returns a block's nonce. It binds the block to its position and makes truncation detectable.
 fn nonce(number: u64, is_last: bool) -> Nonce {
     let mut nonce = [0; 12];
     nonce[3..11].copy_from_slice(&number.to_be_bytes());

@@ -1,4 +1,4 @@
-//! Reads an encrypted file, which nobody changes in place.
+//! Reads encrypted files. They are never modified in place.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ pub const IN_PLACE: VfsError = VfsError::Unsupported("writing in place");
 
 pub struct Reader {
     inner: Arc<dyn File>,
-    /// `None`: the file is empty.
+    /// `None` if the file is empty.
     key: Option<FileKey>,
     pub size: u64,
 }
 
-/// Some of the content of a file of this size, and the whole blocks in which it lies.
+/// A plaintext range in a file of a known size, and the blocks that cover it.
 pub struct Wanted {
     content: Range<u64>,
     size: u64,
@@ -35,13 +35,13 @@ impl Wanted {
         self.content.start / BLOCK..self.content.end.div_ceil(BLOCK)
     }
 
-    /// Its share of the content of those blocks.
+    /// Returns the range relative to the start of its first block.
     pub fn within_blocks(&self) -> Range<usize> {
         let start = self.blocks().start * BLOCK;
         (self.content.start - start) as usize..(self.content.end - start) as usize
     }
 
-    /// Offset and length.
+    /// Returns the offset and length of the blocks in the stored file.
     fn stored(&self) -> (u64, usize) {
         let (start, end) = (start_of(self.blocks().start), start_of(self.blocks().end).min(stored_size(self.size)));
         (start, (end - start) as usize)
@@ -83,14 +83,14 @@ impl File for Reader {
             return Some(Ok(0));
         };
         let ((offset, len), mut sealed) = (wanted.stored(), Vec::new());
-        // Only some of it may be cached. `read` waits for the rest, and tells an error.
+        // The blocks may be only partly cached. `read` then waits for the rest and reports any error.
         self.inner.read_now(offset, len, &mut sealed)?.ok().filter(|count| *count == len)?;
         Some(wanted.open(key, sealed).inspect(|content| out.extend_from_slice(content)).map(|content| content.len()))
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
         match Wanted::new(offset, len, self.size).zip(self.key.as_ref()) {
-            // A copy, since an answer that waits must not keep whole blocks.
+            // Copy the bytes, so that a queued reply does not retain whole blocks.
             Some((wanted, key)) => Ok(Bytes::copy_from_slice(&wanted.read(&*self.inner, key, guard).await?)),
             None => Ok(Bytes::new()),
         }

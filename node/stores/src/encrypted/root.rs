@@ -22,7 +22,7 @@ pub struct EncryptedRoot {
 type Replaced = VfsResult<Option<Box<dyn Caught>>>;
 
 impl EncryptedRoot {
-    /// A `base` gives the content that it begins with.
+    /// Wraps an upload in the encryption layer. `base` provides its initial content.
     fn upload(&self, inner: Arc<dyn Staged>, base: Option<Reader>) -> Arc<dyn Staged> {
         let is_version_in_folder = base.is_some() && self.inner.objects().is_none();
         let is_in_store = self.inner.objects().is_some();
@@ -31,7 +31,7 @@ impl EncryptedRoot {
         Upload::new(inner, writer, is_version_in_folder)
     }
 
-    /// The file that was seen and charged for.
+    /// Opens the base of a version. Fails if it is no longer the file `seen`, which the caller has charged for.
     async fn base(&self, path: &[u8], seen: &FileStat, guard: &GuardRef) -> VfsResult<Reader> {
         let file = self.inner.open(path, OpenHow { read: true, ..OpenHow::default() }, guard).await?;
         let base = Reader::open(file, &self.passphrase, guard).await?;
@@ -89,7 +89,7 @@ impl Root for EncryptedRoot {
         self.inner.real_path(path, guard).await
     }
 
-    /// EXCL makes an empty file, which is stored empty.
+    /// Opens a file for reading, or creates one with EXCL. An empty file needs no encryption.
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
         if how.write && !how.exclusive {
             return Err(IN_PLACE);

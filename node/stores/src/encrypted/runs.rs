@@ -1,8 +1,8 @@
-//! A set of block numbers that mostly follow each other.
+//! A compact set of mostly consecutive block numbers.
 
 use std::collections::BTreeMap;
 
-/// The end of each run, by its first number.
+/// A map from the start of each run of numbers to its exclusive end.
 #[derive(Default)]
 pub struct Runs(BTreeMap<u64, u64>);
 
@@ -19,12 +19,12 @@ impl Runs {
         self.0.get(&0).copied().unwrap_or(0)
     }
 
-    /// One more than the largest number.
+    /// Returns the largest number plus one, or 0 if the set is empty.
     pub fn end(&self) -> u64 {
         self.0.last_key_value().map_or(0, |(_, end)| *end)
     }
 
-    /// Of a number that is missing.
+    /// Inserts a number, which must not be in the set yet.
     pub fn insert(&mut self, number: u64) {
         let end = self.0.remove(&(number + 1)).unwrap_or(number + 1);
         let before = self.0.range(..number).next_back().filter(|(_, end)| **end == number);

@@ -1,4 +1,4 @@
-//! Turns the stored sizes in a storage's answers into those of the content.
+//! Converts the stored sizes in the inner storage's results to plaintext sizes.
 
 use async_trait::async_trait;
 use flotilla_vfs::*;
@@ -13,7 +13,7 @@ pub fn caught(stored: Box<dyn Caught>) -> Box<dyn Caught> {
     Box::new(Stored(stored))
 }
 
-/// An error may carry a caught file too.
+/// Converts the captured file that an error may carry.
 pub fn error(error: VfsError) -> VfsError {
     match error {
         VfsError::Taken { caught: stored, after } => VfsError::Taken { caught: caught(stored), after },

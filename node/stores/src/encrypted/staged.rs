@@ -1,4 +1,4 @@
-//! An encrypted upload, from OPEN to its end.
+//! An encrypted upload, from OPEN until it is published or discarded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,23 +16,25 @@ use crate::store::{CHANGED, OVER};
 
 pub struct Upload {
     inner: Arc<dyn Staged>,
-    /// A folder knows no versions, so this layer sees to it that only the base is replaced.
+    /// Whether this is a version on a file system. The inner storage has no versions, so this layer checks that only
+    /// the base is replaced.
     is_version_in_folder: bool,
     state: Mutex<State>,
     size: AtomicU64,
-    /// It was closed without a change, and the base stays.
+    /// Whether the version was closed unchanged, which leaves the base in place.
     is_dropped: AtomicBool,
 }
 
 struct State {
     writer: Writer,
-    /// Times are set again at the end, behind the last block's write.
+    /// The attributes that the client has set. Times are applied again after the last block is written.
     wanted: SetStat,
-    /// It has failed, or was published or discarded. It is set during a write too, whose caller may go away.
+    /// Whether the upload has failed, or was published or discarded. Also set during a write, which may be cancelled.
     is_over: bool,
 }
 
-/// Lets an upload replace the file that its OPEN was judged for. A file that it has just made needs no right to overwrite.
+/// A guard that lets a version replace its base, as authorized at OPEN. Replacing a file that the OPEN has just created
+/// needs no overwrite permission.
 struct OverBase(GuardRef);
 
 impl Guard for OverBase {
@@ -76,7 +78,7 @@ impl Upload {
             self.is_dropped.store(true, Ordering::Release);
             return Ok(Some(Gone::unstored(base.size)));
         }
-        // The sync comes first, so that little time lies between the look and the rename.
+        // Sync first, to keep the time between the check and the rename short.
         self.inner.sync(guard).await?;
         if self.inner.in_the_way(guard).await?.is_none_or(|found| found.inode != base.inode()) {
             return Err(CHANGED);

@@ -1,4 +1,5 @@
-//! Turns WRITEs into sealed blocks, each of them once. What is not written of a version comes from its base.
+//! Turns WRITEs into encrypted blocks, and seals each block only once. Unwritten ranges of a version come from its
+//! base.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,15 +14,16 @@ use crate::memory::Memory;
 use crate::part::{GAP, Part};
 
 const SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
-/// Blocks that are written in part: 16 MiB, and 1 MiB while the node's budget is full.
+/// The maximum number of partly written blocks (16 MiB). [`FEW_OPEN`] (1 MiB) applies while the memory budget is full.
 const MOST_OPEN: usize = 256;
 const FEW_OPEN: usize = 16;
 const MOST_RUNS: usize = 1024;
-/// A block of the base is sealed once the WRITEs are this far ahead: 8 MiB, which is within a store's window.
+/// How many blocks the WRITEs may run ahead before a block of the base is sealed. These 8 MiB fit in a store's window.
 const BEHIND: u64 = 128;
-/// A hole is sealed once the WRITEs are this far ahead, just before a store would fill it with plain zeros.
+/// How many blocks the WRITEs may run ahead before a hole is sealed. Any later, a store would fill it with unencrypted
+/// zeros.
 const STORE_WINDOW: u64 = 255;
-/// Sealed bytes that go to the storage in one write.
+/// The number of sealed bytes to collect for one write to the storage.
 const BATCH: usize = 1 << 20;
 
 pub struct Writer {
@@ -31,15 +33,16 @@ pub struct Writer {
     key: FileKey,
     pub size: u64,
     pub base: Option<Reader>,
-    /// So many bytes of the base are part of the file.
+    /// The number of leading bytes of the base that are still part of the file.
     inherited: u64,
-    /// It has no base, or no longer that content.
+    /// Whether the content differs from the base, or there is no base.
     pub is_changed: bool,
     is_in_store: bool,
-    /// The last block is never among them before the end, since only then is it known to be the last.
+    /// The numbers of the sealed blocks. The last block waits for [`Self::finish`], because only then is it known to be
+    /// the last.
     sealed: Runs,
     open: BTreeMap<u64, Part>,
-    /// Sealed bytes that are not written yet, and where they belong.
+    /// The offset and bytes of sealed blocks that are not written yet.
     batch: (u64, Vec<u8>),
 }
 
@@ -92,7 +95,7 @@ impl Writer {
         if self.open.len() > most_open || self.sealed.count() > MOST_RUNS { Err(GAP) } else { Ok(()) }
     }
 
-    /// Growth that is not written reads as zeros.
+    /// Sets the file's size. Unwritten growth reads as zeros.
     pub async fn resize(&mut self, size: u64, guard: &GuardRef) -> VfsResult<()> {
         if size == 0 || !self.is_changed {
             self.begin_anew(guard).await?;
@@ -107,20 +110,21 @@ impl Writer {
         Ok(())
     }
 
-    /// Empties the stored file. In a store's own version it has the base's bytes, which are under another key.
+    /// Empties the stored file and takes a new key. In a store, a version starts with the base's bytes, which have
+    /// another key.
     async fn begin_anew(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.inner.set_stat(SetStat { size: Some(0), ..SetStat::default() }, guard).await?;
         (self.key, self.sealed, self.is_changed) = (FileKey::new(&self.passphrase), Runs::default(), true);
         Ok(())
     }
 
-    /// Seals the rest. Then only the publishing is left.
+    /// Seals and writes the remaining blocks, so that the file can be published.
     pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.seal_below(self.size.div_ceil(BLOCK), guard).await?;
         self.write_batch(guard).await
     }
 
-    /// Frees the memory.
+    /// Frees the buffers.
     pub fn stop(&mut self) {
         (self.open, self.batch) = Default::default();
     }
@@ -170,7 +174,7 @@ impl Writer {
         if data.is_empty() { Ok(()) } else { self.inner.write(at, data.into(), guard).await }
     }
 
-    /// What was written of a block, over what the base has there, over zeros.
+    /// Returns the plaintext of an unsealed block. Unwritten bytes come from the base, or else are zero.
     async fn unsealed(&self, number: u64, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let mut block = match &self.base {
             Some(base) => base.read(number * BLOCK, share(self.inherited, number), guard).await?.into(),
@@ -196,7 +200,7 @@ impl Writer {
     }
 }
 
-/// How many of a file's first bytes lie in this block.
+/// Returns how many of a file's first `bytes` fall in block `number`.
 fn share(bytes: u64, number: u64) -> usize {
     bytes.saturating_sub(number * BLOCK).min(BLOCK) as usize
 }

@@ -10,8 +10,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use tower::BoxError;
 
-/// Accepts a certificate that the file holds, or that one in the file has issued. `openssl req -x509` marks its
-/// certificate as a CA, and webpki refuses such a certificate for a server.
+/// Accepts a certificate that is in the file, or was issued by one in the file. The first case is needed because
+/// `openssl req -x509` marks its certificate as a CA, and webpki refuses that for a server.
 #[derive(Debug)]
 struct FileVerifier {
     listed: Vec<CertificateDer<'static>>,

@@ -1,4 +1,4 @@
-//! Destroys the drafts of a dead epoch, and ends its renames (`docs/protocol.md` 13.1, 13.5).
+//! Destroys the drafts of a dead epoch and completes its renames (protocol rules 13.1 and 13.5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use super::home::Home;
 use super::listing::Pages;
 use crate::store::{Draft, is_older, split};
 
-/// Covers the difference between this node's clock and the store's.
+/// The margin for clock skew between this node and the store.
 const STALE_AFTER: Duration = Duration::from_secs(3_600);
 
 impl Home {
-    /// By epoch.
+    /// Returns the keys in the account's staging folder, grouped by epoch.
     pub async fn staged_keys(&self, guard: &GuardRef) -> VfsResult<BTreeMap<u64, Vec<String>>> {
         let (mut pages, mut found) = (Pages::new(self, self.staging(), true), BTreeMap::<_, Vec<_>>::new());
         while let Some(objects) = pages.next(guard).await? {
@@ -44,8 +44,8 @@ impl Home {
         self.store.erase(key, guard).await
     }
 
-    /// Removes the drafts that a living node could not abort during an outage, and the store's other leftovers.
-    /// The account had no session `idle_ago`, so no older draft is in use.
+    /// Removes the drafts that a live node could not abort during an outage, and the store's other leftovers. The
+    /// account had no session `idle_ago` before now, so no older draft is in use.
     pub async fn remove_leftovers(&self, idle_ago: Duration, guard: &GuardRef) -> VfsResult<()> {
         let mut pages = Pages::new(self, self.staging(), true);
         while let Some(objects) = pages.next(guard).await? {
@@ -56,7 +56,7 @@ impl Home {
         self.store.sweep(&self.prefix, guard).await
     }
 
-    /// Others may write to the root, so a record counts only for keys within it.
+    /// Loads a draft's record. Other programs may write to the root, so a record that names keys outside it is ignored.
     async fn load_draft(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Draft>> {
         let text = if key.ends_with(Draft::STAGED) { None } else { self.store.load(key, guard).await? };
         let Some(Ok(draft)) = text.map(|text| serde_json::from_slice::<Draft>(&text)) else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! An account's root in a store: its keys, and what is at them.
+//! An account's root in a store. Maps paths to keys and looks up objects.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -11,21 +11,23 @@ use crate::memory::Memory;
 use crate::store::{Conditions, Listing, OURS, Object, Store, split};
 
 const LONGEST_KEY: usize = 1024;
-/// A page may be empty and not the last, where a bucket keeps many deleted versions.
+/// The maximum number of pages that [`Home::peek`] reads. A bucket with many deleted versions may return empty pages
+/// before the last one.
 const SHORT_PAGES: usize = 100;
 
+/// The settings that all kinds of store have in common.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// All roots lie below it.
+    /// The key prefix of all roots.
     pub prefix: String,
     pub part_size: u64,
-    /// `None`: as usual for the kind of store.
+    /// How long an unanswered request may still take effect, or a listing may lag. `None` uses the store's default.
     pub late: Option<Duration>,
     pub rename_folders: bool,
     pub counted: Counted,
-    /// The layer that encrypts lies above this storage.
+    /// Whether the encryption layer wraps this storage.
     pub is_encrypted: bool,
-    /// Without that layer, an encrypted file is served as it is stored. Otherwise it is refused.
+    /// Whether encrypted files are served as stored when there is no encryption layer. If not, they are refused.
     pub serves_ciphertext: bool,
 }
 
@@ -33,7 +35,7 @@ pub struct Shared {
     pub store: Box<dyn Store>,
     pub options: Options,
     pub memory: Arc<Memory>,
-    /// By account: since when this node has published without conditions, and asked for no scan.
+    /// Per account, the time since which this node has published without conditions and requested no scan.
     pub unsure_since: Mutex<HashMap<u64, Instant>>,
 }
 
@@ -52,7 +54,7 @@ impl std::ops::Deref for Home {
     }
 }
 
-/// At any depth, since a root may lie in another.
+/// Returns whether any component of the path is [`OURS`]. All depths count, because roots may be nested.
 pub fn is_ours(path: &str) -> bool {
     path.split('/').any(|name| name.eq_ignore_ascii_case(OURS))
 }
@@ -86,7 +88,7 @@ impl Home {
         guard.may_use(name.as_bytes(), how, &mut || Ok(folder.into()))
     }
 
-    /// The key of a path that the guard allows.
+    /// Authorizes a path with the guard and returns its key.
     pub fn reach(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.key(path)?;
         self.judge(&key, Use::Operate, guard).map(|()| key)
@@ -100,7 +102,7 @@ impl Home {
         self.store.conditions(&format!("{}{OURS}/", self.prefix), guard).await
     }
 
-    /// The first entries of a folder, its own marker included.
+    /// Returns the first entries of a folder, including its own marker.
     pub async fn peek(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let (mut found, mut after) = (Vec::new(), String::new());
         for _ in 0..SHORT_PAGES {
@@ -116,18 +118,18 @@ impl Home {
         Ok(self.peek(&below(key), guard).await?.iter().all(|entry| entry.key == key))
     }
 
-    /// Of a file and a folder with one name it finds the folder.
+    /// Looks up a file or folder. If both have this name, returns the folder.
     pub async fn find(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
         let prefix = below(key);
         if prefix == self.prefix {
             return Ok(Some(Object::folder(key)));
         }
-        // An answer to HEAD has no text, so the listing's error goes first.
+        // Prefer the listing's error, because a HEAD response has no error text.
         let (inside, found) = tokio::join!(self.peek(&prefix, guard), self.store.head(key, guard));
         if inside?.is_empty() { found } else { Ok(Some(Object::folder(key))) }
     }
 
-    /// Refuses a key below a file. The store would take it, and show the file as a folder from then on.
+    /// Refuses a key below a file. The store would accept it, and the file would then appear as a folder.
     pub async fn check_parents(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         for (end, _) in key.rmatch_indices('/').take_while(|(end, _)| *end >= self.prefix.len()) {
             if self.store.head(&key[..end], guard).await?.is_some_and(|found| !found.is_folder) {
@@ -137,7 +139,7 @@ impl Home {
         Ok(())
     }
 
-    /// Returns the key of a path at which a file may be stored.
+    /// Checks that a file may be stored at the path, and returns its key.
     pub async fn reach_file(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.reach(path, guard)?;
         self.store.check_key(&key, guard).await?;

@@ -9,14 +9,14 @@ use super::home::{Home, below, is_ours};
 use crate::http::unsure;
 use crate::store::{Listing, Object};
 
-/// Entries of one request. S3 gives no more.
+/// The number of entries per request. This is S3's maximum.
 pub const PAGE: usize = 1_000;
 
 pub struct Pages {
     home: Home,
     prefix: String,
     is_deep: bool,
-    /// `None`: at the end.
+    /// The continuation token, or `None` after the last page.
     after: Option<String>,
 }
 
@@ -49,7 +49,7 @@ impl Dir for Folder {
         while self.ready.len() == 0 {
             let Some(mut objects) = self.pages.next(guard).await? else { break };
             let (home, start) = (&self.pages.home, self.pages.prefix.len());
-            // Others may store any key, and a client would write such a name outside its own folder.
+            // Other programs may store any key. Skip names that would make a client write outside its download folder.
             let is_name =
                 |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && !is_ours(name);
             objects.retain(|object| is_name(&object.key[start..]));
@@ -64,7 +64,7 @@ impl Dir for Folder {
 
 impl Home {
     pub async fn count(&self, guard: &GuardRef) -> VfsResult<Usage> {
-        // Folders of a grid may contain each other.
+        // Tahoe-LAFS folders can form cycles.
         let (mut usage, mut open, mut visited) = (Usage::default(), vec![self.prefix.clone()], HashSet::new());
         while let Some(prefix) = open.pop() {
             let mut pages = Pages::new(self, prefix, true);

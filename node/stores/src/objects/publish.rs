@@ -1,4 +1,4 @@
-//! Gives an upload its name (`docs/protocol.md` 13.2, 13.4).
+//! Publishes an upload under its name (protocol rules 13.2 and 13.4).
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use crate::call::pause;
 use crate::part::SMALL;
 use crate::store::{CHANGED, Created, Object};
 
-/// Each lost race has a winner, so this many uploads to one name all succeed.
+/// The maximum number of attempts. Each race has a winner, so this many concurrent uploads to one name all succeed.
 pub const ATTEMPTS: u32 = 16;
 const UNANSWERED: u32 = 5;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
-/// What an upload may replace.
+/// The files that an upload may replace.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Over {
     Nothing,
     AnyFile,
     ItsBase,
-    /// The base of a version that is copied from its review.
+    /// Only this file. It is the base of a version that is copied from its review object.
     File(InodeName),
 }
 
@@ -33,7 +33,7 @@ pub struct Publishing<'a> {
     pub writer: &'a mut Writer,
     pub over: Over,
     pub guard: &'a GuardRef,
-    /// Requests that may have published, and got no answer.
+    /// The number of unanswered requests that may have published the upload.
     pub unanswered: u32,
 }
 
@@ -57,7 +57,8 @@ impl Publishing<'_> {
             .or_else(|| (!(conditions.free && conditions.same) && self.writer.home.is_scan_due()).then(Gone::unknown)))
     }
 
-    /// A repeat is charged anew, because the first file may have been removed and credited.
+    /// Tries to store a small new file in one request, and returns whether it did. A retry is charged again, because
+    /// the first file may have been removed and credited.
     async fn create(&mut self) -> VfsResult<bool> {
         let Writer { home, draft, size, .. } = &*self.writer;
         let Some(data) = self.writer.content().filter(|_| *size <= SMALL && draft.source.is_none()) else {
@@ -80,7 +81,8 @@ impl Publishing<'_> {
         }
     }
 
-    /// The parts could be of another file, and of more than was charged. A name that is still there was there all along.
+    /// Checks that the source of a copy is unchanged. Otherwise the parts could come from another file and exceed the
+    /// charge. Stamps are never reused, so a match proves that the file was there throughout.
     async fn check_source(&self) -> VfsResult<()> {
         let Some(source) = self.writer.base.as_ref().filter(|_| self.over != Over::ItsBase) else { return Ok(()) };
         self.writer.home.file(&source.key, self.guard).await?.is(source).then_some(()).ok_or(CHANGED)
@@ -95,7 +97,7 @@ impl Publishing<'_> {
             }
             self.may_replace(old.as_ref())?;
             match home.store.commit(draft, tags, old.as_ref(), self.guard).await {
-                // A store answers a repeat as it answered the first, whatever is at the name by now.
+                // A store answers a retry like the first request, even if the name has changed since.
                 Ok(true) if self.unanswered > 0 => return Ok(Some(Gone::unknown())),
                 Ok(true) => return Ok(old.as_ref().map(Gone::of)),
                 Ok(false) => {}
@@ -126,7 +128,8 @@ impl Publishing<'_> {
 }
 
 impl Home {
-    /// Without conditions two uploads may both find a name free. Only a scan notices the one that was replaced.
+    /// Returns `true` once a day per account. Without conditions, two uploads may both find a name free, and only a
+    /// scan notices that one was replaced.
     fn is_scan_due(&self) -> bool {
         let mut all = self.unsure_since.lock().unwrap_or_else(PoisonError::into_inner);
         all.entry(self.account).or_insert_with(Instant::now).elapsed() > DAY && all.remove(&self.account).is_some()

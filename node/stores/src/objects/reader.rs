@@ -1,4 +1,4 @@
-//! Reads one content of an object in blocks, and ahead while the client reads in order.
+//! Reads one version of an object in blocks, with read-ahead for sequential clients.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,11 +14,11 @@ use super::home::Home;
 use crate::memory::Held;
 use crate::store::Object;
 
-/// OPEN fetches it, and many clients look only at a file's head.
+/// The size of the first block. It is small because OPEN fetches it, and many clients read only the start of a file.
 const FIRST: u64 = 256 << 10;
 const BLOCK: u64 = 4 << 20;
 const AHEAD: u64 = 3;
-/// A client's requests overtake each other, so one block stays behind.
+/// The number of cached blocks. It includes the previous block, because a client's requests can be reordered.
 const KEPT: usize = AHEAD as usize + 2;
 
 pub struct Reader {
@@ -48,7 +48,7 @@ impl Block {
     }
 }
 
-/// Refuses the first bytes of an encrypted file where no layer will decrypt them.
+/// Refuses data that begins an encrypted file, unless the storage decrypts files or serves ciphertext.
 fn check_plain(home: &Home, offset: u64, data: Bytes) -> VfsResult<Bytes> {
     let is_served = home.options.is_encrypted || home.options.serves_ciphertext;
     if offset == 0 && data.starts_with(ENCRYPTED_MAGIC) && !is_served { Err(CIPHERTEXT) } else { Ok(data) }
@@ -63,7 +63,7 @@ impl Reader {
         Reader { source: Arc::new((home.clone(), object)), blocks: Mutex::default() }
     }
 
-    /// A small file costs one request.
+    /// Opens an object. Where possible the same request fetches the first block, so a small file costs one request.
     pub async fn open(home: &Home, key: &str, guard: &GuardRef) -> VfsResult<Self> {
         let reads_ahead = !home.path(key).is_empty() && !home.memory.is_full();
         let found = if reads_ahead { home.store.head_with(key, FIRST, guard).await? } else { None };
@@ -84,7 +84,8 @@ impl Reader {
         offset..offset.saturating_add(len as u64).min(self.source.1.size)
     }
 
-    /// `None`: the node has no memory to spare.
+    /// Returns a block, and starts the read-ahead for a sequential client. Returns `None` if the block is not cached
+    /// and the memory budget is full.
     fn block(&self, number: u64, guard: &GuardRef) -> Option<Arc<Block>> {
         let ((home, object), mut blocks) = (&*self.source, self.blocks.lock().unwrap_or_else(PoisonError::into_inner));
         let ahead = if number > 0 && blocks.contains_key(&(number - 1)) { AHEAD } else { 0 };
@@ -119,7 +120,7 @@ impl File for Reader {
         self.source.1.name()
     }
 
-    /// The first read of each later block is left to `read`, which fetches ahead.
+    /// Reads from cached blocks. The first read of each later block is left to `read`, which starts the read-ahead.
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
         let wanted = self.wanted(offset, len);
         if wanted.is_empty() {

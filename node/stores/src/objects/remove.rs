@@ -1,4 +1,4 @@
-//! Removes a file, and says what may be credited (`docs/protocol.md` 13.3, 13.4).
+//! Removes files and determines their credit (protocol rules 13.3 and 13.4).
 
 use async_trait::async_trait;
 use flotilla_vfs::{Caught, CreditClaim, GuardRef, VfsError, VfsResult};
@@ -9,7 +9,7 @@ use crate::store::{Draft, Object};
 
 const ATTEMPTS: u32 = 5;
 
-/// A file that is gone.
+/// An object that was removed or replaced, with the credit that it earns.
 pub struct Gone {
     claim: Option<CreditClaim>,
     is_foreign: bool,
@@ -21,12 +21,12 @@ impl Gone {
         Box::new(Gone { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
     }
 
-    /// A version that changes nothing leaves its base in place. It is charged like any upload, so it is credited at once.
+    /// Returns the credit for an unchanged version. It was charged like any upload, but leaves its base in place.
     pub fn unstored(size: u64) -> Box<dyn Caught> {
         Gone::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
     }
 
-    /// It earns no credit, and marks the account.
+    /// Returns a removal with an unknown outcome. It earns no credit and marks the account.
     pub fn unknown() -> Box<dyn Caught> {
         Box::new(Gone { claim: None, is_foreign: false })
     }
@@ -48,7 +48,7 @@ impl Caught for Gone {
 }
 
 impl Home {
-    /// `None`: another was quicker.
+    /// Removes an object. Returns `None` if it was removed or replaced concurrently.
     pub async fn remove_file(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
         match self.store.delete(object, guard).await {
             Err(VfsError::Io(_)) => match self.remove_again(object, guard).await {
@@ -59,7 +59,7 @@ impl Home {
         }
     }
 
-    /// After a DELETE without an answer. A blind repeat could remove a newer file.
+    /// Retries an unanswered DELETE while the same object is still there. A blind retry could remove a newer file.
     async fn remove_again(&self, object: &Object, guard: &GuardRef) -> VfsResult<()> {
         let mut attempts = 1;
         while self.store.head(&object.key, guard).await?.is_some_and(|now| now.is(object)) {

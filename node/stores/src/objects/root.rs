@@ -1,4 +1,4 @@
-//! What a session can do in its root.
+//! Implements [`Root`] and [`Objects`] for a root in a store.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::reader::Reader;
 use super::staged::Upload;
 use crate::store::{CHANGED, Listing, Object, name_of};
 
-/// A store tells no size. This is 1 PiB, under which the quota shows.
+/// The reported capacity, 1 PiB. Stores report none, and this is large enough for the quota to be the visible limit.
 const ENDLESS: u64 = 1 << 50;
 
 #[async_trait]
@@ -25,7 +25,7 @@ impl Root for Home {
         Ok(self.stat_of(&self.find(&self.reach(path, guard)?, guard).await?.ok_or(VfsError::NotFound)?))
     }
 
-    /// Clients take an error here for a failed upload, so what a store does not keep is ignored.
+    /// Authorizes the path and ignores the attributes. Clients would treat an error here as a failed upload.
     async fn set_stat(&self, path: &[u8], _wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         self.reach(path, guard).map(drop)
     }
@@ -171,7 +171,7 @@ impl Objects for Home {
 }
 
 impl Home {
-    /// The file that was seen and charged for.
+    /// Returns the object at `key`. Fails if it is no longer the file `seen`, which the caller has charged for.
     async fn still(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
         let found = Some(self.file(key, guard).await?)
             .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))

@@ -1,4 +1,4 @@
-//! An upload to a store, from OPEN to its end.
+//! An upload to a store, from OPEN until it is published or discarded.
 
 mod review;
 
@@ -21,19 +21,19 @@ pub struct Upload {
     home: Home,
     stamp: String,
     over: Over,
-    /// As its session sees it.
+    /// The file as the uploading session sees it.
     shown: Mutex<Object>,
     writer: tokio::sync::Mutex<Writer>,
     base: Option<Reader>,
-    /// It has failed, or was published or discarded.
+    /// Whether the upload has failed, or was published or discarded.
     is_over: AtomicBool,
     is_published: AtomicBool,
-    /// A hidden object for a hook may exist.
+    /// Whether a hidden object for a hook's review may exist.
     is_reviewed: AtomicBool,
 }
 
 impl Upload {
-    /// A `base` at another key is renamed.
+    /// Creates an upload. If `base` has a different key, the upload is a rename of it.
     pub fn new(home: &Home, key: String, epoch: u64, over: Over, base: Option<Object>) -> Self {
         let stamp = format!("{epoch}.{:032x}", rand::random::<u128>());
         let Object { size, attributes, .. } = base.clone().unwrap_or_default();
@@ -68,7 +68,8 @@ impl Upload {
         Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(OVER)
     }
 
-    /// A store takes attributes only with the beginning of a draft.
+    /// Changes the visible attributes, and the draft's if it has not begun. A store accepts attributes only at that
+    /// point.
     fn change(&self, writer: &mut Writer, change: impl FnOnce(&mut Object)) {
         let mut shown = self.shown();
         change(&mut shown);
@@ -77,7 +78,8 @@ impl Upload {
         }
     }
 
-    /// A new content is not as old as its base.
+    /// Prepares for a change of content. Refuses a read-only base, and clears the modification time inherited from the
+    /// base.
     fn touch(&self, writer: &mut Writer) -> VfsResult<()> {
         match writer.unchanged() {
             Some(base) if base.attributes.no_write => return Err(VfsError::Denied),
@@ -194,7 +196,7 @@ impl Staged for Upload {
         let is_sure = publishing.unanswered == 0;
         self.is_published.store(replaced.is_ok() || !is_sure, Ordering::Release);
         writer.stop().await;
-        // What cannot be cleared now is left to the fence, and so is a rename that may be half done.
+        // The fence handles a failed cleanup, and a rename that may be half done.
         let free = &NoGuard::shared();
         let is_spent = is_sure || !writer.is_begun || self.home.store.abort(&writer.draft, free).await.is_ok();
         if self.is_published() && is_spent && writer.draft.source.is_none() {

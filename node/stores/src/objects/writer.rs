@@ -1,4 +1,4 @@
-//! Turns WRITEs into the parts of a draft. What is not written of a version comes from its base.
+//! Turns WRITEs into the parts of a draft. Unwritten ranges of a version come from its base.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,27 +15,27 @@ use crate::memory::Turn;
 use crate::part::{Part, SMALL};
 use crate::store::{Draft, Object};
 
-/// A WRITE may begin this far behind the first unsent part. OpenSSH has 16 MiB under way.
+/// How far past the first unsent part a WRITE may begin before that part is sent. OpenSSH keeps 16 MiB in flight.
 const WINDOW: u64 = 16 << 20;
-/// Bytes that are sent together, unless two parts are larger.
+/// The limit on an upload's bytes in flight, unless two parts are larger.
 const UNDER_WAY: u64 = 16 << 20;
-/// S3 copies no range of a smaller object.
+/// The size that an object must exceed for S3 to copy a range of it.
 const LEAST_FOR_RANGES: u64 = 5 << 20;
-/// Parts of a plain copy take no memory.
+/// The part size of a server-side copy. Such parts take no memory on the node.
 const COPIED_PART: u64 = 256 << 20;
 const SENT: VfsError = VfsError::Unsupported("going back to what an upload has sent on");
 
 pub struct Writer {
     pub home: Home,
     pub draft: Draft,
-    /// The store may have the draft.
+    /// Whether the draft may exist in the store.
     pub is_begun: bool,
     pub size: u64,
     pub base: Option<Object>,
-    /// So many bytes of the base are part of the file.
+    /// The number of leading bytes of the base that are still part of the file.
     inherited: u64,
     part_size: u64,
-    /// One for each part that has left. It is empty until the part has arrived.
+    /// The tag of each part that was sent. It is empty until the store has confirmed the part.
     pub tags: Vec<String>,
     open: BTreeMap<usize, Part>,
     sending: JoinSet<VfsResult<(usize, String)>>,
@@ -49,13 +49,14 @@ impl Writer {
         Writer { home, draft, is_begun: false, size, base, inherited: size, part_size, tags, open, sending, turn: None }
     }
 
-    /// The base, while the content is still the same.
+    /// Returns the base if the content still equals it.
     pub fn unchanged(&self) -> Option<&Object> {
         let is_unwritten = self.tags.is_empty() && self.open.is_empty();
         self.base.as_ref().filter(|base| is_unwritten && base.size == self.inherited && base.size == self.size)
     }
 
-    /// Parts double in size after each quarter of the store's number.
+    /// Returns a part's byte range. Unless parts must be equal, their size doubles after each quarter of the store's
+    /// part limit.
     fn span(&self, number: usize) -> Range<u64> {
         let nature = self.home.store.nature();
         let (number, step) = (number as u64, if nature.equal_parts { u64::MAX } else { nature.most_parts as u64 / 4 });
@@ -100,7 +101,8 @@ impl Writer {
         Ok(())
     }
 
-    /// A part that the base fills may still be written to, so it leaves only when the window moves on.
+    /// Returns whether the first unsent part is complete. A part filled from the base may still be written to, so it is
+    /// sent only when the window advances.
     fn is_front_done(&self) -> bool {
         let Range { start, end } = self.front();
         start >= self.inherited && self.open.get(&self.tags.len()).is_some_and(|part| part.is_whole(end - start))
@@ -126,7 +128,7 @@ impl Writer {
         Ok(part)
     }
 
-    /// Growth that is not written reads as zeros.
+    /// Sets the file's size. Unwritten growth reads as zeros.
     pub fn resize(&mut self, size: u64) -> VfsResult<()> {
         self.check(size..size)?;
         for (number, mut part) in std::mem::take(&mut self.open) {
@@ -137,13 +139,14 @@ impl Writer {
         Ok(())
     }
 
-    /// All of the file, if its first part holds it.
+    /// Returns the whole file if its first part holds it.
     pub fn content(&self) -> Option<&[u8]> {
         let first = self.open.get(&0).filter(|part| part.is_whole(self.size));
         first.map(Part::as_ref).or((self.size == 0).then_some(&[]))
     }
 
-    /// The record comes before any part, so a draft without one holds nothing.
+    /// Begins the draft and saves its record, once. The record precedes all parts, so a draft without one holds no
+    /// data.
     async fn begin(&mut self, guard: &GuardRef) -> VfsResult<()> {
         if !self.is_begun {
             self.draft.id = self.home.store.begin(&self.draft, guard).await?;
@@ -209,7 +212,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Sends the rest. Then only the commit is left.
+    /// Sends the remaining parts, so that the draft can be committed.
     pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
         if let Some(link) = self.unchanged().and_then(|base| self.home.store.link(base)) {
             self.begin(guard).await?;
@@ -219,7 +222,7 @@ impl Writer {
         if self.unchanged().is_some() && self.home.store.nature().copies {
             self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.nature().most_parts as u64));
             match self.send_rest(guard).await {
-                // The store turns out to copy no parts, so the file passes through this node.
+                // The store cannot copy parts, so the file passes through this node.
                 Err(VfsError::Unsupported(_)) => self.stop().await,
                 sent => return sent,
             }
@@ -237,7 +240,7 @@ impl Writer {
         self.home.store.seal(&self.draft, &self.tags, guard).await
     }
 
-    /// Frees the memory. Parts under way get their answers first, or they might arrive after the draft's abort.
+    /// Frees the buffers and waits for the parts in flight, which might otherwise arrive after the draft's abort.
     pub async fn stop(&mut self) {
         (self.open, self.turn) = Default::default();
         while self.sending.join_next().await.is_some() {}

@@ -20,6 +20,7 @@ use crate::http::{Http, unsure};
 use crate::part::SMALL;
 use crate::store::{Conditions, Draft};
 
+/// A client for one S3 bucket.
 pub struct S3 {
     pub(super) settings: S3Settings,
     pub(super) probed: OnceCell<Conditions>,
@@ -28,16 +29,16 @@ pub struct S3 {
     context: Context,
     signer: Mutex<Option<Signer<Credential>>>,
     pub(super) customer_key: Option<[u8; 32]>,
-    /// It becomes false when the store refuses UploadPartCopy.
+    /// Whether the store supports UploadPartCopy. This is assumed until the store refuses one.
     pub(super) copies_parts: AtomicBool,
 }
 
 impl S3 {
-    /// `for_keys` reaches the services that the node's environment names for credentials.
+    /// Creates a client. `for_keys` connects to the credential services that the node's environment names.
     pub fn new(settings: S3Settings, secrets: &S3Secrets, http: Http, for_keys: &Http) -> Result<Self, String> {
         let (url, context) = (settings.url()?, credentials::context(for_keys));
         let signer = Mutex::new(credentials::signer(&settings, secrets, &context)?);
-        // As SFTPGo derives it, so that its files can be read.
+        // Derive the key as SFTPGo does, so that its files can be read.
         let derive = |key: &[u8]| key.try_into().unwrap_or_else(|_| Sha256::digest(key).into());
         let customer_key = Some(secrets.sse_customer_key.as_bytes()).filter(|key| !key.is_empty()).map(derive);
         let probed = OnceCell::new_with(settings.no_conditions.then(Conditions::default));
@@ -60,7 +61,7 @@ impl S3 {
         call.header(&name("key-md5"), &BASE64_STANDARD.encode(md5::Md5::digest(key)))
     }
 
-    /// A bucket's policy may demand these of every object.
+    /// Builds a request with the ACL and encryption headers. A bucket policy may require them on every object.
     pub(super) fn storing(&self, method: Method, key: &str) -> Call {
         self.keyed(method, key)
             .header("x-amz-acl", &self.settings.acl)
@@ -84,7 +85,8 @@ impl S3 {
     }
 }
 
-/// Returns the type that the name's ending tells, unless another program has chosen one.
+/// Guesses the content type from the file extension. Returns `None` if the file is encrypted or another program has set
+/// a type.
 fn content_type(draft: &Draft) -> Option<&'static str> {
     let guess = |key: &str| mime_guess::from_path(key).first_raw();
     let of_source = draft.source.as_ref().and_then(|(key, _)| guess(key));
@@ -94,7 +96,7 @@ fn content_type(draft: &Draft) -> Option<&'static str> {
     guess(&draft.key).filter(|_| !draft.is_encrypted && !draft.attributes.foreign.iter().any(is_chosen))
 }
 
-/// With `Content-MD5` the store detects a damaged body. Object Lock demands it.
+/// Computes `Content-MD5`, with which the store detects a damaged body. Object Lock requires it.
 async fn content_md5(body: Bytes) -> VfsResult<http::HeaderValue> {
     let is_small = body.len() as u64 <= SMALL;
     let digest = move || BASE64_STANDARD.encode(md5::Md5::digest(body));
@@ -103,7 +105,8 @@ async fn content_md5(body: Bytes) -> VfsResult<http::HeaderValue> {
 }
 
 impl S3 {
-    /// Logs the store's own reason, which clients are not told. Missing keys and failed conditions are routine.
+    /// Logs the store's error message, which clients do not see. Skips routine errors such as missing keys and failed
+    /// conditions.
     fn log_refusal(&self, method: &Method, answer: &Answer, said: &xml::Said) {
         let (bucket, status, code) = (&self.settings.bucket, answer.status, &answer.code);
         if !matches!(code.as_str(), "" | "NoSuchKey" | "NoSuchUpload" | "PreconditionFailed" | "InvalidRange") {
@@ -134,7 +137,7 @@ impl Server for S3 {
     }
 
     async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool> {
-        // A copy or a complete may fail behind its status of 200. The body of a good GET is a user's file.
+        // A copy or a complete may fail after its status 200. The body of a successful GET is a user's file.
         if answer.status >= 300 || method != Method::GET {
             let said = xml::said(answer);
             answer.code =
@@ -153,7 +156,7 @@ impl Server for S3 {
             code if !code.is_empty() && answer.status == 200 => answer.status = 500,
             _ => {}
         }
-        // HEAD is answered without a code.
+        // A HEAD response has no error code.
         let has_expired = answer.code == "ExpiredToken" || (answer.status == 400 && method == Method::HEAD);
         if let Some(signer) = self.signer().as_mut().filter(|_| has_expired) {
             *signer = signer.clone().with_context(self.context.clone());

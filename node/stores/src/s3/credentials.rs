@@ -1,4 +1,4 @@
-//! Where the keys for a bucket come from. reqsign fetches and renews them, through our HTTP client and ciphers.
+//! Credential sources for a bucket. reqsign fetches and renews credentials with our HTTP client and cryptography.
 
 use aws_lc_rs::{digest, hmac};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ pub fn context(http: &Http) -> Context {
     Context::new().with_env(OsEnv).with_file_read(machine.clone()).with_crypto(machine.clone()).with_http_send(machine)
 }
 
-/// `None`: requests are not signed.
+/// Builds the request signer. Returns `None` for anonymous access.
 pub fn signer(
     settings: &S3Settings,
     secrets: &S3Secrets,

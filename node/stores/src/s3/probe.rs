@@ -1,4 +1,5 @@
-//! Tries each condition by itself, since servers ignore or refuse different ones.
+//! Probes which conditional requests a server supports. Each is tested separately, because servers ignore or refuse
+//! different ones.
 
 use bytes::Bytes;
 use flotilla_vfs::{GuardRef, NoGuard, VfsError, VfsResult};
@@ -10,7 +11,7 @@ use crate::call::Call;
 use crate::store::{Conditions, Draft, Store};
 
 const WRONG_TAG: &str = "\"00000000000000000000000000000000\"";
-/// Each is between two requests. SeaweedFS takes over 10 s for eight at one key.
+/// The number of races to run. Each has only two requests, because SeaweedFS takes over 10 s for eight at one key.
 const RACES: usize = 4;
 
 impl S3 {
@@ -33,7 +34,8 @@ impl S3 {
             && self.complete(key, "if-match", &self.tag(key, guard).await?, guard).await? == 200;
         let remove = |tag: &str| self.status(Call::new(Method::DELETE, key).header("if-match", tag), guard);
         let delete = remove(WRONG_TAG).await? == 412 && remove(&self.tag(key, guard).await?).await? < 300;
-        // A store with several winners may pass one race by luck. The one that is known cannot compare contents either.
+        // A store that allows several winners may pass by luck. The only known one also fails `If-Match`, so require
+        // both.
         Ok(Conditions { create: create && same, free, same, delete })
     }
 
@@ -62,7 +64,8 @@ impl S3 {
         status
     }
 
-    /// A store that is in trouble says nothing of its conditions.
+    /// Sends a probe and returns its status. Failures unrelated to the condition are errors, because they prove
+    /// nothing.
     async fn status(&self, call: Call, guard: &GuardRef) -> VfsResult<u16> {
         let answer = call.send(self, guard).await?;
         let status = answer.status;

@@ -1,4 +1,4 @@
-//! What an operator says of a bucket, in SFTPGo's words where it has some.
+//! The settings of an S3 bucket. They use SFTPGo's names where those exist.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,26 +9,26 @@ use crate::http::base_url;
 #[serde(deny_unknown_fields, default)]
 pub struct S3Settings {
     pub bucket: String,
-    /// Empty: us-east-1.
+    /// The bucket's region. Empty means us-east-1.
     pub region: String,
-    /// Empty: AWS.
+    /// The server's URL. Empty means AWS.
     pub endpoint: String,
-    /// The bucket is named in the path, not in the host. An endpoint that is an address implies it.
+    /// Put the bucket in the URL's path instead of its host name. Implied if the endpoint is an IP address.
     pub force_path_style: bool,
     pub credentials: Credentials,
     pub access_key: String,
-    /// A role that is assumed with those credentials.
+    /// A role to assume with the credentials.
     pub role_arn: String,
     pub storage_class: String,
     pub acl: String,
-    /// Encryption by the server: `AES256` or `aws:kms`.
+    /// Server-side encryption: `AES256` or `aws:kms`.
     pub encryption: String,
     pub kms_key_id: String,
-    /// Times that clients set are stored as metadata. That costs a HEAD for each listed file.
+    /// Store the modification times that clients set as metadata. This costs a HEAD request for each listed file.
     pub keep_times: bool,
-    /// Parts do not grow in large files.
+    /// Use one part size throughout, instead of growing the parts of large files.
     pub equal_parts: bool,
-    /// No condition is probed or sent with a change.
+    /// Do not probe for or send conditional requests.
     pub no_conditions: bool,
 }
 
@@ -56,7 +56,7 @@ impl S3Settings {
         if self.region.is_empty() { "us-east-1" } else { &self.region }
     }
 
-    /// The bucket's URL. An error begins with the key that is wrong.
+    /// Returns the bucket's URL. An error begins with the name of the invalid setting.
     pub(super) fn url(&self) -> Result<String, String> {
         let (bucket, region) = (&self.bucket, self.region());
         for (key, name) in [("bucket", bucket.as_str()), ("region", region)] {
@@ -71,7 +71,7 @@ impl S3Settings {
         };
         let is_address = |host: &str| host.starts_with('[') || host.parse::<std::net::Ipv4Addr>().is_ok();
         let has_no_name = endpoint.parse::<http::Uri>().is_ok_and(|url| url.host().is_some_and(is_address));
-        // A wildcard certificate covers no name with dots.
+        // A wildcard certificate does not cover a bucket name with dots.
         Ok(match self.force_path_style || has_no_name || bucket.contains('.') {
             true => format!("{endpoint}/{bucket}"),
             false => endpoint.replacen("://", &format!("://{bucket}."), 1),

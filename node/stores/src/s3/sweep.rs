@@ -1,4 +1,4 @@
-//! Removes the probes and multipart uploads that a dead node or a lost answer has left without a record.
+//! Removes probes and multipart uploads that have no record, because a node died or a response was lost.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ impl S3 {
         Ok(())
     }
 
-    /// Reads one page. An upload with parts has a record or is another program's, so only empty ones and probes go.
+    /// Aborts old probes and old empty uploads, from one page of the listing. Any other upload has a record or belongs
+    /// to another program.
     pub(super) async fn sweep_uploads(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
         let listed = Call::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;
         for xml::Upload { key, upload_id, initiated } in xml::uploads(&listed.ok()?)? {

@@ -1,4 +1,4 @@
-//! The XML of S3.
+//! Parses and builds the XML bodies of the S3 API.
 
 use flotilla_vfs::{VfsError, VfsResult};
 use quick_xml::escape::partial_escape;
@@ -9,7 +9,7 @@ use crate::call::{Answer, escaped, listed_time, unconfirmed};
 use crate::http::unsure;
 use crate::store::{Object, Page};
 
-/// The answers that hold one fact.
+/// The fields of an error response, or of a response with a single value.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Said {
@@ -60,7 +60,7 @@ struct Tag {
     value: String,
 }
 
-/// The answer to ListMultipartUploads or to ListParts.
+/// The response to ListMultipartUploads or ListParts.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Multipart {
@@ -96,7 +96,7 @@ pub fn e_tag(answer: Answer) -> VfsResult<String> {
     said(&answer).e_tag.ok_or_else(unconfirmed)
 }
 
-/// Returns the answer to GetObjectTagging in the form of the header `x-amz-tagging`.
+/// Converts a GetObjectTagging response to a value for the `x-amz-tagging` header.
 pub fn tags(answer: &Answer) -> VfsResult<String> {
     let tags = parsed::<Tagging>(answer)?.tag_set.tag;
     Ok(Vec::from_iter(tags.iter().map(|tag| format!("{}={}", escaped(&tag.key), escaped(&tag.value)))).join("&"))

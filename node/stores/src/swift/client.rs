@@ -1,4 +1,4 @@
-//! Logs in at Swift's service, and again when the token has expired.
+//! Authenticates with Swift, and renews the token when it expires.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,11 +12,12 @@ use super::settings::SwiftSettings;
 use crate::call::{Answer, Call, Server};
 use crate::http::{Http, base_url};
 
+/// A client for one Swift account.
 pub struct Swift {
     pub(super) settings: SwiftSettings,
     password: String,
     http: Http,
-    /// Locked during a login, so that there is one at a time.
+    /// The cached token. The lock is held during a login, so that only one runs at a time.
     pass: Mutex<Option<Pass>>,
 }
 
@@ -33,7 +34,7 @@ impl Swift {
         Ok(Swift { settings, password: password.to_owned(), http, pass: Mutex::default() })
     }
 
-    /// The account's URL, and the user's name as the service spells it. `None`: name or password is wrong.
+    /// Logs in and returns the account's URL and the canonical username. Returns `None` if the credentials are wrong.
     pub async fn identify(&self) -> VfsResult<Option<(String, String)>> {
         Ok(self.pass().await?.map(|pass| (pass.url, pass.username)))
     }

@@ -1,4 +1,4 @@
-//! A login at Keystone, versions 2 and 3.
+//! Authentication with Keystone v2 and v3.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use super::settings::SwiftSettings;
 use crate::call::{Answer, Call};
 
-/// What a login gives.
+/// The token and storage URL from a successful login.
 #[derive(Clone)]
 pub struct Pass {
     pub url: String,
     pub token: String,
-    /// The login's name in the service's own spelling. Others may lead to the same user.
+    /// The username as the service spells it. Other spellings may log in as the same user.
     pub username: String,
 }
 
@@ -41,7 +41,7 @@ pub fn request(settings: &SwiftSettings, password: &str) -> Call {
     Call::new(Method::POST, path).header("content-type", "application/json").body(json!({"auth": auth}).to_string())
 }
 
-/// `None`: the catalog has no such endpoint.
+/// Parses a login response. Returns `None` if it is malformed or its catalog has no matching endpoint.
 pub fn pass(settings: &SwiftSettings, answer: &Answer) -> Option<Pass> {
     let body: Value = answer.json().ok()?;
     let (token, catalog, tenant, user) = match (&body["access"], &body["token"]) {

@@ -25,7 +25,7 @@ impl Entry {
         if key.ends_with('/') || (self.bytes == 0 && is_folder_type(&self.content_type)) {
             return Object::folder(&key);
         }
-        // HEAD rounds up.
+        // Round up, as HEAD does.
         let modified = time.timestamp() + i64::from(time.timestamp_subsec_nanos() > 0);
         Object { key, size: self.bytes, modified, ..Object::default() }
     }
@@ -60,7 +60,7 @@ impl Swift {
         Ok(Page { objects: objects.filter(|object| !(listing.is_deep && object.is_folder)).collect(), next })
     }
 
-    /// A listing shows a dynamic manifest as empty, and no container's policy.
+    /// Completes a listing with HEAD requests. Listings show dynamic manifests as empty and omit container policies.
     pub(super) async fn with_manifests(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let look = |listed: Object| async move {
             let may_be_hidden = !listed.key.contains('/') && !self.settings.storage_policy.is_empty();

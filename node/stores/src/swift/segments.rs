@@ -9,7 +9,7 @@ use super::client::Swift;
 use crate::call::{Answer, Call};
 use crate::store::{Draft, Layout, Listing, OURS, Object, Store, split};
 
-/// Beside the account's staging folder, since they outlive the draft.
+/// Returns the prefix of a draft's segments. It is outside the staging folder, because segments outlive the draft.
 pub fn segments_of(draft: &Draft) -> String {
     format!("{}/segments/{}/", split(split(&draft.record).0).0, draft.stamp)
 }
@@ -18,11 +18,11 @@ pub fn part_key(draft: &Draft, number: usize) -> String {
     if draft.is_single { draft.staged() } else { format!("{}{number:06}", segments_of(draft)) }
 }
 
-/// Also whether the file's bytes may be counted under other names.
+/// Returns a file's layout, and whether its bytes may be counted under other names.
 pub fn layout(head: &Answer) -> (Layout, bool) {
     let prefix = percent_encoding::percent_decode_str(head.header("x-object-manifest")).decode_utf8_lossy();
     if !head.header("content-location").is_empty() {
-        // A symlink: all else that the answer says is of its target.
+        // This is a symlink. All other headers describe its target.
         (Layout::Plain, true)
     } else if head.header("x-static-large-object").eq_ignore_ascii_case("true") {
         (Layout::StaticManifest, head.header("x-object-meta-flotilla").is_empty())
@@ -33,14 +33,15 @@ pub fn layout(head: &Answer) -> (Layout, bool) {
     }
 }
 
-/// A manifest may also name files in their own right. Those stay.
+/// Returns whether the key is in a known location for segments. A manifest may also list ordinary files, which must not
+/// be deleted.
 fn is_segment(key: &str) -> bool {
     let is_in_container = key.split('/').next().is_some_and(|container| container.ends_with("_segments"));
     is_in_container || split(key).0.ends_with(".part") || key.contains(&format!("{OURS}/segments/"))
 }
 
 impl Swift {
-    /// The keys that are of no use once the file is gone.
+    /// Returns the keys of the segments to delete with the file.
     pub(super) async fn segments(&self, file: Option<&Object>, guard: &GuardRef) -> VfsResult<Vec<String>> {
         let mut keys: Vec<String> = match file.map(|file| (&file.layout, &file.key)) {
             Some((Layout::DynamicManifest(prefix), _)) => {
@@ -49,7 +50,7 @@ impl Swift {
             }
             Some((Layout::StaticManifest, key)) => {
                 let answer = Call::new(Method::GET, key).query("multipart-manifest", "get").send(self, guard).await?;
-                // A plain file that has just taken the name must not be read as a list of what to remove.
+                // A plain file may have just replaced the manifest. Its content must not be read as keys to delete.
                 let manifest =
                     answer.unless(&[404])?.filter(|answer| matches!(layout(answer).0, Layout::StaticManifest));
                 let listed: Vec<Value> = manifest.map_or(Ok(Vec::new()), |manifest| manifest.json())?;
@@ -61,7 +62,7 @@ impl Swift {
         Ok(keys)
     }
 
-    /// The change itself is done, so a failure here is only logged.
+    /// Deletes unused segments. A failure is only logged, because the change itself has succeeded.
     pub(super) async fn clear(&self, keys: Vec<String>) {
         let erase = |key: String| async move {
             let erased = self.erase(&key, &NoGuard::shared()).await;

@@ -1,4 +1,4 @@
-//! What an operator says of a Swift account.
+//! The settings of a Swift account.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,20 +7,20 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct SwiftSettings {
     pub auth_url: String,
-    /// 1: Swift's own. 2 or 3: Keystone.
+    /// The authentication API: 1 for Swift's own, 2 or 3 for Keystone.
     pub auth_version: u8,
-    /// `ACCOUNT:USER`, `TENANT.USER` or `PROJECT@DOMAIN.USER@DOMAIN`, by the version.
+    /// `ACCOUNT:USER` for version 1, `TENANT.USER` for 2, or `PROJECT@DOMAIN.USER@DOMAIN` for 3.
     pub username: String,
     pub tenant_separator: String,
     pub domain_separator: String,
-    /// Empty: the first in Keystone's catalog.
+    /// The region. Empty means the first in Keystone's catalog.
     pub region: String,
     pub service_type: String,
     /// `public`, `internal` or `admin`.
     pub endpoint_type: String,
-    /// New containers get this policy, and those of another are hidden.
+    /// The storage policy of new containers. Containers with another policy are hidden.
     pub storage_policy: String,
-    /// Listings leave out the `.part` folders of large files.
+    /// Hide the `.part` folders of large files from listings.
     pub hide_part_dir: bool,
 }
 
@@ -42,12 +42,12 @@ impl Default for SwiftSettings {
 }
 
 impl SwiftSettings {
-    /// The tenant, which may be empty, and the user.
+    /// Splits the username into the tenant, which may be empty, and the user.
     pub(super) fn names(&self) -> (&str, &str) {
         self.username.split_once(&self.tenant_separator).unwrap_or(("", &self.username))
     }
 
-    /// The same for all users of one Swift account.
+    /// Returns the part of the username that all users of one Swift account share.
     pub fn tenant(&self) -> &str {
         let separator = if self.auth_version == 1 { ":" } else { &self.tenant_separator };
         self.username.split(separator).next().unwrap_or_default()

@@ -1,4 +1,4 @@
-//! A gateway and a root capability.
+//! The settings and HTTP client for a Tahoe-LAFS gateway.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,15 +19,16 @@ use crate::store::Object;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TahoeSettings {
-    /// The web API of a gateway. All nodes must use the same one, since it orders the changes of a folder.
+    /// The URL of a gateway's web API. All nodes must use the same gateway, because it serializes changes to a folder.
     pub endpoint: String,
 }
 
+/// A client for one root capability on a Tahoe-LAFS gateway.
 pub struct Tahoe {
     pub(super) url: String,
     pub(super) http: Http,
     root: String,
-    /// By their drafts' stamps.
+    /// The uploads in flight, keyed by their draft's stamp.
     streams: Mutex<HashMap<String, Stream>>,
 }
 
@@ -54,7 +55,7 @@ impl Tahoe {
         Call::new(method, &self.path(key))
     }
 
-    /// Those whose keys are wanted. What is no folder has none.
+    /// Returns the children of a folder whose keys pass `is_wanted`. The result is empty if `key` is not a folder.
     pub(super) async fn children(
         &self,
         key: &str,
@@ -65,7 +66,7 @@ impl Tahoe {
         let answer = self.call(Method::GET, key).query("t", "json").send(self, guard).await?.unless(missing)?;
         let mut children = answer.map_or(Ok(Vec::new()), |answer| node::children(key, &answer))?;
         children.retain(|child| is_wanted(&child.key));
-        // A folder does not know the sizes of its mutable files.
+        // A folder's listing omits the sizes of mutable files.
         for mutable in children.iter_mut().filter(|child| child.is_shared) {
             mutable.size = Call::new(Method::HEAD, &mutable.tag).send(self, guard).await?.ok()?.size()?;
         }

@@ -47,7 +47,7 @@ pub fn children(key: &str, answer: &Answer) -> VfsResult<Vec<Object>> {
     Ok(folder.children.into_iter().filter_map(child).collect())
 }
 
-/// The body that links a file as the draft's staged one.
+/// Builds the request body that links `capability` as the draft's staged file.
 pub fn link(draft: &Draft, capability: &str) -> String {
     let mut metadata = json!({"flotilla": draft.stamp, "no-write": draft.attributes.no_write});
     for (name, value) in &draft.attributes.foreign {

@@ -1,4 +1,4 @@
-//! One PUT whose body comes part by part, since a gateway takes a file only whole.
+//! Streams an upload's parts as one PUT, because a gateway accepts only whole files.
 
 use std::io;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use tokio::task::JoinSet;
 use crate::call::{Answer, unless_stopped};
 use crate::http::{Http, broken, collect, unsure};
 
-/// The gateway encodes and spreads the file after its last byte.
+/// The timeout for the response. The gateway encodes and distributes the file only after its last byte.
 const SPREADING: Duration = Duration::from_secs(6 * 3_600);
 
-/// Dropped, it breaks the request off, and the gateway stores nothing.
+/// A streaming PUT. Dropping it aborts the request, and the gateway stores nothing.
 pub struct Stream {
     /// `None` ends the body.
     parts: mpsc::Sender<Option<Bytes>>,

@@ -1,4 +1,4 @@
-//! What is written comes back, and nothing else does.
+//! Tests that encrypted files read back exactly as written, or fail to read.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Home {
         upload.write(offset as u64, data.to_vec().into(), &self.guard).await
     }
 
-    /// What is credited for it.
+    /// Publishes the upload and returns the bytes credited for the replaced file.
     async fn publish(&self, upload: &Arc<dyn Staged>) -> VfsResult<Option<u64>> {
         let Some(caught) = upload.publish(Durability::None, &self.guard).await? else { return Ok(None) };
         Ok(caught.measure_and_unlink(&self.guard).await?.map(|claim| claim.bytes))

@@ -1,4 +1,4 @@
-//! The encrypting layer over a real folder.
+//! Tests of the encryption layer over a real folder.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

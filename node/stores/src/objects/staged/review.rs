@@ -1,4 +1,4 @@
-//! An upload that a hook reviews is first stored under a hidden key, and copied from there (`docs/protocol.md` 12.4).
+//! Stores an upload under a hidden key for a hook's review. Publishing copies it from there (protocol rule 12.4).
 
 use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
 
@@ -8,7 +8,7 @@ use crate::objects::publish::{Over, Publishing};
 use crate::objects::writer::Writer;
 use crate::store::Draft;
 
-/// Ends a hidden key. It ends like `Draft::STAGED`, so a fence does not read the object as a record.
+/// The suffix of a hidden key. It ends with [`Draft::STAGED`], so a fence does not read the object as a record.
 const REVIEWED: &str = ".review.data";
 
 impl Upload {
@@ -44,7 +44,7 @@ impl Upload {
         Ok(key[below(&self.home.options.prefix).len()..].into())
     }
 
-    /// After a failure the fence or a scan removes it.
+    /// Removes the hidden object, if any. If that fails, the fence or a scan removes it later.
     pub(super) async fn remove_review(&self) {
         if self.is_reviewed.load(std::sync::atomic::Ordering::Acquire) {
             let _ = self.home.remove_if_review(&self.review_key(), &NoGuard::shared()).await;
@@ -53,7 +53,7 @@ impl Upload {
 }
 
 impl Home {
-    /// Removes a hidden object with its segments.
+    /// Removes the object and its segments if `key` is a review's hidden key.
     pub async fn remove_if_review(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         if key.ends_with(REVIEWED)
             && let Some(object) = self.store.head(key, guard).await?
