@@ -1,7 +1,10 @@
-//! The traits of a storage, a root on it, its files, uploads and caught files (`docs/protocol.md` 6 and 8).
+//! The traits for storages, roots, files, uploads and captured files (protocol sections 6 and 8).
 //!
-//! Paths are bytes, relative to the root, components joined by `/`, canonical (no empty, `.` or `..` component, no NUL); empty = the root.
-//! Every method that changes or reads something takes a [`Guard`] and checks it directly before **each** system call or request.
+//! Paths are bytes relative to the root, with components joined by `/`. They are canonical: they contain no NUL and no
+//! empty, `.` or `..` component. The empty path is the root.
+//!
+//! Every method that reads or changes files takes a [`Guard`], and checks it directly before **each** system call or
+//! request.
 
 use std::sync::Arc;
 
@@ -9,58 +12,60 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustix::io::Errno;
 
-/// The lease and cut check of whoever asks, and where they may work. A refusal ends the operation without a further system call.
+/// The caller's checks for its lease, for a cut and for permissions. A refusal ends the operation without another
+/// system call.
 pub trait Guard: Send + Sync + 'static {
     fn check(&self) -> Result<(), Stopped>;
 
-    /// Asked instead where a change would stay half done: a cut does not stop that, the end of the lease does.
+    /// Checks only the lease. It replaces [`Self::check`] where a cut would leave a change half done.
     fn check_lease(&self) -> Result<(), Stopped> {
         self.check()
     }
 
-    /// Asked by a store of the very object that it is about to remove.
+    /// Authorizes the removal of the exact object that a store is about to delete.
     fn may_remove(&self, _found: &FileStat) -> VfsResult<()> {
         Ok(())
     }
-    /// Charges an upload a second time, before a request is repeated that may have stored it (13.4). `false`: no room.
+    /// Charges an upload again before retrying a request that may have stored it (protocol rule 13.4). Returns `false`
+    /// if the quota does not allow that.
     fn charge_again(&self) -> bool {
         false
     }
-    /// Asked before this file gets another name, or a further one.
+    /// Authorizes a rename or hard link of this file.
     fn may_move(&self, _file: InodeName) -> VfsResult<()> {
         Ok(())
     }
 
-    /// Asked of each folder that a path led to, open already, before a name in it is used: no link that is changed meanwhile steps
-    /// around the answer. `real` gives the folder's path below the root, symlinks resolved.
+    /// Authorizes the use of a name in a folder. The folder is already open, so a concurrent symlink change cannot
+    /// bypass the check. `real` returns the folder's path below the root, with symlinks resolved.
     fn may_use(&self, _name: &[u8], _how: Use, _real: RealPath<'_>) -> VfsResult<()> {
         Ok(())
     }
 }
 
-/// The path of an open folder, found out when it is asked for.
+/// A callback that computes an open folder's path on demand.
 pub type RealPath<'a> = &'a mut dyn FnMut() -> VfsResult<Vec<u8>>;
 
-/// What happens to a name.
+/// The way in which an operation uses a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// What the operation is about.
+    /// The name is the operation's subject.
     Operate,
-    /// It is moved away, or to here: asked of both folders, with the kind that was found at the old name.
+    /// The name is the source or target of a move. Both are checked, with the kind of the source.
     Move(FileKind),
-    /// What is there goes, because something else takes its name.
+    /// The entry of this kind at the name is replaced.
     Replace(FileKind),
 }
 
-/// The asker's session was cut or its node lost its lease.
+/// The error returned when the caller's session was cut or its node lost its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("stopped: the session was cut or its lease is over")]
 pub struct Stopped;
 
-/// A guard as it travels with the work: blocking work takes a clone to its thread and checks it there, directly before each system call.
+/// A shared [`Guard`]. Blocking work takes a clone to its thread, and checks it directly before each system call.
 pub type GuardRef = Arc<dyn Guard>;
 
-/// For work on behalf of no session.
+/// A guard that allows everything, for work outside a session.
 pub struct NoGuard;
 impl NoGuard {
     pub fn shared() -> GuardRef {
@@ -73,7 +78,7 @@ impl Guard for NoGuard {
     }
 }
 
-/// Why a storage operation failed. Facts; front ends map them to their codes.
+/// An error from a storage operation. Front ends map it to their own status codes.
 #[derive(Debug, thiserror::Error)]
 pub enum VfsError {
     #[error("no such file or directory")]
@@ -82,7 +87,7 @@ pub enum VfsError {
     Exists,
     #[error("permission denied by the storage")]
     Denied,
-    /// The guard refused a folder; the right that is missing, by its name.
+    /// The guard refused access to a folder. Holds the name of the missing permission.
     #[error("permission denied: {0} is not allowed there")]
     NotAllowed(&'static str),
     #[error("is a directory")]
@@ -108,17 +113,16 @@ pub enum VfsError {
     Undecryptable(&'static str),
     #[error("not supported by this storage: {0}")]
     Unsupported(&'static str),
-    /// The name was made and stands; what came after it failed.
+    /// The name was created and still exists, but a later step failed.
     #[error("made, and then: {0}")]
     Made(Box<VfsError>),
-    /// A file was taken from its name; what came after that failed. It is measured all the same: nobody else credits
-    /// it.
+    /// A file was captured, but a later step failed. The caller must still measure it, or it is never credited.
     #[error("taken away, and then: {after}")]
     Taken { caught: Box<dyn Caught>, after: Box<VfsError> },
-    /// The staging folder of the epoch was fenced: the upload cannot be published any more.
+    /// The epoch's staging folder was fenced, so the upload can no longer be published.
     #[error("upload was fenced: its node's lease ended")]
     Fenced,
-    /// The storage is not the cluster's, or not there; the text says why.
+    /// The storage is unavailable or does not belong to this cluster. Holds the reason.
     #[error("storage is not usable: {0}")]
     StorageRefused(String),
     #[error(transparent)]
@@ -130,18 +134,18 @@ pub enum VfsError {
 pub type VfsResult<T> = Result<T, VfsError>;
 
 impl VfsError {
-    /// Of a step after a name was made.
+    /// Wraps the error of a step that followed the creation of a name.
     pub(crate) fn made(self) -> Self {
         VfsError::Made(Box::new(self))
     }
 
-    /// The process or the machine has no file descriptor left. That says nothing of the storage.
+    /// Returns whether the process or machine ran out of file descriptors, which is no fault of the storage.
     pub fn lacks_descriptors(&self) -> bool {
         matches!(self, VfsError::Io(error) if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)))
     }
 }
 
-/// What a storage can do, probed once when it is opened.
+/// The file system features of a storage, probed once when it is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capability {
     pub exchange: bool,
@@ -153,7 +157,7 @@ pub struct Capability {
 }
 
 impl Capability {
-    /// Of an object store, and of a storage of which nothing is known yet.
+    /// No features. Used for object stores and for storages that are not probed yet.
     pub const NONE: Capability = Capability {
         exchange: false,
         no_replace: false,
@@ -164,7 +168,8 @@ impl Capability {
     };
 }
 
-/// `close`: synced before CLOSE is answered. `none`: as OpenSSH, except that an upload which replaces a file is synced first.
+/// When uploads are synced to disk. `close` syncs before CLOSE is answered. `none` behaves like OpenSSH, except that an
+/// upload that replaces a file is synced first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
@@ -180,7 +185,7 @@ pub enum FileKind {
     Other,
 }
 
-/// What `stat` says. Times are whole seconds since the epoch with nanoseconds.
+/// A file's metadata. Times are seconds and nanoseconds since the Unix epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileStat {
     pub kind: FileKind,
@@ -191,26 +196,27 @@ pub struct FileStat {
     pub gid: u32,
     pub atime: (i64, u32),
     pub mtime: (i64, u32),
-    /// Of the last change of any kind. No client can set it.
+    /// The time of the last change of any kind. Clients cannot set it.
     pub ctime: (i64, u32),
     pub links: u64,
     pub inode: InodeName,
 }
 
-/// Names an inode for ever: inode numbers are reused at once, so the birth time (ns) belongs to it. `dev` is local to the node and not part of the name.
+/// A file's permanent identity. It includes the birth time, because inode numbers are reused at once. It omits the
+/// device number, which is local to a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InodeName {
     pub inode: u64,
     pub birth_ns: i64,
 }
 
-/// Wanted attributes; absent ones stay. setuid, setgid and sticky bits are masked by the backend.
+/// The attributes to set. `None` leaves one unchanged. The backend masks the setuid, setgid and sticky bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SetStat {
     pub size: Option<u64>,
     pub mode: Option<u32>,
     pub owner: Option<(u32, u32)>,
-    /// atime, mtime in seconds.
+    /// The access and modification times, in seconds.
     pub times: Option<(i64, i64)>,
 }
 
@@ -221,7 +227,7 @@ pub struct DirEntry {
     pub stat: FileStat,
 }
 
-/// Free space of the file system behind a root, in bytes and inodes.
+/// The size and free space of a root's file system, in bytes and inodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
     pub block_size: u64,
@@ -233,30 +239,30 @@ pub struct Space {
     pub name_max: u64,
 }
 
-/// How to open an existing file in place (no TRUNC), or make a new one with EXCL.
+/// Options for opening an existing file in place (without TRUNC), or creating one with EXCL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenHow {
     pub read: bool,
     pub write: bool,
     pub append: bool,
-    /// Make the file at its name; fails with `Exists`. It is written in place (8.4).
+    /// Create the file, or fail with [`VfsError::Exists`]. It is written in place (protocol rule 8.4).
     pub exclusive: bool,
     /// Permission bits of a new file before the umask.
     pub mode: u32,
 }
 
-/// How an upload begins, other than anew. It fails if the file that it names has changed.
+/// The kinds of upload that [`Root::stage_as`] can begin. The upload fails if the file that it refers to has changed.
 #[derive(Clone, Copy)]
 pub enum Begin<'a> {
-    /// Empty. It replaces nothing.
+    /// Starts empty and replaces nothing.
     Exclusive,
-    /// With the content of the file at its name. It replaces only that.
+    /// Starts with the content of the file at its name, and replaces only that file.
     Version(&'a FileStat),
-    /// With the content of another file, which `Staged::remove_source` removes.
+    /// Starts with the content of another file, which [`Staged::remove_source`] removes afterwards.
     Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
 }
 
-/// The marker that tells whose storage it is.
+/// The record in a storage that identifies it and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Marker {
     pub storage_id: String,
@@ -264,11 +270,12 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Stands behind the `storage_id` of an encrypted storage, before a proof of its passphrase. So no version takes it for a plain one.
+    /// The separator between an encrypted storage's id and its passphrase proof. Both are stored in `storage_id`, so
+    /// that no release mistakes the storage for an unencrypted one.
     pub const ENCRYPTED: &str = "+encrypted:";
 }
 
-/// What a scan counts for a file of a stored size. Under a layer that encrypts, it is the size of the content.
+/// Maps a file's stored size to the size that a scan counts. With encryption, that is the plaintext size.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted(pub fn(u64) -> u64);
 
@@ -278,26 +285,26 @@ impl Default for Counted {
     }
 }
 
-/// Who owns what is made under a root. What is absent stays the process's own.
+/// The owner of files and folders created under a root. `None` uses the process's id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Owner {
     pub uid: Option<u32>,
     pub gid: Option<u32>,
 }
 
-/// What a scan counted: each inode once, regular files and symlinks.
+/// The result of a scan. It counts regular files and symlinks, each inode once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     pub bytes: u64,
     pub files: u64,
 }
 
-/// What was counted while the account was in use.
+/// The result of a scan of an account that is in use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UsageInUse {
-    /// Each inode once, with the largest size that was seen.
+    /// The total. Each inode counts once, with the largest size seen.
     pub all: Usage,
-    /// Of it in staging folders.
+    /// The part of the total that is in staging folders.
     pub staged: Usage,
 }
 
@@ -306,123 +313,137 @@ pub struct UsageInUse {
 pub trait Storage: Send + Sync + 'static {
     fn name(&self) -> &str;
     fn capability(&self) -> &Capability;
-    /// The same storage opened anew, where this could not be opened or another folder or mount has its place by now: asked after a refusal.
-    /// What was opened through this one keeps what it has.
+    /// Reopens the storage if it failed to open, or if another folder or mount is now at its path. Called after a
+    /// refusal. Roots and files that are already open are not affected.
     fn anew(&self) -> Option<Arc<dyn Storage>> {
         None
     }
-    /// How long a request that got no answer may still arrive, or a listing lag. A scan waits so long before its walk.
+    /// Returns how long an unanswered request may still take effect, or a listing may lag. A scan waits this long
+    /// before its walk.
     fn late(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
-    /// Names a root's place without the server's address, which has many spellings. Roots that may be one place get
-    /// the same name. It may hold a secret.
+    /// Returns a root's location without the server's address, which has many spellings. Roots that may be the same get
+    /// the same location. The result may contain a secret.
     async fn place_of(&self, path: &str) -> std::path::PathBuf {
         std::path::Path::new(self.name()).join(path)
     }
-    /// An account's interrupted uploads. `None`: this storage keeps none.
+    /// Returns an account's interrupted uploads, or `None` if this storage does not retain any.
     fn parts(&self, _account: u64) -> Option<Box<dyn Parts>> {
         None
     }
-    /// Reads the marker; `Ok(None)` when there is none (a new folder, or an unmounted share: the caller knows which).
+    /// Reads the marker. Returns `None` if it is missing, which the caller must interpret as a new folder or an
+    /// unmounted share.
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
-    /// Makes the marker, once and durably; fails with `Exists`.
+    /// Creates the marker durably. Fails with [`VfsError::Exists`] if there is one.
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()>;
-    /// Whether another file system can appear at its path. Then a missing marker may mean a share that is not mounted.
+    /// Returns whether a file system can be mounted at the storage's path. If so, a missing marker may mean an
+    /// unmounted share.
     fn is_mounted(&self) -> bool {
         true
     }
-    /// Fails if the storage's keys are known not to allow uploads below this root. It stores nothing.
+    /// Fails if the storage's credentials are known to forbid uploads below this root. Stores nothing.
     async fn check_writable(&self, _path: &str) -> VfsResult<()> {
         Ok(())
     }
 
-    /// Opens an account's root, making the folder (0700, durable) if it is not there. Checks that it is on the same mount.
+    /// Opens an account's root, and creates it durably with mode 0700 if it is missing. It must be on the storage's
+    /// mount.
     async fn open_root(&self, path: &str, account: u64) -> VfsResult<Arc<dyn Root>> {
         self.open_root_as(path, account, Owner::default()).await
     }
-    /// As `open_root`; what is made through the root, itself included, is given to `owner` as far as the process may.
+    /// Like [`Self::open_root`], but assigns a new root and all new entries to `owner`, as far as the process is
+    /// allowed to.
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>>;
-    /// Whether anything lies in the root; `false` too if it does not exist.
+    /// Returns whether the root exists and is not empty.
     async fn is_root_used(&self, path: &str) -> VfsResult<bool>;
-    /// Ends an epoch's staging folder for good (8.5): unlink files, remove the folder, sync the parent, repeat until done.
-    /// What is no file of ours there is kept aside under `.flotilla/kept/` and logged as an error. Idempotent.
+    /// Permanently removes an epoch's staging folder and syncs its parent (protocol rule 8.5). Idempotent.
+    ///
+    /// A user's folder found there is moved to `.flotilla/kept/` and logged as an error.
     async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Removes the account's empty staging folders of epochs that are over. Not synced: what comes back is swept again.
-    /// Returns the epochs in whose folders something lies: a power cut may have brought back what was unlinked there.
-    /// The caller fences them.
+    /// Removes the account's empty staging folders of ended epochs. This is not synced, because a folder that reappears
+    /// is swept again.
+    ///
+    /// Returns the ended epochs whose folders are not empty, for the caller to fence. A power cut may have restored
+    /// unlinked files there.
     async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>>;
-    /// Removes all staging folders of an account that is gone for good.
+    /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Counts what a root stores, staging folders of the account included: `syncfs`, then a walk. Bounded memory.
+    /// Counts the usage of a root and the account's staging folders. Runs `syncfs`, then walks with bounded memory.
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage>;
-    /// The same while files are published, caught and removed: staging, the tree, staging again. What is published or caught meanwhile is
-    /// counted, once; what is renamed may be missed.
+    /// Like [`Self::scan`], for an account in use. Walks staging, the tree and staging again. A file that is published
+    /// or captured concurrently counts once. A renamed file may be missed.
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse>;
 }
 
-/// Interrupted uploads of one account, by the names that they had in staging (11). No client's path leads to them.
+/// The interrupted uploads of one account, keyed by their staging names (protocol section 11). No client path reaches
+/// them.
 #[async_trait]
 pub trait Parts: Send + Sync {
-    /// Moves a file out of an epoch's staging folder, durably.
+    /// Durably moves a file from an epoch's staging folder to the parts.
     async fn set_aside(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Opens one for reading.
+    /// Opens a part for reading.
     async fn open(&self, file: &str, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
-    /// As `Root::remove`.
+    /// Captures a part, like [`Root::remove`].
     async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn Caught>>;
     async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>>;
-    /// Removes one without a credit. `NotFound` is success.
+    /// Removes a part without a credit. Succeeds if it is already gone.
     async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()>;
 }
 
-/// Whether an epoch is over: nobody stages anything in it any more.
+/// A predicate for whether an epoch has ended, so that it stages no more files.
 pub type IsOver = Box<dyn Fn(u64) -> bool + Send>;
 
-/// One root, opened once per session or shared by sessions; every resolution stays under its descriptor.
+/// An open root folder, which sessions may share. Path resolution never leaves it.
 #[async_trait]
 pub trait Root: Send + Sync + 'static {
-    /// `None`: files are renamed in one step.
+    /// Returns the operations of an object store, or `None` if this root renames files in one step.
     fn objects(&self) -> Option<&dyn crate::Objects> {
         None
     }
-    /// A stored file is changed by a `Begin::Version` of it, never in place (13.6).
+    /// Returns whether stored files are changed through [`Begin::Version`] instead of in place (protocol rule 13.6).
     fn has_versions(&self) -> bool {
         self.objects().is_some()
     }
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
-    /// As `set_stat`, but a symlink is changed itself. A size is refused.
+    /// Like [`Self::set_stat`], but does not follow a symlink. Refuses a size.
     async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("attributes of symlinks"))
     }
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>>;
     async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()>;
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()>;
-    /// An error after the link was made is [`VfsError::Made`].
+    /// Creates a symlink. An error after its creation is [`VfsError::Made`].
     async fn symlink(&self, _path: &[u8], _target: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("symlinks"))
     }
     async fn read_link(&self, _path: &[u8], _guard: &GuardRef) -> VfsResult<Vec<u8>> {
         Err(VfsError::Unsupported("symlinks"))
     }
-    /// Follows symlinks as far as the path exists; the result is canonical and relative to the root.
+    /// Resolves symlinks as far as the path exists. The result is canonical and relative to the root.
     async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>>;
-    /// Opens a regular file in place. An error after one was made (EXCL) is [`VfsError::Made`].
+    /// Opens a regular file in place. An error after EXCL has created the file is [`VfsError::Made`].
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
-    /// Begins an upload (8.2): a file in `.flotilla/<account>/<epoch>/`, to be published at `path`. Follows a symlink at `path`
-    /// (at most 8 hops). Fails early if a directory is there or the parent is missing. Copies mode, owner and ACL of what it will replace at publish.
+    /// Begins an upload in `.flotilla/<account>/<epoch>/`, to be published at `path` (protocol rule 8.2).
+    ///
+    /// Follows a symlink at `path` for at most 8 hops. Fails early if the target is a directory or its parent is
+    /// missing. Publishing copies the mode, owner and ACL of the replaced file.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>>;
-    /// As `stage`, on a root that has versions. The other beginnings need `objects`.
+    /// Like [`Self::stage`], for a root that has versions. Kinds other than [`Begin::Version`] require
+    /// [`Self::objects`].
     async fn stage_as(&self, _path: &[u8], _: Begin<'_>, _epoch: u64, _: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
         Err(VfsError::Unsupported("versions of a file"))
     }
-    /// As `stage`, with one of the account's `Parts` as the file.
+    /// Like [`Self::stage`], but continues one of the account's [`Parts`].
     async fn resume(&self, _path: &[u8], _file: &str, _epoch: u64, _guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
         Err(VfsError::Unsupported("resuming an upload"))
     }
-    /// Moves a file or symlink out of its name into the epoch's staging folder. With `Close` the folder is synced
-    /// before this returns, with `None` by the caught file before it measures (credits always sync). An error after the
-    /// move is [`VfsError::Taken`].
+    /// Captures a file or symlink by moving it into the epoch's staging folder. An error after the move is
+    /// [`VfsError::Taken`].
+    ///
+    /// With [`Durability::Close`] the parent folder is synced before this returns. Otherwise it is synced before the
+    /// file is measured, because every credit needs a sync.
     async fn remove(
         &self,
         path: &[u8],
@@ -430,12 +451,13 @@ pub trait Root: Send + Sync + 'static {
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn Caught>>;
-    /// Fails with `Exists` if the target exists. The guard is asked with [`Use::Move`].
+    /// Renames an entry, or fails with [`VfsError::Exists`] if the target exists. The guard is called with
+    /// [`Use::Move`].
     async fn rename(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("renaming in one step"))
     }
-    /// posix-rename (8.3): replaces a file at the target; what it replaced is caught. An error after that is
-    /// [`VfsError::Taken`].
+    /// Renames an entry and captures any file that it replaces (posix-rename, protocol rule 8.3). An error after the
+    /// capture is [`VfsError::Taken`].
     async fn rename_over(
         &self,
         _from: &[u8],
@@ -452,30 +474,30 @@ pub trait Root: Send + Sync + 'static {
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space>;
 }
 
-/// An open directory; yields entries in batches, without `.` and `..` and what is hidden.
+/// An open directory. It yields entries in batches, without `.`, `..` and `.flotilla`.
 #[async_trait]
 pub trait Dir: Send + Sync {
-    /// At most `max` entries; empty at the end.
+    /// Returns up to `max` entries, or none at the end.
     async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>>;
 }
 
 /// An open regular file.
 #[async_trait]
 pub trait File: Send + Sync + 'static {
-    /// The inode that was opened.
+    /// Returns the identity of the open file.
     fn inode(&self) -> InodeName;
-    /// Reads without blocking what is in the page cache: `None` when it would block or the storage cannot tell.
-    /// Appends at most `len` bytes to `out`; 0 at the end of the file. The caller checked its guard just before.
+    /// Appends up to `len` cached bytes to `out` without blocking, and returns their number, or 0 at the end of the
+    /// file. Returns `None` if the read might block. The caller must check its guard just before.
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>>;
-    /// Reads up to `len` bytes; empty at the end of the file, short only there.
+    /// Reads `len` bytes. The result is short or empty only at the end of the file.
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes>;
     /// Writes all of `data`. On failure a prefix may have been written.
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()>;
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()>;
-    /// For a CLOSE: a sync, if the durability asks for it. On a share always: only then does it say that it could not store what was
-    /// written.
+    /// Syncs the file at CLOSE if the durability requires it. A network share always syncs, because it reports write
+    /// errors only then.
     async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         match durability {
             Durability::Close => self.sync(guard).await,
@@ -484,41 +506,47 @@ pub trait File: Send + Sync + 'static {
     }
 }
 
-/// An upload that is not visible yet. Dropping it without publish or discard leaves the staged file for the fence; call `discard`.
+/// An upload that is not visible yet. Call [`Self::publish`] or [`Self::discard`], because dropping it leaves the
+/// staged file until the fence.
 #[async_trait]
 pub trait Staged: File {
-    /// The final path (after symlinks), relative to the root: what a session finds its own uploads by, with the parent's inode.
+    /// Returns the target's parent inode and its path below the root, after symlinks. A session finds its own uploads
+    /// by these.
     fn target(&self) -> (InodeName, Vec<u8>);
-    /// Its name in staging, which it keeps as one of the `Parts`.
+    /// Returns the file's name in staging. It keeps this name if it becomes one of the [`Parts`].
     fn name(&self) -> &str;
-    /// What is at its target now.
+    /// Stats the entry that is currently at the target, if any.
     async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
-    /// Changes the target of an unpublished upload (rename of it by its own session).
+    /// Changes the target of an unpublished upload, when its own session renames it.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
-    /// Announces a review before the first write. A store must know the key of an upload from its first part on.
+    /// Announces a hook's review. Call it before the first write, because a store needs the key before the first part.
     async fn plan_review(&self) {}
-    /// Makes the finished file readable for a hook, and for no client (12.4). Returns its path below the storage.
+    /// Makes the finished file readable for a hook but not for clients (protocol rule 12.4). Returns its path below the
+    /// storage.
     async fn begin_review(&self, _guard: &GuardRef) -> VfsResult<Vec<u8>> {
         Err(VfsError::Unsupported("judging an upload before it is published"))
     }
-    /// Finds out what the hook did to the file. `publish` or `discard` follows.
+    /// Ends the review and returns the hook's effect. Call [`Self::publish`] or [`Self::discard`] next.
     async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<Reviewed> {
         Ok(Reviewed::default())
     }
-    /// Publishes (8.3, 8.6). Returns what it replaced, caught in staging. Afterwards the same handle goes on in place.
+    /// Publishes the upload and returns the replaced file, if any, as a capture (protocol rules 8.3 and 8.6).
+    /// Afterwards the handle works in place.
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>>;
-    /// Whether the file stands (or stood) at its name. After a failed `publish` this tells whether its charge stays: it does when
-    /// `true` (for example the folder could not be synced: CLOSE fails, but the file is there or another session caught and credited it).
+    /// Returns whether the file has reached its name. If so, its charge stays even though [`Self::publish`] failed.
+    ///
+    /// For example, CLOSE fails if the folder cannot be synced. The file is still there, or another session has
+    /// captured and credited it.
     fn is_published(&self) -> bool;
-    /// Ends a `Begin::Move` that is published.
+    /// Removes the source of a published [`Begin::Move`].
     async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
         Ok(None)
     }
-    /// Attributes that were set too late to be published with it.
+    /// Returns the attributes that were set too late to be published with the file.
     async fn unstored(&self) -> Option<SetStat> {
         None
     }
-    /// Unlinks the staged file. Idempotent, no guard: cleaning up is always right. `NotFound` is success.
+    /// Unlinks the staged file. Succeeds if it is already gone. Takes no guard, because cleanup is always safe.
     async fn discard(&self) -> VfsResult<()>;
 }
 
@@ -527,23 +555,25 @@ pub trait Staged: File {
 pub struct Reviewed {
     /// The hook has moved, removed or replaced the file, so nothing is left to publish.
     pub is_taken: bool,
-    /// The hook has made files, which now lie beside the target.
+    /// The hook has created files, which are now in the target's folder.
     pub has_added: bool,
 }
 
-/// A file that a remove or replace took from its name, lying in staging.
+/// A removed or replaced file that waits in staging to be measured.
 #[async_trait]
 pub trait Caught: Send + Sync {
-    /// Whether a scan can still find it. An object is gone at once.
+    /// Returns whether a scan can still find the file. In an object store it is gone at once.
     fn is_stored(&self) -> bool {
         true
     }
-    /// Whether another program is known to have stored it. Then it may never have been counted.
+    /// Returns whether another program is known to have stored the file. If so, it may never have been counted.
     fn is_foreign(&self) -> bool {
         false
     }
-    /// Measures after the folder is synced, then unlinks (6.1, 6.2). `None`: no credit, because another link of it is left or it could not
-    /// be captured on this storage (the account is then over-counted).
+    /// Syncs the folder, measures the file and unlinks it (protocol rules 6.1 and 6.2).
+    ///
+    /// Returns `None` if there is no credit, because another link remains or this storage could not capture the file.
+    /// The account is then over-counted.
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>>;
 }
 
@@ -553,12 +583,14 @@ impl std::fmt::Debug for dyn Caught {
     }
 }
 
-/// What may be credited: exact size when measured, named by inode. A symlink counts as one file of 0 bytes, here and in a scan.
+/// The credit for a captured file, with its measured size and identity. A symlink counts as one file of 0 bytes, as in
+/// a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CreditClaim {
     pub bytes: u64,
     pub files: u64,
     pub inode: InodeName,
-    /// On NFS, a digest of the server's handle of the file. It tells files of one inode number apart where no birth time is known.
+    /// On NFS, a digest of the server's file handle. It distinguishes files with the same inode number when the birth
+    /// time is unknown.
     pub handle: Option<u64>,
 }

@@ -1,18 +1,19 @@
-//! Large buffers, used again while transfers run.
+//! A pool that reuses large buffers while transfers run.
 //!
-//! The allocator gives each thread a region of its own, and keeps what is freed there for a second. Without reuse, a transfer
-//! takes its memory once more for each thread that it has run on.
+//! The allocator gives each thread its own arena, and retains freed memory there for a second. Without reuse, a
+//! transfer would take its memory again on each thread that it runs on.
 
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Smaller buffers are left to the allocator.
+/// The capacity above which buffers are pooled.
 const LARGE: usize = 128 << 10;
 const SPARE_BYTES: usize = 32 << 20;
 
 static POOL: Mutex<Pool> = Mutex::new(Pool::new());
 
+/// A byte vector. A large one comes from the pool and returns to it on drop.
 #[derive(Default)]
 pub struct Buffer {
     data: Vec<u8>,
@@ -25,7 +26,7 @@ impl Buffer {
         Buffer { data: if is_lent { pool().lend(capacity) } else { Vec::with_capacity(capacity) }, is_lent }
     }
 
-    /// Keeps the content.
+    /// Grows the buffer to at least `capacity`, preserving its content.
     pub fn widen_to(&mut self, capacity: usize) {
         if self.capacity() < capacity {
             let begun = std::mem::replace(self, Buffer::with_capacity(capacity));
@@ -68,7 +69,7 @@ fn pool() -> MutexGuard<'static, Pool> {
 
 struct Pool {
     lent: usize,
-    /// The oldest comes first.
+    /// The unused buffers, oldest first.
     spare: VecDeque<Vec<u8>>,
     spare_bytes: usize,
 }

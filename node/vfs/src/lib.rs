@@ -1,4 +1,5 @@
-//! Storage backends: where files live. Knows accounts' staging folders and epochs, but no users, permissions or quota.
+//! The storage traits and their implementation on folders. This crate knows staging folders and epochs, but no users,
+//! permissions or quotas.
 
 pub mod backend;
 mod buffer;

@@ -1,4 +1,4 @@
-//! The local backend: a folder of a local or shared POSIX file system, reached through descriptors and `openat2` only.
+//! Storage in a folder of a local or shared POSIX file system. All access goes through descriptors and `openat2`.
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -63,12 +63,12 @@ mod walk;
 
 use system::{Identity, blocking, fact, identity, stat_of};
 
-/// How to open a local storage.
+/// Options for opening a [`LocalStorage`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LocalOptions {
-    /// Capabilities to do without although the file system has them; tests of the fall-backs use it.
+    /// File system features to disable, for testing the fallbacks.
     pub without: Without,
-    /// Taken from the modes of new files and folders. `None`: 022, and from folders the process's own too.
+    /// The umask for new files and folders. `None` means 022, combined for folders with the process's umask.
     pub umask: Option<u32>,
     pub counted: Counted,
 }
@@ -81,14 +81,14 @@ pub struct Without {
     pub hard_links: bool,
 }
 
-/// The planted bug `credit-before-sync`: a removed file is credited, and its removal acknowledged, before its folder is synced.
+/// Enables the planted bug `credit-before-sync`, which credits and acknowledges a removal before its folder is synced.
 #[cfg(feature = "planted-bugs")]
 pub static CREDITS_BEFORE_SYNC: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
 
-/// A storage that hangs keeps so many threads with looks for its marker, at most.
+/// The maximum number of concurrent marker reads, and so of the threads that they block on a hung storage.
 const LOOKS: usize = 8;
 
-/// A folder as a storage.
+/// A [`Storage`] in a folder.
 pub struct LocalStorage {
     name: String,
     path: PathBuf,
@@ -96,7 +96,7 @@ pub struct LocalStorage {
     opening: opening::Opening,
 }
 
-/// What the storage, its roots and their files share.
+/// The state shared by a storage, its roots and their files.
 struct Shared {
     name: String,
     path: PathBuf,
@@ -105,40 +105,41 @@ struct Shared {
     folder_identity: Identity,
     mount: u64,
     capability: Capability,
-    /// A file can be moved by a second link and the end of its first one.
+    /// Whether a file can be moved by linking and then unlinking it.
     moves_by_link: bool,
     umask: Option<u32>,
     counted: Counted,
-    /// `.flotilla`, once a marker was seen in it.
+    /// The `.flotilla` folder, once a marker has been found in it.
     ours: Mutex<Option<Arc<OwnedFd>>>,
     staging: staging::Registry,
     unsynced: durable::Unsynced,
     keeper: keeper::Keeper,
     prompt: Arc<prompt::Prompt>,
-    /// Looks for the marker that may wait at one time: they keep out of the storage's other work, so that much of it does not look as if
-    /// the storage hung.
+    /// Permits for marker reads. These bypass the storage's work queue, so that a busy storage does not appear hung.
     looks: Arc<Semaphore>,
-    /// Another folder or mount was seen at its path.
+    /// Whether another folder or mount was found at the storage's path.
     lost_its_place: AtomicBool,
 }
 
 impl LocalStorage {
-    /// Opens the storage and probes it. Refuses, with a text for the operator, what is not there, not a folder, or lacks `openat2`.
+    /// Opens and probes the storage. Fails with a message for the operator if the path is not a folder or `openat2` is
+    /// unavailable.
     pub async fn open(name: &str, path: impl AsRef<Path>, options: LocalOptions) -> VfsResult<Arc<dyn Storage>> {
         let storage = LocalStorage::begin(name, path, options);
         storage.opening.is_plausible(name).await?;
         Ok(storage)
     }
 
-    /// Begins to open it: whoever uses it waits, and is refused as `open` would refuse it. [`Storage::anew`] then tries again. Needs a tokio
-    /// runtime.
+    /// Starts opening the storage in the background. Requires a tokio runtime.
+    ///
+    /// Operations wait for the result, and fail as [`Self::open`] would. [`Storage::anew`] then tries again.
     pub fn begin(name: &str, path: impl AsRef<Path>, options: LocalOptions) -> Arc<LocalStorage> {
         let path = path.as_ref().to_owned();
         let opening = opening::Opening::begin(name, path.clone(), options);
         Arc::new(LocalStorage { name: name.to_owned(), path, options, opening })
     }
 
-    /// Runs what may wait for the storage.
+    /// Waits until the storage is open, then runs blocking work on it.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Arc<Shared>) -> VfsResult<T> + Send + 'static,
@@ -150,7 +151,7 @@ impl LocalStorage {
 }
 
 impl Shared {
-    /// The mode of what is made with the `wanted` one.
+    /// Returns the mode for a new entry: `wanted` without special bits and the umask.
     fn new_mode(&self, wanted: u32) -> u32 {
         wanted & system::MODE_BITS & !self.umask.unwrap_or(system::UMASK)
     }
@@ -205,14 +206,15 @@ fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
     })
 }
 
-/// What an operator has to change so that this process may write there. Nodes with users of different uids shut each other out.
+/// Explains to the operator why this process cannot write to the folder. Nodes that run under different uids lock each
+/// other out.
 fn why_denied(folder: &OwnedFd) -> String {
     let is_read_only = rustix::fs::fstatvfs(folder).is_ok_and(|fs| fs.f_flag.contains(StatVfsMountFlags::RDONLY));
     if is_read_only {
         return "it is mounted read-only here; under systemd, ReadWritePaths= of the unit must hold it".to_owned();
     }
     let own = rustix::process::geteuid().as_raw();
-    // Made by the first node that used the storage, for its user alone.
+    // The first node to use the storage created this folder, with access for its own uid only.
     let ours = rustix::fs::statat(folder, ours::OURS, AtFlags::SYMLINK_NOFOLLOW).map(|stat| stat.st_uid);
     let whole = rustix::fs::fstat(folder).map(|stat| stat.st_uid);
     let closed = format!("this node runs as uid {own} and cannot write there");
@@ -233,7 +235,8 @@ fn why_denied(folder: &OwnedFd) -> String {
     }
 }
 
-/// Modes, times and ACLs of files that cannot be opened for reading are set through `/proc/self/fd`.
+/// Checks that `/proc/self/fd` exists. It is needed for the modes, times and ACLs of files that cannot be opened for
+/// reading.
 fn require_proc() -> VfsResult<()> {
     match rustix::fs::access("/proc/self/fd", rustix::fs::Access::EXISTS) {
         Ok(()) => Ok(()),

@@ -1,4 +1,4 @@
-//! Checks a root's passphrase, or the lack of one, against a few of its files (`docs/protocol.md` 14.4).
+//! Checks a root's passphrase, or the lack of one, against a few of its files (protocol rule 14.4).
 
 use crate::{FileKind, NoGuard, OpenHow, Root, VfsError, VfsResult};
 
@@ -9,7 +9,8 @@ const MAX_FOLDERS: usize = 16;
 const MAX_ENTRIES: usize = 100;
 const MAX_FILES: usize = 4;
 
-/// Fails with `Undecryptable` if the sample has such a file and none that can be read. Returns whether one was read.
+/// Reads the start of a few files, and returns whether one was readable. Fails with [`VfsError::Undecryptable`] if none
+/// was and one could not be decrypted.
 pub async fn check_passphrase(root: &dyn Root) -> VfsResult<bool> {
     let mut outcome = Ok(false);
     for path in some_files(root).await? {
@@ -24,7 +25,7 @@ pub async fn check_passphrase(root: &dyn Root) -> VfsResult<bool> {
     outcome
 }
 
-/// Returns the files with content in the first folder that has any.
+/// Returns up to [`MAX_FILES`] non-empty files from the first folder that has any.
 async fn some_files(root: &dyn Root) -> VfsResult<Vec<Vec<u8>>> {
     let (guard, mut folders, mut files) = (&NoGuard::shared(), vec![Vec::new()], Vec::new());
     for _ in 0..MAX_FOLDERS {

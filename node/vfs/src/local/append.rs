@@ -1,5 +1,7 @@
-//! Appends to a file on a share. There `O_APPEND` writes to where this client believes the end to be (`open(2)`, BUGS and NFS), and two nodes
-//! would write over each other. So one at a time appends, behind a new look at the size.
+//! Appends to a file on a network share.
+//!
+//! There `O_APPEND` uses the client's cached size, so two nodes could overwrite each other (see `open(2)` on NFS). Each
+//! append therefore takes a lock and refreshes the size.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -15,16 +17,17 @@ use super::file::write_all;
 use super::keeper::measure;
 use super::system::attempt;
 
-/// Another node holds the lock for one write. Who holds it longer is no node: then it is done without.
+/// The number of attempts to take the lock. A node holds it for only one write. If another program holds it longer, the
+/// handle continues without it.
 const TRIES: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// How a handle that appends takes its turn.
+/// The locking state of a handle that appends.
 #[derive(Default)]
 pub(super) struct Appender {
-    /// Of the writes that this handle has under way: they share one lock.
+    /// Serializes this handle's concurrent writes, which share one file lock.
     turn: Mutex<()>,
-    /// The share has no locks, or somebody keeps them.
+    /// Whether locking is skipped, because the share lacks locks or another program holds the lock.
     without_lock: AtomicBool,
 }
 
@@ -34,7 +37,8 @@ impl Appender {
         let is_locked = self.lock(file, guard)?;
         let written = measure(guard, &**file).and_then(|_| write_all(file, 0, data, guard));
         if is_locked {
-            // Without asking the guard: others wait. NFS sends what was written before it gives the lock back (`nfs(5)`).
+            // Unlock without checking the guard, because others are waiting. NFS flushes writes before it unlocks
+            // (`nfs(5)`).
             let _ = rustix::fs::flock(&**file, FlockOperation::Unlock);
         }
         written
@@ -47,7 +51,7 @@ impl Appender {
             }
             match attempt(guard, || rustix::fs::flock(&**file, FlockOperation::NonBlockingLockExclusive))? {
                 Ok(()) => return Ok(true),
-                // On the storage's own threads, a bounded number of times; no event tells of it.
+                // There is no event to wait for. This sleeps on the storage's own threads, a bounded number of times.
                 Err(Errno::WOULDBLOCK) => std::thread::sleep(PAUSE),
                 Err(_) => break,
             }

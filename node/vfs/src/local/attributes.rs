@@ -1,4 +1,4 @@
-//! Mode, owner and ACL: of new files, and taken over from the file that an upload replaces.
+//! Sets the mode of new files, and copies mode, owner and ACL from the file that an upload replaces.
 
 use std::os::fd::OwnedFd;
 
@@ -11,10 +11,10 @@ use super::set_stat::mode_of;
 use super::system::{MODE_BITS, attempt, descriptor_path, fact, guarded, stat_of};
 
 const ACL: &str = "system.posix_acl_access";
-/// More than any file system stores for an ACL of a thousand entries.
+/// The buffer size for an ACL. It holds a thousand entries on any file system.
 const ACL_MAX: usize = 64 * 1024;
 
-/// Undoes what the umask of the process took from the mode of a new file.
+/// Restores the mode bits that the process's umask removed from a new file.
 pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<()> {
     let stat = stat_of(guard, file)?;
     if u32::from(stat.stx_mode) & MODE_BITS == mode {
@@ -23,15 +23,15 @@ pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult
     guarded(guard, || rustix::fs::fchmod(file, mode_of(mode)))
 }
 
-/// What the client set itself on the upload stays.
+/// The attributes that the client set on the upload. They are not copied from the replaced file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Chosen {
     pub mode: bool,
     pub owner: bool,
 }
 
-/// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Owner and ACL as far as the system lets us.
-/// Says whether the upload was changed.
+/// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Owner and ACL are best
+/// effort. Returns whether the upload changed.
 pub(super) fn take_over(old: &OwnedFd, new: &OwnedFd, chosen: Chosen, guard: &GuardRef) -> VfsResult<bool> {
     let (was, is) = (stat_of(guard, old)?, stat_of(guard, new)?);
     let has_owner = !chosen.owner && copy_owner(&was, &is, new, guard)?;
@@ -56,7 +56,7 @@ fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsRe
     }
 }
 
-/// Says whether there was an ACL.
+/// Copies the ACL, and returns whether one was copied.
 fn copy_acl(old: &OwnedFd, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
     let Some(acl) = read_acl(old, guard)? else { return Ok(false) };
     match attempt(guard, || rustix::fs::fsetxattr(new, ACL, &acl, XattrFlags::empty()))? {

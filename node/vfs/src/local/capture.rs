@@ -1,4 +1,4 @@
-//! What a remove or replace took from its name: measured after its folder was synced, then unlinked (`docs/protocol.md` 6.1).
+//! Removed and replaced files. Each is measured after its folder is synced, and then unlinked (protocol rule 6.1).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use crate::backend::{Caught, CreditClaim, Durability, FileKind, GuardRef, VfsErr
 use super::staging::StagingFolder;
 use super::system::{attempt, fact, guarded, inode_name, kind};
 
-/// A file in a staging folder that has no other use any more.
+/// A captured file in a staging folder.
 pub(super) struct CaughtFile {
     folder: Arc<StagingFolder>,
-    /// `None` where the storage could not keep hold of what was replaced.
+    /// The name in staging, or `None` if the storage could not capture the replaced file.
     name: Option<String>,
     /// Folders to be synced before anything is credited.
     unsynced: Vec<Arc<OwnedFd>>,
-    /// A sync failed: after a power cut the file may be back.
+    /// Whether a sync failed, so that a power cut may restore the file.
     is_doubtful: bool,
 }
 
@@ -28,7 +28,7 @@ impl CaughtFile {
         Self { folder, name, unsynced, is_doubtful: false }
     }
 
-    /// After its folders were synced, if the durability asks for it; or that failed.
+    /// Records the result of syncing the file's folders under this durability. A failure becomes [`VfsError::Taken`].
     pub fn settled(mut self, settled: VfsResult<()>, durability: Durability) -> VfsResult<Self> {
         match settled {
             Ok(()) if durability == Durability::Close => self.unsynced.clear(),
@@ -38,7 +38,8 @@ impl CaughtFile {
         Ok(self)
     }
 
-    /// What came after it failed. The system tells of a failed sync only once: the success of a further one would say nothing.
+    /// Wraps the error of a step after the capture. Any error but `Stopped` forfeits the credit. The kernel reports a
+    /// failed sync only once, so a successful retry would prove nothing.
     pub fn taken(mut self, after: VfsError) -> VfsError {
         self.is_doubtful = !matches!(after, VfsError::Stopped(_));
         VfsError::Taken { caught: Box::new(self), after: Box::new(after) }
@@ -50,7 +51,7 @@ impl CaughtFile {
             synced => synced,
         };
         let Some(name) = self.name.as_deref() else { return Ok(None) };
-        // A fence may have been quicker: what it unlinked stays charged until a scan.
+        // A fence may have unlinked the file already. It then stays charged until a scan.
         let Some(stat) = self.folder.look(name, guard)? else { return Ok(None) };
         let bytes = match kind(&stat) {
             FileKind::File => Some(stat.stx_size),
@@ -60,7 +61,7 @@ impl CaughtFile {
         let handle = self.folder.keeper.handle(guard, &self.folder.folder, name)?;
         match attempt(guard, || rustix::fs::unlinkat(&self.folder.folder, name, AtFlags::empty()))? {
             Ok(()) => {}
-            // It was unlinked by a fence between the two calls: measured by us alone, for nobody else credits it.
+            // A fence unlinked it between the two calls. Fences credit nothing, so the credit is still ours.
             Err(Errno::NOENT) => {}
             Err(errno) => return Err(fact(errno)),
         }

@@ -1,5 +1,7 @@
-//! Renames and links on another machine. When an answer is lost the call is sent again, and then fails because it was done the first
-//! time: the old name is gone, the new one is taken. So after an error it is looked at what is true.
+//! Renames and links that tolerate retransmission on a network file system.
+//!
+//! When a reply is lost, the call is sent again and fails because the first one succeeded. So after an error, both
+//! names are checked for the real outcome.
 
 use rustix::fs::{AtFlags, Statx};
 
@@ -10,7 +12,7 @@ use super::place::Place;
 use super::system::{by_lease, guarded, identity};
 
 impl Keeper {
-    /// `call` moves `from` to `to`.
+    /// Runs `call`, which must move `from` to `to`. Ignores its error if the move did happen on a share.
     pub fn rename(
         self,
         guard: &GuardRef,
@@ -29,7 +31,7 @@ impl Keeper {
         })
     }
 
-    /// Gives what is at `from` the name `to` too.
+    /// Creates `to` as a hard link of `from`.
     pub fn link(self, guard: &GuardRef, from: Place<'_>, to: Place<'_>) -> VfsResult<()> {
         let call = || rustix::fs::linkat(from.0, from.1, to.0, to.1, AtFlags::empty());
         if !self.is_remote() {
@@ -45,7 +47,7 @@ impl Keeper {
     fn unless_done(self, done: VfsResult<()>, is_done: impl FnOnce() -> VfsResult<bool>) -> VfsResult<()> {
         match done {
             Ok(()) | Err(VfsError::Stopped(_)) => done,
-            // Who cannot look says what was reported.
+            // If the check itself fails, return the original error.
             Err(error) => match is_done() {
                 Ok(true) => Ok(()),
                 Err(VfsError::Stopped(stopped)) => Err(stopped.into()),

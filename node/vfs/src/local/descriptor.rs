@@ -1,5 +1,5 @@
-//! An open file of a storage. Closing it may ask another machine (NFS and FUSE write back and wait), so that never happens on a thread
-//! of the runtime.
+//! A file descriptor whose close cannot stall the async runtime. On NFS and FUSE, a close flushes writes and waits for
+//! the server.
 
 use std::ops::Deref;
 use std::os::fd::OwnedFd;
@@ -18,7 +18,7 @@ impl Descriptor {
         Arc::new(Self { file: Some(file), prompt: Arc::clone(prompt) })
     }
 
-    /// Closes it before this returns, unless a call uses it still. For threads that may wait.
+    /// Closes the file now, unless another call still uses it. Call this only on a thread that may block.
     pub fn close(self: Arc<Self>) {
         if let Some(mut last) = Arc::into_inner(self) {
             drop(last.file.take());

@@ -1,4 +1,4 @@
-//! Which folders must be synced for a name to survive a power cut (`docs/protocol.md` 8.6).
+//! Tracks and syncs the folders that a name needs to survive a power cut (protocol rule 8.6).
 
 use std::collections::HashSet;
 use std::os::fd::{AsFd, OwnedFd};
@@ -11,12 +11,13 @@ use crate::backend::{Durability, GuardRef, VfsResult};
 use super::Shared;
 use super::system::{Identity, guarded, identity, stat_of};
 
-/// Folders that are remembered as not synced; at this many the whole file system is synced instead.
+/// The maximum number of tracked unsynced folders. Beyond it, the whole file system is synced.
 const UNSYNCED_MAX: usize = 4096;
-/// No path is deeper than a path is long.
+/// A bound on folder depth, given by the maximum path length.
 const DEPTH_MAX: usize = 4096;
 
-/// Folders that this node made or moved under durability `none`: their own entry in their parent may not be durable.
+/// The folders that this node created or moved under durability `none`. Their entries in their parents may not be
+/// durable.
 #[derive(Default)]
 pub(super) struct Unsynced(Mutex<HashSet<Identity>>);
 
@@ -35,12 +36,12 @@ impl Unsynced {
 }
 
 impl Shared {
-    /// Whether a further note may make the whole file system be synced.
+    /// Returns whether the next [`Self::note_unsynced`] may sync the whole file system.
     pub(super) fn unsynced_is_full(&self) -> bool {
         self.unsynced.set().len() >= UNSYNCED_MAX
     }
 
-    /// Notes that the entry of `folder` in its parent was not synced.
+    /// Records that the entry of `folder` in its parent is not synced.
     pub(super) fn note_unsynced(&self, folder: Identity, guard: &GuardRef) -> VfsResult<()> {
         let is_full = {
             let mut set = self.unsynced.set();
@@ -57,13 +58,14 @@ impl Shared {
         Ok(())
     }
 
-    /// Syncs a folder, and above it each entry of a folder that this node made and has not synced.
+    /// Syncs a folder, and each entry on its path that this node has left unsynced.
     pub(super) fn sync_folder(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         guarded(guard, || rustix::fs::fsync(folder))?;
         if self.unsynced.is_empty() { Ok(()) } else { self.sync_ancestors(folder, guard) }
     }
 
-    /// All the way up: a folder may have been moved together with what lies in it.
+    /// Syncs the unsynced entries above a folder. Walks to the top, because any ancestor may have been moved with its
+    /// contents.
     fn sync_ancestors(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let mut above: Option<OwnedFd> = None;
         for _ in 0..DEPTH_MAX {
@@ -82,7 +84,7 @@ impl Shared {
         Ok(())
     }
 
-    /// After a change in a folder: syncs it if the durability asks for it.
+    /// Syncs a changed folder if the durability requires it.
     pub(super) fn settle_folder(&self, folder: &OwnedFd, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         match durability {
             Durability::Close => self.sync_folder(folder, guard),
@@ -91,7 +93,7 @@ impl Shared {
     }
 }
 
-/// The folder above an open one. Only for folders that are known to lie under a root.
+/// Opens a folder's parent. The folder must be known to be under a root.
 fn parent_of(folder: impl AsFd, guard: &GuardRef) -> VfsResult<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     guarded(guard, || rustix::fs::openat(&folder, c"..", flags, Mode::empty()))

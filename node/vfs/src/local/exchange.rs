@@ -1,4 +1,4 @@
-//! When an exchange caught a directory: it goes back, and whatever else is in the way is not lost (`docs/protocol.md` 8.3).
+//! Undoes an exchange that captured a directory, without losing concurrently published files (protocol rule 8.3).
 
 use rustix::fs::{Mode, RenameFlags};
 use rustix::io::Errno;
@@ -10,10 +10,10 @@ use super::ours::{KEPT, enter_or_make};
 use super::place::Place;
 use super::system::{Identity, attempt, fact, guarded, identity, kind};
 
-/// Each round needs another session to change the name between two system calls.
+/// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
 const ROUNDS: usize = 8;
 
-/// Where the uploaded file is after its exchange was undone.
+/// The location of the uploaded file after its exchange was undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Own {
     /// In staging again: nothing was published.
@@ -22,7 +22,7 @@ pub(super) enum Own {
     Gone,
 }
 
-/// `held` (a name in staging) is a directory that was at `name`; the file `own` took its place.
+/// Moves the directory `held` from staging back to `name`, where the uploaded file `own` displaced it.
 pub(super) fn undo(
     shared: &Shared,
     held: Place<'_>,
@@ -43,7 +43,7 @@ pub(super) fn undo(
         if identity(&stat) == own {
             return Ok(Own::Back);
         }
-        // Not the own file: another session's, acknowledged. One more exchange gives it its name back and yields the directory.
+        // This is another session's acknowledged file. One more exchange restores it and takes the directory again.
         if kind(&stat) == FileKind::Directory && round > 0 {
             break;
         }
@@ -52,7 +52,7 @@ pub(super) fn undo(
     Ok(Own::Gone)
 }
 
-/// The name is free: what is held gets it. `false` when somebody was quicker.
+/// Moves `held` to the free `name`. Returns `false` if the name was taken concurrently.
 fn is_put(shared: &Shared, held: Place<'_>, name: Place<'_>, guard: &GuardRef) -> VfsResult<bool> {
     match shared.place_new(guard, held, name) {
         Ok(()) => Ok(true),
@@ -62,12 +62,12 @@ fn is_put(shared: &Shared, held: Place<'_>, name: Place<'_>, guard: &GuardRef) -
     }
 }
 
-/// Moves what is nobody's upload from a staging folder to `.flotilla/kept/`, for an operator.
+/// Moves an entry that is not an upload from staging to `.flotilla/kept/`, for an operator to restore.
 pub(super) fn keep_aside(shared: &Shared, held: Place<'_>, why: &str, guard: &GuardRef) -> VfsResult<()> {
     let ours = shared.ours(guard)?;
     let (kept, _) = enter_or_make(shared.keeper, guard, &ours, KEPT)?;
     let name = format!("{:016x}", rand::random::<u64>());
-    // A folder of its own keeps the mode of what is inside as it was, and shows when it came.
+    // A separate folder leaves the entry's mode unchanged, and records when it was moved.
     guarded(guard, || rustix::fs::mkdirat(&kept, &name, Mode::RWXU))?;
     let to = [name.as_bytes(), b"/", held.1].concat();
     let call = || rustix::fs::renameat(held.0, held.1, &kept, &to[..]);

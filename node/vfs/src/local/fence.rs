@@ -1,4 +1,4 @@
-//! Ends an epoch's staging folder for good, so that a late publish of a frozen node fails (`docs/protocol.md` 8.5).
+//! Permanently removes an epoch's staging folder, so that a frozen node's late publish fails (protocol rule 8.5).
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::exchange::keep_aside;
 use super::ours::enter;
 use super::system::{attempt, fact, guarded, kind, look_at};
 
-/// Rounds of emptying and removing. A thread of the dead epoch that was frozen inside a call can add one file; NFS keeps a name for
-/// each file that a process here still has open, until that call returns.
+/// The maximum number of attempts to empty and remove the folder. Each thread of the dead epoch that froze inside a
+/// call can add one file. NFS also retains a name for each file that is still open on this machine.
 const ROUNDS: u32 = 100;
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Idempotent; may run on several nodes at once.
+/// Empties and removes the staging folder. It is idempotent, and may run on several nodes concurrently.
 pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
     shared.staging.end(account, epoch);
     super::review::clear(shared, account, epoch);
@@ -30,12 +30,12 @@ pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef)
             empty(shared, folder, guard)?;
         }
         match attempt(guard, || rustix::fs::unlinkat(&of_account, &name, AtFlags::REMOVEDIR))? {
-            // Synced also when somebody else removed it: only then is it the end of it.
+            // Sync even if another node removed the folder, because the fence holds only once it is durable.
             Ok(()) | Err(Errno::NOENT) => return guarded(guard, || rustix::fs::fsync(&of_account)),
             Err(Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => {}
             Err(errno) => return Err(fact(errno)),
         }
-        // On the blocking pool, a bounded number of times; there is no event to wait for.
+        // There is no event to wait for. This sleeps on the blocking pool, a bounded number of times.
         std::thread::sleep(Duration::from_millis(u64::from(round)).min(PAUSE_MAX));
     }
     Err(VfsError::Io(std::io::Error::other(format!(
@@ -43,13 +43,14 @@ pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef)
     ))))
 }
 
-/// Removes folders without looking into them: the system refuses one in which something lies.
+/// Removes the empty staging folders of ended epochs, and returns the ended epochs whose folders remain. It need not
+/// list them, because `rmdir` fails on a folder that is not empty.
 pub(super) fn sweep(shared: &Shared, account: u64, is_over: &IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
     let ours = shared.ours(guard)?;
     let Some(of_account) = enter(shared.keeper, guard, &ours, &account.to_string())? else { return Ok(Vec::new()) };
     let (mut over, mut left) = (Vec::new(), Vec::new());
     each_name(shared, &of_account, guard, |name| {
-        // Names of ours are numbers as we write them.
+        // Accept only canonical decimal numbers, as we write them.
         let epoch = std::str::from_utf8(name).ok().and_then(|name| name.parse::<u64>().ok());
         over.extend(epoch.filter(|epoch| epoch.to_string().as_bytes() == name && is_over(*epoch)));
         Ok(())
@@ -64,7 +65,8 @@ pub(super) fn sweep(shared: &Shared, account: u64, is_over: &IsOver, guard: &Gua
     Ok(left)
 }
 
-/// One round: in an account that is gone nobody adds anything, and what fills again stays.
+/// Removes a deleted account's staging folders. It makes one pass, because the account gets no new files. A folder that
+/// fills again stays.
 pub(super) fn forget(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<()> {
     let (ours, account) = (shared.ours(guard)?, account.to_string());
     let Some(of_account) = enter(shared.keeper, guard, &ours, &account)? else { return Ok(()) };
@@ -78,17 +80,18 @@ pub(super) fn forget(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResu
     remove_empty(&ours, &account, guard).map(drop)
 }
 
-/// `false`: something lies in it.
+/// Removes a folder. Returns `false` if it is not empty.
 fn remove_empty(above: &OwnedFd, folder: &str, guard: &GuardRef) -> VfsResult<bool> {
     match attempt(guard, || rustix::fs::unlinkat(above, folder, AtFlags::REMOVEDIR))? {
-        // Another node may have been quicker.
+        // Another node may have removed it.
         Ok(()) | Err(Errno::NOENT) => Ok(true),
         Err(Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => Ok(false),
         Err(errno) => Err(fact(errno)),
     }
 }
 
-/// Unlinks the files. Never goes into a directory: it is a user's, caught by an exchange, and kept aside.
+/// Unlinks the folder's files without recursing. A directory here is a user's, captured by an exchange, and is kept
+/// aside.
 fn empty(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     each_name(shared, &folder, guard, |name| clear(shared, &folder, name, guard))
 }
@@ -123,7 +126,7 @@ fn clear(shared: &Shared, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> Vf
         };
     }
     match attempt(guard, || rustix::fs::unlinkat(folder, name, AtFlags::empty()))? {
-        // A directory exchanged in since, or NFS's name for a file that is open here: the next round sees it.
+        // The entry may now be a directory, or NFS's name for an open file. The next round handles it.
         Ok(()) | Err(Errno::NOENT | Errno::ISDIR | Errno::PERM | Errno::BUSY) => Ok(()),
         Err(errno) => Err(fact(errno)),
     }

@@ -19,30 +19,30 @@ use super::keeper::{Keeper, measure};
 use super::set_stat::set_file;
 use super::system::{fact, file_stat, guarded};
 
-/// How far ahead of a sequential reader that missed the page cache the kernel is asked to read.
+/// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
-/// A file in place.
+/// A file that is read or written in place.
 pub(super) struct LocalFile {
     shared: Arc<Shared>,
     descriptor: Arc<Descriptor>,
     inode: InodeName,
     reader: Reader,
-    /// For one that appends on a share.
+    /// Present if the handle appends on a network share.
     appender: Option<Arc<Appender>>,
-    /// The folder of its name, which nobody may have synced since the file was made there (EXCL): synced with the file's first sync.
+    /// The parent folder, synced with the file's first sync. It may be unsynced since EXCL created the file.
     named_in: Mutex<Option<Arc<OwnedFd>>>,
 }
 
 impl LocalFile {
-    /// `named_in`: for those that write.
+    /// Wraps an open file. Handles that write pass the parent folder as `named_in`.
     pub(super) fn new(shared: Arc<Shared>, file: OwnedFd, inode: InodeName, named_in: Option<Arc<OwnedFd>>) -> Self {
         let named_in = Mutex::new(named_in);
         let descriptor = Descriptor::new(file, &shared.prompt);
         Self { shared, descriptor, inode, reader: Reader::default(), appender: None, named_in }
     }
 
-    /// All its writes append.
+    /// Sets whether all writes append.
     pub(super) fn appending(self, appends: bool) -> Self {
         let appender = (appends && self.shared.keeper.is_remote()).then(Arc::default);
         Self { appender, ..self }
@@ -114,7 +114,7 @@ fn sync(shared: &Shared, file: &OwnedFd, named_in: Option<&OwnedFd>, guard: &Gua
     }
 }
 
-/// Writes all of it; the guard is asked before each call.
+/// Writes all of `data`, checking the guard before each system call.
 pub(super) fn write_all(file: &OwnedFd, offset: u64, data: &[u8], guard: &GuardRef) -> VfsResult<()> {
     let mut done = 0;
     while done < data.len() {
@@ -127,8 +127,8 @@ pub(super) fn write_all(file: &OwnedFd, offset: u64, data: &[u8], guard: &GuardR
     Ok(())
 }
 
-/// For a file that others see. NFS's client keeps what was written to itself for up to 30 s, and other nodes would count too little. Asked
-/// for the size it sends all of it first.
+/// Writes to a file that other nodes can see. An NFS client caches writes for up to 30 s, so they would count too
+/// little. Requesting the size flushes that cache.
 pub(super) fn write_in_place(
     keeper: Keeper,
     file: &OwnedFd,
@@ -140,14 +140,14 @@ pub(super) fn write_in_place(
     if keeper.is_remote() { measure(guard, file).map(drop) } else { Ok(()) }
 }
 
-/// How one handle reads: what is cached at once, what is not with reading ahead.
+/// The read state of one handle. Cached data is read inline, and other data with read-ahead.
 #[derive(Default)]
 pub(super) struct Reader {
-    /// Where a sequential reader would go on.
+    /// The offset of the next sequential read.
     expected: AtomicU64,
-    /// Up to where the kernel was asked to read ahead.
+    /// The end of the read-ahead requested from the kernel.
     advised: Arc<AtomicU64>,
-    /// The file system does not know `RWF_NOWAIT`.
+    /// Whether the file system lacks `RWF_NOWAIT`.
     without_nowait: AtomicBool,
 }
 
@@ -187,7 +187,7 @@ impl Reader {
         }
         match keeper {
             Keeper::Memory => rustix::io::pread(file, buffer, offset),
-            // It cannot tell whether it would wait.
+            // Without `RWF_NOWAIT`, any read might block.
             _ => Err(Errno::AGAIN),
         }
     }
@@ -213,11 +213,11 @@ impl Reader {
     }
 }
 
-/// Advice only: its errors do not matter.
+/// Advises the kernel to read ahead. Errors of `fadvise` are ignored.
 fn read_ahead(file: &OwnedFd, from: u64, advised: &AtomicU64, guard: &GuardRef) -> VfsResult<()> {
     let until = from.saturating_add(READ_AHEAD);
     let known = advised.load(Ordering::Relaxed);
-    // Asked again when half of it is used up; after a jump back, from anew.
+    // Renew the advice when half of it is consumed, or after a backward seek.
     if from < known && known - from > READ_AHEAD / 2 && known - from <= READ_AHEAD {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Makes a hard link of a file. Of a symlink it links the symlink itself.
+//! Creates hard links. A symlink is linked itself, not followed.
 
 use crate::backend::{Durability, GuardRef, VfsError, VfsResult};
 

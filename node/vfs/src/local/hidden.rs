@@ -1,4 +1,5 @@
-//! Keeps clients out of `.flotilla` where a root is the storage's own folder: by name, by inode, and through links of their own making.
+//! Keeps clients out of `.flotilla` when their root is the storage's top folder. Checks both name and inode, so
+//! symlinks cannot bypass it.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -10,11 +11,11 @@ use super::ours::is_ours;
 use super::root::OpenRoot;
 use super::system::{guarded, identity, look_at, stat_of};
 
-/// No path is deeper than a path is long.
+/// A bound on folder depth, given by the maximum path length.
 const DEPTH_MAX: usize = 4096;
 
 impl OpenRoot {
-    /// Refuses a folder that was reached if it is `.flotilla` or lies in it. Walks up: what lies in there never leaves it.
+    /// Refuses a folder that is `.flotilla` or inside it. Walking up is safe, because folders never move out of there.
     pub(super) fn refuse_ours(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let Some(ours) = self.hides else { return Ok(()) };
         let mut above: Option<OwnedFd> = None;

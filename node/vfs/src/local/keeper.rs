@@ -1,8 +1,8 @@
-//! Who knows what a storage holds: this kernel, or another machine. Of another machine's answers the kernel remembers names and
-//! attributes for a while: NFS for 3 to 60 s (`nfs(5)`: actimeo, lookupcache), FUSE for as long as its server says.
+//! Detects the kind of file system, and bypasses the kernel's metadata cache on remote ones.
 //!
-//! What is counted, credited, charged or decided on is asked anew, here. Only listings, and who an open file is, come from what is
-//! remembered.
+//! The kernel caches remote names and attributes for 3 to 60 s on NFS (`actimeo` and `lookupcache` in `nfs(5)`), and
+//! for as long as the server allows on FUSE. Lookups for counts, credits, charges and decisions go through this module
+//! to get fresh data. Only listings and the identity of open files use the cache.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -14,20 +14,19 @@ use crate::backend::{Durability, GuardRef, Stopped, VfsResult};
 
 use super::system::{attempt, fact, guarded, wanted_stat};
 
-/// `statfs` types of file systems whose metadata and page cache are local: ext4, XFS, Btrfs, F2FS, overlayfs.
-/// NFS, CIFS, Ceph and FUSE ask somebody else.
+/// The `statfs` types of file systems whose metadata and page cache are local: ext4, XFS, Btrfs, F2FS and overlayfs.
 const LOCAL: [u64; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x794c_7630];
 const TMPFS: u64 = 0x0102_1994;
 const NFS: u64 = 0x6969;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keeper {
-    /// tmpfs: no read waits for anything.
+    /// tmpfs, where reads never block.
     Memory,
-    /// A disk of this machine.
+    /// A local disk.
     Disk,
     Nfs,
-    /// SMB, Ceph, FUSE, and what is not known.
+    /// SMB, Ceph, FUSE or an unknown file system.
     Elsewhere,
 }
 
@@ -45,35 +44,36 @@ impl Keeper {
         matches!(self, Keeper::Nfs | Keeper::Elsewhere)
     }
 
-    /// Whether a file is synced before it gets its name, and when it is closed. Another machine may refuse what was written, and says so only
-    /// then.
+    /// Returns whether a file must be synced before it is published and when it is closed. A remote server reports
+    /// failed writes only at a sync.
     pub fn is_synced(self, durability: Durability) -> bool {
         durability == Durability::Close || self.is_remote()
     }
 
-    /// Makes the kernel forget what it remembers of a name, or that nothing has it.
+    /// Makes the kernel revalidate its cache entry for a name, including a negative entry.
     pub fn ask(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> Result<(), Stopped> {
         match self {
             Keeper::Memory | Keeper::Disk => Ok(()),
             Keeper::Nfs => self.refresh(guard, folder),
-            // A folder is never linked; but before the kernel says so, it looks whether the new name is really free.
+            // Linking a folder always fails, but the kernel first checks with the server whether the new name is free.
             Keeper::Elsewhere => {
                 attempt(guard, || rustix::fs::linkat(&folder, c".", &folder, name, AtFlags::empty())).map(drop)
             }
         }
     }
 
-    /// Before an open folder is read; on NFS what is remembered of names in it ends when the folder is seen to have changed.
+    /// Revalidates an open folder before it is read. NFS drops a folder's cached names once it sees that the folder has
+    /// changed.
     pub fn refresh(self, guard: &GuardRef, folder: impl AsFd) -> Result<(), Stopped> {
         if !self.is_remote() {
             return Ok(());
         }
-        // If it fails, what comes next fails too and says why.
+        // Ignore a failure. The next call will fail too and report it.
         let how = AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC;
         attempt(guard, || rustix::fs::statx(&folder, c"", how, wanted_stat())).map(drop)
     }
 
-    /// `lstat` of a name in a folder, `None` when nothing has that name.
+    /// Runs an uncached `lstat` on a name in a folder. Returns `None` if the name does not exist.
     pub fn look(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
         self.ask(guard, &folder, name)?;
         let how = AtFlags::SYMLINK_NOFOLLOW | AtFlags::STATX_FORCE_SYNC;
@@ -84,8 +84,8 @@ impl Keeper {
         }
     }
 
-    /// A digest of the handle by which an NFS server knows a file. No later file gets that handle (RFC 8881, 4.2.2). `None` on other
-    /// file systems, and where the call is forbidden.
+    /// Returns a digest of a file's NFS handle, which no later file gets (RFC 8881, 4.2.2). Returns `None` on other
+    /// file systems, or if the system call is forbidden.
     pub fn handle(self, guard: &GuardRef, folder: impl AsFd, name: &str) -> Result<Option<u64>, Stopped> {
         if self != Keeper::Nfs {
             return Ok(None);
@@ -95,7 +95,7 @@ impl Keeper {
         Ok(digest.and_then(|digest| digest.first_chunk().copied()).map(u64::from_le_bytes))
     }
 
-    /// Opens a name in a folder: never through a link, never onto another mount.
+    /// Opens a name in a folder, without following symlinks or crossing mounts.
     pub fn open(
         self,
         guard: &GuardRef,
@@ -110,7 +110,7 @@ impl Keeper {
     }
 }
 
-/// `fstat` of a file whose size or links matter. Local file systems take no notice of the flag.
+/// Runs an uncached `fstat`, for a current size and link count. Local file systems ignore the flag that forces this.
 pub(super) fn measure(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     let how = AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC;
     guarded(guard, || rustix::fs::statx(&file, c"", how, wanted_stat()))

@@ -1,5 +1,4 @@
-//! The threads that one storage may keep waiting. A share that hangs holds these, and leaves the others of the pool to logins, other
-//! storages and whatever else has to block.
+//! Limits the blocking threads of each storage, so that a hung share leaves threads for logins and other storages.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -9,24 +8,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// What all storages of the process may hold of tokio's blocking pool, which has 512 threads.
+/// The thread limit for all storages together. tokio's blocking pool has 512 threads.
 const ALL: usize = 384;
-/// What one storage may hold, however few there are.
+/// The thread limit for one storage, however few storages there are.
 const MOST: usize = 128;
 
-/// Storages that are open in this process.
+/// The number of open storages in this process.
 static OPEN: AtomicUsize = AtomicUsize::new(0);
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Jobs that wait are as many as their callers have under way: sessions bound that.
+/// A storage's waiting jobs and thread count. It needs no bound, because sessions limit their requests in flight.
 #[derive(Default)]
 struct Queue {
     threads: usize,
     waiting: VecDeque<Job>,
 }
 
-/// One storage's share of the pool.
+/// One storage's share of tokio's blocking pool.
 pub(super) struct Lane(Arc<Mutex<Queue>>);
 
 impl Lane {
@@ -35,19 +34,19 @@ impl Lane {
         Self(Arc::default())
     }
 
-    /// Runs blocking work. It goes on if the caller is dropped, also when it has not begun; its guard is what ends it.
+    /// Runs blocking work. Dropping the future does not cancel it, even before it starts. Only its guard stops it.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (tell, told) = oneshot::channel();
         self.submit(Box::new(move || drop(tell.send(catch_unwind(AssertUnwindSafe(work))))));
         match told.await {
             Ok(Ok(done)) => done,
             Ok(Err(panic)) => resume_unwind(panic),
-            // The runtime is shutting down and threw the job away before it began: nobody waits for an answer any more.
+            // The runtime is shutting down and dropped the job before it started, so the result is no longer needed.
             Err(_) => std::future::pending().await,
         }
     }
 
-    /// Outside a runtime the job is done at once.
+    /// Queues a job. Outside a runtime, runs it immediately.
     pub fn submit(&self, job: Job) {
         let Ok(runtime) = Handle::try_current() else { return job() };
         let most = MOST.min(ALL / OPEN.load(Ordering::Relaxed).max(1)).max(1);
@@ -72,7 +71,7 @@ fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
     queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A thread of the pool that does the storage's jobs while there are any.
+/// A blocking thread that runs the storage's jobs until the queue is empty.
 struct Thread {
     queue: Arc<Mutex<Queue>>,
     is_over: bool,
@@ -89,7 +88,7 @@ impl Thread {
         let mut queue = lock(&self.queue);
         let next = queue.waiting.pop_front();
         if next.is_none() {
-            // With the look that found nothing: who comes next begins another one.
+            // Decrement under the same lock, so that the next job starts a new thread.
             queue.threads -= 1;
             self.is_over = true;
         }
@@ -97,7 +96,7 @@ impl Thread {
     }
 }
 
-/// The runtime went away before the thread began.
+/// Corrects the thread count if the runtime shut down before the thread started.
 impl Drop for Thread {
     fn drop(&mut self) {
         if !self.is_over {
@@ -122,7 +121,7 @@ mod tests {
         let (hangs, healthy) = (Arc::new(Lane::new()), Lane::new());
         let (thaw, frozen) = mpsc::channel::<()>();
         let frozen = Arc::new(Mutex::new(frozen));
-        // More than the whole pool has threads.
+        // Submit more jobs than the whole pool has threads.
         let stuck: Vec<_> = (0..600)
             .map(|number| {
                 let (lane, frozen) = (Arc::clone(&hangs), Arc::clone(&frozen));
@@ -148,7 +147,7 @@ mod tests {
     async fn a_job_is_done_although_nobody_waits_for_it() {
         let lane = Lane::new();
         let ((go_on, held), (tell, told)) = (mpsc::channel(), oneshot::channel());
-        // The job runs on another thread. It is held until its caller has gone, or it could end before the first poll does.
+        // Block the job until its future is dropped. Otherwise it could finish before the first poll returns.
         let mut given_up = Box::pin(lane.run(move || held.recv().map(|number| tell.send(number))));
         assert!(futures::poll!(&mut given_up).is_pending());
         drop(given_up);

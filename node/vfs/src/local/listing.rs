@@ -1,4 +1,4 @@
-//! Lists a folder in batches: as many names as asked for are read and looked at, the rest stays in the kernel.
+//! Lists a folder in batches. Each batch reads and stats only as many entries as requested.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(super) struct Listing {
     shared: Arc<Shared>,
     /// `None` while a batch of it is being read.
     open: Option<Opened>,
-    /// A batch was read: what comes next is probably in memory too.
+    /// Whether a batch has been read. Later batches are then probably cached.
     begun: bool,
 }
 
@@ -30,7 +30,7 @@ impl Listing {
 
 pub(super) struct Opened {
     names: Names,
-    /// Our folder's identity, if this is the folder that it lies in.
+    /// The identity of `.flotilla`, if it is in this folder.
     hidden: Option<Identity>,
 }
 
@@ -73,7 +73,7 @@ impl Opened {
         Ok(batch)
     }
 
-    /// `None` for what is hidden or went away since its name was read.
+    /// Stats an entry. Returns `None` if it is hidden, or was removed since its name was read.
     fn look(&self, name: &[u8], guard: &GuardRef) -> VfsResult<Option<DirEntry>> {
         if matches!(name, b"." | b"..") || (self.hidden.is_some() && is_ours(name)) {
             return Ok(None);
@@ -104,7 +104,7 @@ impl Dir for Listing {
             let batch = open.read(max, &guard);
             (open, batch)
         };
-        // A folder that nobody looked at lately is on the disk, with an inode for each name.
+        // The first batch may have to read the folder and each inode from disk.
         let (open, batch) = if std::mem::replace(&mut self.begun, true) {
             self.shared.prompt.run(read).await
         } else {

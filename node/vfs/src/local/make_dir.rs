@@ -1,4 +1,4 @@
-//! Makes a folder.
+//! Creates folders.
 
 use rustix::fs::Mode;
 
@@ -27,7 +27,7 @@ impl OpenRoot {
     }
 }
 
-/// What a change needs its folder opened for.
+/// Returns the access to the parent folder that a change with this durability needs.
 pub(super) fn access(durability: Durability) -> Access {
     match durability {
         Durability::Close => Access::Sync,

@@ -1,4 +1,4 @@
-//! The marker: a small text file that tells whose storage a folder is. Written once, durably.
+//! The marker, a small text file that identifies a storage and its cluster. It is written once, durably.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use super::system::{fact, guarded, identity, stat_of, wanted_stat};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
-/// A marker is two short lines; whatever is longer is none.
+/// The number of bytes to read at most. A valid marker has two short lines.
 const MARKER_MAX: usize = 4096;
 const TRIES: usize = 16;
-/// An older marker gets a new time, so that no job removes it for its age.
+/// The age at which the marker's timestamps are renewed, so that cleanup jobs do not delete it.
 const FRESH_SECONDS: i64 = 600;
 
-/// Looks for the marker anew, by path: an unmounted or swapped share is found out.
+/// Reads the marker. Resolves the storage's path again, to detect an unmounted or replaced share.
 pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
     let guard = NoGuard::shared();
     require_same_folder(shared, &guard)?;
@@ -39,7 +39,7 @@ pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
 
 fn require_same_folder(shared: &Shared, guard: &GuardRef) -> VfsResult<()> {
     let stat = match open_storage_folder(&shared.path) {
-        // Only an open makes NFS ask its server, but the path alone shows another mount.
+        // Only an open makes NFS contact its server, but a stat is enough to detect another mount.
         Err(error) if error.lacks_descriptors() => {
             guarded(guard, || rustix::fs::statx(CWD, &shared.path, AtFlags::empty(), wanted_stat()))?
         }
@@ -71,7 +71,7 @@ fn read_text(shared: &Shared, guard: &GuardRef, ours: impl AsFd) -> VfsResult<Op
     Ok(Some(text))
 }
 
-/// A storage that cannot be written is still usable, so errors are ignored.
+/// Renews the timestamps of an old marker. Ignores errors, because a read-only storage is still usable.
 fn keep_fresh(marker: &OwnedFd) {
     let limit = clock_gettime(ClockId::Realtime).tv_sec - FRESH_SECONDS;
     if rustix::fs::fstat(marker).is_ok_and(|stat| stat.st_mtime < limit) {
@@ -80,7 +80,7 @@ fn keep_fresh(marker: &OwnedFd) {
     }
 }
 
-/// Writes the marker; `Exists` if there is one.
+/// Writes the marker. Fails with [`VfsError::Exists`] if there is one.
 pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
     let text = print(marker)?;
     let guard = NoGuard::shared();
@@ -88,7 +88,7 @@ pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
     for _ in 0..TRIES {
         let (ours, _) = enter_or_make(shared.keeper, &guard, &shared.folder, OURS)?;
         match write_into(shared, &ours, text.as_bytes(), &guard) {
-            // A node that probes the new storage removed the empty folder under us.
+            // Another node's probe removed the empty folder concurrently.
             Err(VfsError::NotFound) => continue,
             other => other?,
         }
@@ -102,7 +102,7 @@ pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
 
 fn write_into(shared: &Shared, ours: &OwnedFd, text: &[u8], guard: &GuardRef) -> VfsResult<()> {
     if !shared.capability.no_replace && !shared.moves_by_link {
-        // Not atomic, but exclusive: killed in between it leaves a marker that is refused as damaged.
+        // This is exclusive but not atomic. A crash here leaves a marker that is refused as damaged.
         return write_draft(guard, ours, MARKER, text);
     }
     let draft = format!("{MARKER}-{:016x}", rand::random::<u64>());

@@ -1,10 +1,10 @@
-//! Warns at start of a share that is mounted without the options that several nodes need (`docs/file-systems.md`).
+//! Warns at startup if a share lacks the mount options that a cluster needs (`docs/file-systems.md`).
 
-/// What is said of a mount.
+/// A finding about a mount's options.
 #[derive(Debug, PartialEq, Eq)]
 enum Advice {
     Mount(&'static str),
-    /// The kernel does not show what is remembered.
+    /// The mount options do not show the cache settings.
     Unknown,
 }
 
@@ -15,7 +15,7 @@ const LOOSE: &str = "files and sizes that other nodes changed are not asked for 
 const SECOND: &str = "sizes that other nodes changed are remembered for a second: mount it with actimeo=0";
 const OWN_NUMBERS: &str = "files cannot be told apart by their numbers: mount it with serverino";
 
-/// `mount` as `statx` names it.
+/// Logs the findings for a mount. `mount` is the mount id from `statx`.
 pub(super) fn advise(storage: &str, mount: u64) {
     let lines = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return };
@@ -31,8 +31,10 @@ pub(super) fn advise(storage: &str, mount: u64) {
     }
 }
 
-/// Type and own options of the file system, if the line is the mount's. `proc_pid_mountinfo(5)`: `ID PARENT MAJOR:MINOR ROOT POINT OPTIONS
-/// TAGS... - TYPE SOURCE OPTIONS`; blanks in names are written as `\040`.
+/// Returns the file system's type and options if this `proc_pid_mountinfo(5)` line describes `mount`.
+///
+/// The format is `ID PARENT MAJOR:MINOR ROOT POINT OPTIONS TAGS... - TYPE SOURCE OPTIONS`. Spaces in names are written
+/// as `\040`.
 fn read(line: &str, mount: u64) -> Option<(&str, &str)> {
     let (of_mount, of_file_system) = line.split_once(" - ")?;
     if of_mount.split(' ').next()?.parse() != Ok(mount) {

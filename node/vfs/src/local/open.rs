@@ -1,4 +1,4 @@
-//! Opens a regular file in place, or makes one at its name with EXCL.
+//! Opens a regular file in place, or creates one with EXCL.
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -20,13 +20,13 @@ impl OpenRoot {
         opened.map(|file| file.appending(how.append))
     }
 
-    /// `docs/protocol.md` 8.4: made at its name, written in place. Its name is synced with its first `sync`.
+    /// Creates a file that is written in place (protocol rule 8.4). Its first sync also syncs its folder.
     fn make_exclusive(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let spot = self.spot(path, Access::Sync, guard)?;
         let mode = self.shared.new_mode(how.mode);
         let flags = flags(how) | OFlags::CREATE | OFlags::EXCL;
         let file = spot.open(flags, Mode::from_raw_mode(mode), guard)?;
-        // Never unlinked by its name: that may be another's file by now.
+        // Do not unlink on failure, because the name may refer to another file by now.
         let inode = self.dress(&file, mode, guard).map_err(VfsError::made)?;
         Ok(LocalFile::new(self.shared.clone(), file, inode, Some(spot.folder)))
     }
@@ -37,11 +37,12 @@ impl OpenRoot {
         Ok(inode_name(&stat_of(guard, file)?))
     }
 
-    /// One that is opened for writing may have been made by another node that has not synced its name, and never will.
+    /// Opens an existing file. A writer also gets the parent folder to sync, because the node that created the file may
+    /// never do so.
     fn open_existing(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let (file, folder) = if how.write || how.append {
             match self.open_followed(path, how, Access::Sync, guard) {
-                // A folder that may not be read has no names that were made here.
+                // We cannot have created a file in an unreadable folder, so it needs no sync.
                 Err(VfsError::Denied) => (self.open_followed(path, how, Access::Names, guard)?.0, None),
                 found => found.map(|(file, folder)| (file, Some(folder)))?,
             }
@@ -56,8 +57,8 @@ impl OpenRoot {
         }
     }
 
-    /// The file and the folder of its name. The open itself refuses a symlink; it is then read and followed, so no file behind a link is
-    /// opened unseen.
+    /// Opens a file and returns it with its parent folder. Symlinks are followed one at a time, so that each target is
+    /// authorized before it is opened.
     fn open_followed(
         &self,
         path: &[u8],

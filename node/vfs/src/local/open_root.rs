@@ -1,4 +1,4 @@
-//! Opens an account's root, making its folder if it is not there; and looks whether a root holds anything.
+//! Opens or creates an account's root folder, and checks whether a root is empty.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use super::resolve::check_path;
 use super::root::OpenRoot;
 use super::system::{attempt, fact, guarded, identity, stat_of};
 
-/// `path` is relative to the storage; empty is the storage's own folder.
+/// Opens or creates the root at `path`, relative to the storage. An empty path means the storage's top folder.
 pub(super) fn open_root(shared: &Arc<Shared>, path: &str, account: u64, owner: Owner) -> VfsResult<OpenRoot> {
     let guard = NoGuard::shared();
     let ours = shared.ours(&guard)?;
@@ -35,7 +35,7 @@ pub(super) fn open_root(shared: &Arc<Shared>, path: &str, account: u64, owner: O
     })
 }
 
-/// Anything but our own folder counts.
+/// Returns whether the root has any entry other than the storage's `.flotilla`.
 pub(super) fn is_root_used(shared: &Shared, path: &str) -> VfsResult<bool> {
     let guard = NoGuard::shared();
     let Some(folder) = find_root(shared, path, &guard)? else { return Ok(false) };
@@ -52,7 +52,7 @@ pub(super) fn is_root_used(shared: &Shared, path: &str) -> VfsResult<bool> {
     Ok(false)
 }
 
-/// A descriptor of its own of an existing root.
+/// Opens a new descriptor for a root. Returns `None` if the root does not exist.
 pub(super) fn find_root(shared: &Shared, path: &str, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
     check_root_path(path)?;
     let mut folder = enter(shared, &shared.folder, ".", guard)?;
@@ -72,7 +72,7 @@ fn make_folders(shared: &Shared, path: &str, ownership: &Ownership, guard: &Guar
         let entered = enter_or_make(shared, &folder, part, guard)?;
         (folder, was_made) = (Arc::new(entered.0), entered.1);
     }
-    // The folders above it may be others' roots.
+    // Change only the root's owner. The folders above it may be other users' roots.
     if was_made {
         ownership.give(&folder, guard)?;
     }
@@ -88,7 +88,7 @@ fn check_root_path(path: &str) -> VfsResult<()> {
     Ok(())
 }
 
-/// Says whether the folder was made.
+/// Opens or creates a folder. Also returns whether it was missing.
 fn enter_or_make(shared: &Shared, parent: &OwnedFd, name: &str, guard: &GuardRef) -> VfsResult<(OwnedFd, bool)> {
     if let Some(folder) = enter(shared, parent, name, guard)? {
         return Ok((folder, false));
@@ -102,9 +102,10 @@ fn enter_or_make(shared: &Shared, parent: &OwnedFd, name: &str, guard: &GuardRef
     Ok((folder, true))
 }
 
-/// Links are refused on the way to a root: a client who owns a folder above it could turn them elsewhere.
+/// Opens one folder on the path to a root. Refuses symlinks, because a client that owns a parent folder could redirect
+/// them.
 fn enter(shared: &Shared, parent: impl AsFd, name: &str, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
-    // Without O_NOFOLLOW, so that a link answers ELOOP and not ENOTDIR; NO_SYMLINKS refuses it.
+    // NO_SYMLINKS refuses a symlink with ELOOP. Adding O_NOFOLLOW would turn that into ENOTDIR.
     let flags = OFlags::RDONLY | OFlags::DIRECTORY;
     match shared.keeper.open(guard, &parent, name.as_bytes(), flags, Mode::empty())? {
         Ok(folder) => Ok(Some(folder)),
@@ -115,7 +116,8 @@ fn enter(shared: &Shared, parent: impl AsFd, name: &str, guard: &GuardRef) -> Vf
     }
 }
 
-/// Subvolumes show no mount of their own, but another device; renames between them fail.
+/// Checks that the root and staging share a mount and a device. Subvolumes differ only in their device, and renames
+/// between them fail.
 fn require_same_mount(
     shared: &Shared,
     ours: &OwnedFd,

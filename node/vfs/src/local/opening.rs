@@ -1,4 +1,4 @@
-//! Opens a storage once. A share may hang just when its node starts: then it is opened as soon as it answers, and whoever uses it waits.
+//! Opens a storage once, in the background. If a share hangs at startup, operations on it wait until it responds.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::backend::{VfsError, VfsResult};
 
 use super::{LocalOptions, Shared};
 
-/// Many times what a share needs that answers.
+/// How long startup waits for a storage. A healthy share needs far less.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 type Opened = Result<Arc<Shared>, String>;
@@ -19,7 +19,7 @@ type Opened = Result<Arc<Shared>, String>;
 pub(super) struct Opening(future::Shared<BoxFuture<'static, Opened>>);
 
 impl Opening {
-    /// On a thread of its own from here on, whether or not anybody waits.
+    /// Starts opening the storage on a blocking thread, which runs even if nothing awaits it.
     pub fn begin(name: &str, path: PathBuf, options: LocalOptions) -> Self {
         let name = name.to_owned();
         let open = move || match Shared::open(name, path, options) {
@@ -30,7 +30,7 @@ impl Opening {
         Self(tokio::task::spawn_blocking(open).map(joined).boxed().shared())
     }
 
-    /// Refuses what is known to be no storage; goes on with what does not answer.
+    /// Fails if the storage fails to open within [`PATIENCE`]. A timeout only logs a warning.
     pub async fn is_plausible(&self, name: &str) -> VfsResult<()> {
         match tokio::time::timeout(PATIENCE, self.wait()).await {
             Ok(opened) => opened.map(drop),
@@ -45,12 +45,12 @@ impl Opening {
         self.0.clone().await.map_err(VfsError::StorageRefused)
     }
 
-    /// `None` while it does not answer.
+    /// Returns the open storage, or `None` if opening is pending or has failed.
     pub fn opened(&self) -> Option<&Arc<Shared>> {
         self.0.peek()?.as_ref().ok()
     }
 
-    /// It failed, and whoever waits for this one hears so for ever.
+    /// Returns whether opening has failed. The failure is permanent for this instance.
     pub fn has_failed(&self) -> bool {
         self.0.peek().is_some_and(Result::is_err)
     }

@@ -1,4 +1,5 @@
-//! `.flotilla`: the folder beside the roots that is ours. It holds the marker, the staging folders and what was kept aside.
+//! The storage's internal `.flotilla` folder. It holds the marker, the staging folders and directories that were kept
+//! aside.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use super::system::{attempt, fact};
 use super::{Shared, marker};
 
 pub(super) const OURS: &str = ".flotilla";
-/// Directories that turned up where none of ours may be; an operator looks at them.
+/// The folder for users' directories that were found in staging. An operator must restore them.
 pub(super) const KEPT: &str = "kept";
 
-/// How often making and entering a folder is tried that somebody else removes in between.
+/// The number of attempts to create and open a folder that is being removed concurrently.
 const TRIES: usize = 16;
 
-/// Whether a name means our folder on any file system, ASCII case folded.
+/// Returns whether a name is `.flotilla`, ignoring ASCII case as some file systems do.
 pub(super) fn is_ours(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(OURS.as_bytes())
 }
@@ -28,7 +29,7 @@ pub(super) fn folder_flags() -> OFlags {
     OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC
 }
 
-/// Enters a folder of ours by its name; never through a link, never onto another mount.
+/// Opens an internal folder, without following symlinks or crossing mounts. Returns `None` if it is missing.
 pub(super) fn enter(keeper: Keeper, guard: &GuardRef, parent: impl AsFd, name: &str) -> VfsResult<Option<OwnedFd>> {
     match keeper.open(guard, &parent, name.as_bytes(), folder_flags(), Mode::empty())? {
         Ok(folder) => Ok(Some(folder)),
@@ -37,7 +38,7 @@ pub(super) fn enter(keeper: Keeper, guard: &GuardRef, parent: impl AsFd, name: &
     }
 }
 
-/// Enters a folder of ours, making it (0700) if it is not there. Says whether it was made.
+/// Opens an internal folder, creating it with mode 0700 if it is missing. Also returns whether it was created.
 pub(super) fn enter_or_make(
     keeper: Keeper,
     guard: &GuardRef,
@@ -58,7 +59,7 @@ pub(super) fn enter_or_make(
     Err(VfsError::Io(std::io::Error::other(format!("folder {name} vanishes as often as it is made"))))
 }
 
-/// Runs a probe inside `.flotilla`, which is removed again if the probe had to make it: only the marker makes it stay.
+/// Runs a probe inside `.flotilla`. If the folder was created for the probe, it is removed afterwards.
 pub(super) fn with_probe_folder<T>(
     keeper: Keeper,
     storage: &OwnedFd,
@@ -69,11 +70,11 @@ pub(super) fn with_probe_folder<T>(
         let (ours, made) = enter_or_make(keeper, &guard, storage, OURS)?;
         let probed = probe(ours.as_fd());
         if made {
-            // Another node may have put its marker there meanwhile: then this fails, as it should.
+            // This rightly fails if another node has written the marker meanwhile.
             let _ = rustix::fs::unlinkat(storage, OURS, AtFlags::REMOVEDIR);
         }
         match probed {
-            // Another node that probed the same new storage removed the folder under us.
+            // Another node's probe removed the folder concurrently.
             Err(VfsError::NotFound) => {}
             other => return other,
         }
@@ -82,7 +83,7 @@ pub(super) fn with_probe_folder<T>(
 }
 
 impl Shared {
-    /// `.flotilla` of a storage that has its marker.
+    /// Returns the open `.flotilla` folder. Fails if the storage has no marker.
     pub(super) fn ours(&self, guard: &GuardRef) -> VfsResult<Arc<OwnedFd>> {
         if let Some(known) = self.known_ours() {
             return Ok(known);

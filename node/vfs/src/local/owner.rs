@@ -1,4 +1,4 @@
-//! Gives what a session makes to its user's uid and gid.
+//! Assigns the files and folders that a session creates to its user's uid and gid.
 
 use std::os::fd::OwnedFd;
 use std::sync::LazyLock;
@@ -14,11 +14,11 @@ use super::place::Place;
 use super::resolve::open_path_at;
 use super::system::{attempt, fact, kind, stat_of};
 
-/// CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER (`linux/capability.h`): to give files away, and then to write them still and change
-/// their modes and times.
+/// The mask of CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER (`linux/capability.h`). They let the process change a file's
+/// owner, and then still write it and set its mode and times.
 const NEEDED: u64 = 1 << 0 | 1 << 1 | 1 << 3;
 
-/// Whether the process holds all of them; read once.
+/// Whether the process has all capabilities in [`NEEDED`].
 static MAY_GIVE: LazyLock<bool> =
     LazyLock::new(|| std::fs::read_to_string("/proc/self/status").is_ok_and(|status| holds_needed(&status)));
 
@@ -31,7 +31,7 @@ fn holds_needed(status: &str) -> bool {
 #[derive(Default)]
 pub(super) struct Ownership {
     owner: Owner,
-    /// It was said once that the process may not.
+    /// Whether the warning about a failed change of owner was logged.
     said: AtomicBool,
 }
 
@@ -52,7 +52,7 @@ impl Ownership {
         Some((uid.map(Uid::from_raw), gid.map(Gid::from_raw)))
     }
 
-    /// An open file or folder that was just made.
+    /// Sets the owner of a new file or folder. A lack of permission is only logged.
     pub fn give(&self, made: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let Some((uid, gid)) = self.ids() else { return Ok(()) };
         match attempt(guard, || rustix::fs::chownat(made, c"", uid, gid, AtFlags::EMPTY_PATH))? {
@@ -65,14 +65,15 @@ impl Ownership {
         }
     }
 
-    /// A folder or symlink that was just made at a name. Others may write there: what is opened is given only if it is still ours.
+    /// Sets the owner of a new folder or symlink by name. Others may replace it concurrently, so it must still have the
+    /// expected kind and this process's uid.
     pub fn give_name(&self, keeper: Keeper, place: Place<'_>, made: FileKind, guard: &GuardRef) -> VfsResult<()> {
         if self.ids().is_none() {
             return Ok(());
         }
         let found = match open_path_at(keeper, place, guard) {
             Ok(found) => found,
-            // Gone already, or another's link in its place.
+            // It was removed or replaced by a symlink concurrently.
             Err(VfsError::NotFound | VfsError::LinkLoop) => return Ok(()),
             Err(error) => return Err(error),
         };

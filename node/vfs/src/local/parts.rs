@@ -1,4 +1,4 @@
-//! Interrupted uploads in `.flotilla/<account>/parts/` (`docs/protocol.md` 11).
+//! Interrupted uploads in `.flotilla/<account>/parts/` (protocol section 11).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl LocalParts {
         self.move_durably(file, &staging, &parts, guard)
     }
 
-    /// A client may have uploaded it with a mode that lets not even its owner write.
+    /// Opens a part for reading and writing. Relaxes its mode temporarily if the client's mode forbids that.
     fn open_now(&self, file: &str, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let (keeper, parts) = (self.shared.keeper, self.folder(guard)?);
         let found = keeper.look(guard, &parts, file.as_bytes())?.ok_or(VfsError::NotFound)?;
@@ -78,7 +78,7 @@ impl LocalParts {
     }
 }
 
-/// The name comes from the log.
+/// Checks that a name from the Raft log is a plain file name.
 fn plain(file: &str) -> VfsResult<&str> {
     if file.contains(['/', '.']) { Err(VfsError::Invalid("not the name of a staged file")) } else { Ok(file) }
 }

@@ -1,4 +1,4 @@
-//! Gives a file a name that must be free, by the means that the file system has.
+//! Moves a file to a free name, with the operations that the file system supports.
 
 use std::os::fd::OwnedFd;
 
@@ -12,8 +12,10 @@ use super::Shared;
 pub(super) type Place<'a> = (&'a OwnedFd, &'a [u8]);
 
 impl Shared {
-    /// Moves a file (not a directory) to a free name: no-replace rename, else link and unlink. `Exists` if the name is taken,
-    /// `Unsupported` where neither exists.
+    /// Moves a file (not a directory) to a free name, by a no-replace rename or else by link and unlink.
+    ///
+    /// Fails with [`VfsError::Exists`] if the name is taken, and with [`VfsError::Unsupported`] if neither method
+    /// works.
     pub(super) fn place_new(&self, guard: &GuardRef, from: Place<'_>, to: Place<'_>) -> VfsResult<()> {
         if self.capability.no_replace {
             let call = || rustix::fs::renameat_with(from.0, from.1, to.0, to.1, RenameFlags::NOREPLACE);
@@ -23,8 +25,7 @@ impl Shared {
             return Err(VfsError::Unsupported("this storage can neither refuse to replace a name nor link"));
         }
         self.keeper.link(guard, from, to)?;
-        // It has its name. The second link in our own folder is cleaned up without asking; if that fails it costs a later credit, not the
-        // file.
+        // The file is in place, so remove the old link without checking the guard. A failure loses only a later credit.
         if let Err(errno) = rustix::fs::unlinkat(from.0, from.1, AtFlags::empty()) {
             tracing::warn!(error = %errno, "a second link of a placed file stays in staging");
         }

@@ -1,4 +1,4 @@
-//! Finds out once per storage what its file system can do, by trying it in our own folder.
+//! Probes a storage's file system features once, by trying them in `.flotilla`.
 
 use std::os::fd::{AsFd, BorrowedFd};
 
@@ -15,7 +15,7 @@ const C: &str = "c";
 const LINK: &str = "link";
 const SYMLINK: &str = "symlink";
 
-/// Refuses a kernel (or a container's filter) without `openat2`: nothing else confines clients.
+/// Fails if the kernel or a container's filter lacks `openat2`, which alone confines clients to their roots.
 pub(super) fn require_openat2(folder: impl AsFd) -> VfsResult<()> {
     match rustix::fs::openat2(folder, c".", OFlags::PATH | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::IN_ROOT) {
         Ok(_) => Ok(()),
@@ -26,8 +26,9 @@ pub(super) fn require_openat2(folder: impl AsFd) -> VfsResult<()> {
     }
 }
 
-/// Tries every capability with a few empty files in `ours`, and removes them again. They need no room: a full disk has its capabilities, and
-/// whoever removes files from it must be able to. Also says whether links can be made at all.
+/// Tests each feature with temporary files in `ours`. Also returns whether hard links can be created at all.
+///
+/// The files are empty, so that a full disk can still be opened and cleaned up.
 pub(super) fn probe(ours: impl AsFd) -> VfsResult<(Capability, bool)> {
     let names = Names(format!("probe-{:016x}", rand::random::<u64>()));
     let tried = try_all(ours.as_fd(), &names);
@@ -35,7 +36,7 @@ pub(super) fn probe(ours: impl AsFd) -> VfsResult<(Capability, bool)> {
     tried
 }
 
-/// Names that nobody else uses.
+/// The random prefix of one probe's file names.
 struct Names(String);
 
 impl Names {
@@ -43,7 +44,7 @@ impl Names {
         format!("{}-{what}", self.0)
     }
 
-    /// What stays behind is empty and harmless; it is not worth refusing a storage for.
+    /// Removes the probe's files. A failure is only logged, because they are empty and harmless.
     fn remove(&self, ours: BorrowedFd<'_>) {
         for what in [A, B, C, LINK, SYMLINK] {
             match rustix::fs::unlinkat(ours, self.of(what), AtFlags::empty()) {
@@ -74,13 +75,14 @@ fn try_all(ours: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)>
     Ok((capability, can_link))
 }
 
-/// sshfs makes links, and shows each as a file of its own: with them a file would be credited that still stands under another name.
+/// Returns whether `stat` shows two hard links as one inode. sshfs shows them as separate files, so a file that still
+/// has another name would be credited.
 fn are_links_seen(ours: BorrowedFd<'_>, names: &Names) -> bool {
     let stat = |what| rustix::fs::statat(ours, names.of(what), AtFlags::SYMLINK_NOFOLLOW);
     matches!((stat(A), stat(LINK)), (Ok(a), Ok(link)) if a.st_ino == link.st_ino && link.st_nlink == 2)
 }
 
-/// Some file systems take the flag and replace all the same, so both answers are tried.
+/// Tests `RENAME_NOREPLACE` on a taken and a free name. Some file systems accept the flag and replace anyway.
 fn can_refuse_to_replace(ours: BorrowedFd<'_>, names: &Names) -> bool {
     let (a, b, c) = (names.of(A), names.of(B), names.of(C));
     let refused = rustix::fs::renameat_with(ours, &a, ours, &b, RenameFlags::NOREPLACE);

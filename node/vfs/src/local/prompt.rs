@@ -1,9 +1,10 @@
-//! Where short system calls run: on the caller's own thread where the file system answers from memory, else on the pool for blocking work.
+//! Runs short system calls inline on local file systems, and everything else on the blocking pool.
 //!
-//! A hop to the pool and back costs more than most calls. What is known to wait for a disk (syncs, uncached reads, truncation, the first
-//! entries of a listing) is never run here. What mostly does not still may: a name or inode that is not in memory is read, and a write
-//! waits while the kernel holds writers back. Then at most half of the workers wait, and the pool takes over for a while. What may ask
-//! another machine never runs on the caller's thread.
+//! A round trip to the pool costs more than most calls. Calls to a remote file system never run inline. Neither do
+//! calls that are known to wait for a disk: syncs, uncached reads, truncation and the first batch of a listing.
+//!
+//! An inline call can still block on an uncached name or inode, or while the kernel throttles writers. So at most half
+//! of the runtime's workers run inline calls, and the pool takes over for a while after a slow one.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -12,18 +13,18 @@ use std::time::{Duration, Instant};
 use super::keeper::Keeper;
 use super::lane::Lane;
 
-/// A call that took longer shows that the file system is busy.
+/// The duration above which an inline call indicates a busy file system.
 const SLOW: Duration = Duration::from_millis(5);
-/// After a slow call the pool is used for this long.
+/// How long the pool is used after a slow call.
 const REST: Duration = Duration::from_secs(1);
 
-/// Callers inside such calls, of all storages of the process: they share the runtime's workers.
+/// The number of inline calls in progress. It covers all storages, because they share the runtime's workers.
 static INSIDE: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
-/// One storage's way to run short calls.
+/// Runs one storage's system calls, inline or on its [`Lane`].
 pub(super) struct Prompt {
-    /// Callers that may be inside such a call at one time, whatever their storage: at most half of the runtime's workers, so that disks
-    /// that hang leave the others to those who need none.
+    /// The limit on concurrent inline calls across all storages. It is at most half of the runtime's workers, so that a
+    /// hung disk leaves the rest free.
     places: usize,
     inside: Arc<AtomicUsize>,
     opened: Instant,
@@ -33,11 +34,11 @@ pub(super) struct Prompt {
     lane: Lane,
 }
 
-/// A caller inside a call.
+/// A permit for one inline call.
 struct Place<'a>(&'a Prompt);
 
 impl Prompt {
-    /// For a storage that is opened within the runtime that will use it.
+    /// Creates the runner for a storage. Call it within the runtime that will use the storage.
     pub fn of(keeper: Keeper) -> Self {
         let workers = tokio::runtime::Handle::try_current().map_or(0, |runtime| runtime.metrics().num_workers());
         let is_remote = keeper.is_remote();
@@ -49,7 +50,7 @@ impl Prompt {
         Self { places, inside, opened, rests_until, is_remote: false, lane: Lane::new() }
     }
 
-    /// Runs a short call here if it may, else on the pool.
+    /// Runs a short call inline if permitted, or else on the pool.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match self.enter() {
             Some(place) => place.run(work),
@@ -57,12 +58,12 @@ impl Prompt {
         }
     }
 
-    /// Runs what is known to wait, on the storage's share of the pool.
+    /// Runs a call that is expected to block, on the storage's share of the pool.
     pub async fn wait_for<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         self.lane.run(work).await
     }
 
-    /// Drops what may ask another machine when it is closed.
+    /// Drops a value that holds a descriptor. On a remote file system this runs on the pool, because closing may block.
     pub fn dispose(&self, last: impl Send + 'static) {
         if self.is_remote {
             self.lane.submit(Box::new(move || drop(last)));

@@ -1,4 +1,4 @@
-//! Gives an upload its name and catches what had it before (`docs/protocol.md` 8.3, 8.6).
+//! Moves an upload to its name and captures the file that it replaces (protocol rules 8.3 and 8.6).
 
 use std::os::fd::OwnedFd;
 
@@ -15,18 +15,18 @@ use super::stage::Target;
 use super::staged::{Stage, StagedFile};
 use super::system::{attempt, by_lease, fact, guarded, identity, kind};
 
-/// Each further try needs another session to change the name between two system calls.
+/// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
 const TRIES: usize = 64;
 
-/// What one try at the name came to.
+/// The outcome of one attempt to publish.
 enum Tried {
-    /// It stands there; in staging lies what it replaced, under this name.
+    /// The file is published. Holds the staging name of the replaced file, if any.
     Done(Option<String>),
-    /// It stands there; what it replaced could not be kept hold of.
+    /// The file is published, but the replaced file could not be captured.
     Uncaught,
-    /// It was published, and is already gone again.
+    /// The file was published, and another session has already replaced or removed it.
     Passed,
-    /// The name changed under us.
+    /// The name changed concurrently.
     Again,
 }
 
@@ -55,7 +55,8 @@ impl StagedFile {
         Err(VfsError::Io(std::io::Error::other("the name changes as often as it is looked at")))
     }
 
-    /// Under durability `none`, a free name needs no sync. `None`: the name may be taken, or somebody else is about it.
+    /// Publishes to a free name without a sync, as a fast path for durability `none`. Returns `None` if the slow path
+    /// is needed, for example because the name is taken or the upload is locked.
     pub(super) fn publish_without_waiting(&self, guard: &GuardRef) -> Option<VfsResult<()>> {
         let _turn = self.try_turn()?;
         let shared = &self.root.shared;
@@ -126,7 +127,7 @@ impl StagedFile {
         }
     }
 
-    /// ENOENT of a move out of staging: the fence took the file, or the target's folder was removed.
+    /// Interprets ENOENT from a move out of staging. Either a fence removed the file, or the target's folder is gone.
     fn why_missing(&self, guard: &GuardRef) -> VfsError {
         match self.staging.look(&self.name, guard) {
             Ok(Some(_)) => VfsError::NotFound,
@@ -135,11 +136,11 @@ impl StagedFile {
         }
     }
 
-    /// Says whether the upload was changed by it.
+    /// Copies the attributes of the file at the target. Returns whether the upload changed.
     fn take_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
         match open_path_at(self.staging.keeper, target.place(), guard) {
             Ok(old) => take_over(&old, file, self.chosen(), guard),
-            // Gone, or a symlink (which has none to copy).
+            // The target is gone, or is a symlink and has no attributes to copy.
             Err(VfsError::NotFound | VfsError::LinkLoop) => Ok(false),
             Err(error) => Err(error),
         }
@@ -160,11 +161,11 @@ impl StagedFile {
         let (held, name) = ((&self.staging.folder, self.name.as_bytes()), target.place());
         let exchanged =
             attempt(guard, || rustix::fs::renameat_with(held.0, held.1, name.0, name.1, RenameFlags::EXCHANGE))?;
-        // A folder that was caught goes back, whoever is cut meanwhile.
+        // A captured folder must be restored even if the session is cut.
         let guard = &by_lease(guard);
         match exchanged {
             Ok(()) => self.set_published(true),
-            // The answer was lost: a second exchange would undo it.
+            // The exchange succeeded but its reply was lost. A second exchange would undo it.
             Err(_) if self.stands_at(target, guard) => self.set_published(true),
             Err(Errno::NOENT) => return self.again_unless_fenced(guard),
             Err(errno) => return Err(fact(errno)),
@@ -199,14 +200,14 @@ impl StagedFile {
         }
     }
 
-    /// Where there is no exchange: the old file gets a second link in staging, then is replaced. If another file came to the name
-    /// in between, that one is not credited: over-counted, never under.
+    /// Replaces a file without an exchange, by linking it into staging and renaming over it. A file that takes the name
+    /// in between is not credited, so usage can only be over-counted.
     fn link_and_rename(&self, target: &Target, guard: &GuardRef) -> VfsResult<Tried> {
         let (name, link) = (target.place(), self.staging.fresh_name('c'));
         let linked =
             attempt(guard, || rustix::fs::linkat(name.0, name.1, &self.staging.folder, &link, AtFlags::empty()))?;
         match linked {
-            // Nobody else uses this name: it was made, and the answer was lost.
+            // The name is unique, so EEXIST means that the link was created and the reply was lost.
             Ok(()) | Err(Errno::EXIST) => self.rename_plainly(target, Some(link), guard),
             Err(Errno::NOENT | Errno::STALE) => self.again_unless_fenced(guard),
             // Too many links, or the system forbids links to others' files.
@@ -234,7 +235,7 @@ impl StagedFile {
         }
     }
 
-    /// Cleaning up needs no guard; what stays the fence removes.
+    /// Removes the staging link after a failed rename. Cleanup needs no guard, and the fence removes any leftover.
     fn unlink_again(&self, link: Option<&str>) {
         if let Some(link) = link {
             let _ = rustix::fs::unlinkat(&self.staging.folder, link, AtFlags::empty());
@@ -242,7 +243,7 @@ impl StagedFile {
     }
 }
 
-/// A further try at a busy name need not wait for the disk again.
+/// Syncs the file unless an earlier attempt has done so.
 fn sync_once(file: &OwnedFd, is_synced: &mut bool, guard: &GuardRef) -> VfsResult<()> {
     if !*is_synced {
         guarded(guard, || rustix::fs::fsync(file))?;

@@ -1,4 +1,4 @@
-//! The canonical path of what a path means, as far as it exists.
+//! Resolves a path to its canonical form, as far as it exists.
 
 use std::os::fd::{AsFd, AsRawFd};
 
@@ -21,7 +21,7 @@ impl OpenRoot {
                     let rest = path[exists..].strip_prefix(b"/").unwrap_or(&path[exists..]);
                     return self.refuse_real(join(real, rest));
                 }
-                // The parent, then: a path has at most 2,048 of them.
+                // Try the parent. A path has at most 2,048 ancestors.
                 Err(VfsError::NotFound | VfsError::NotDirectory) if exists > 0 => {
                     exists = path[..exists].iter().rposition(|&byte| byte == b'/').unwrap_or(0);
                 }
@@ -30,7 +30,8 @@ impl OpenRoot {
         }
     }
 
-    /// `anew`: a share is asked for what is missing. Once is enough for all folders above.
+    /// Resolves an existing path. With `anew`, missing names on a share are revalidated. One such call covers all
+    /// ancestors.
     fn real_path_of(&self, path: &[u8], anew: bool, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         if path.is_empty() {
             return Ok(Vec::new());
@@ -40,7 +41,8 @@ impl OpenRoot {
         self.path_below(&found, guard)
     }
 
-    /// The kernel's path of a descriptor, below the root's. `NotFound` if it was removed or moved out meanwhile.
+    /// Returns a descriptor's path relative to the root. Fails with [`VfsError::NotFound`] if it was moved out of the
+    /// root.
     pub(super) fn path_below(&self, found: impl AsFd, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         if found.as_fd().as_raw_fd() == self.folder.as_raw_fd() {
             return Ok(Vec::new());

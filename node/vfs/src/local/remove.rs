@@ -1,4 +1,4 @@
-//! Removes a file or symlink: it is caught in staging, so that what is credited is what was removed.
+//! Removes a file or symlink by capturing it in staging, so that the credit is for exactly the removed file.
 
 use crate::backend::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 
@@ -23,7 +23,7 @@ impl OpenRoot {
         }
         let staging = self.staging(epoch, guard)?;
         let name = staging.fresh_name('c');
-        // Plain: no-replace is not needed for a name that nobody else uses.
+        // A plain rename is enough, because the staging name is unique.
         let call = || rustix::fs::renameat(&spot.folder, &spot.name[..], &staging.folder, &name);
         self.shared.keeper.rename(guard, spot.place(), (&staging.folder, name.as_bytes()), call).map_err(|error| {
             match error {
@@ -54,7 +54,7 @@ impl OpenRoot {
         self.shared.settle_folder(&spot.folder, durability, guard)
     }
 
-    /// A directory may have been moved to the name since it was looked at: it goes back.
+    /// Restores the captured entry and fails if it is a directory. One may have taken the name since the stat.
     fn require_file(&self, spot: &Spot, staging: &StagingFolder, name: &str, guard: &GuardRef) -> VfsResult<()> {
         let guard = &by_lease(guard);
         let caught = staging.look(name, guard)?;

@@ -1,4 +1,4 @@
-//! Renames; fails if the target exists.
+//! Renames an entry without replacing the target.
 
 use rustix::fs::{AtFlags, RenameFlags};
 
@@ -18,10 +18,11 @@ impl OpenRoot {
         self.settle_rename(&from, &to, durability, guard)
     }
 
-    /// Lets the guard decide by the kind of what is there now, in the folders that are open: no link on the way is followed again.
+    /// Authorizes a move and returns the source's current kind. Uses the open folders, so no symlink is resolved again.
     ///
-    /// The last name itself may still change before it is renamed, for no call renames a file and nothing else. Who may not move
-    /// folders can bring only one to it that they made there meanwhile; one with rules inside is refused under either kind.
+    /// The source may still change before the rename, because no system call renames only files. A user who may not
+    /// move folders can only substitute a folder created there meanwhile. A path with permission rules below it is
+    /// refused for either kind.
     pub(super) fn judge_move(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<FileKind> {
         let found = from.stat(guard)?;
         let kind = kind(&found);
@@ -45,7 +46,7 @@ impl OpenRoot {
         }
     }
 
-    /// A plain rename of a folder replaces at most an empty folder that was made since we looked.
+    /// Moves a folder with a plain rename. At worst that replaces an empty folder created since the check.
     fn move_folder(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<()> {
         if to.look(guard)?.is_some() {
             return Err(VfsError::Exists);
@@ -53,7 +54,7 @@ impl OpenRoot {
         rename_plainly(from, to, guard)
     }
 
-    /// Syncs both folders, the new one first, or notes that a moved folder was not synced.
+    /// Syncs both parent folders, the target's first. Under durability `none`, only records a moved folder as unsynced.
     pub(super) fn settle_rename(
         &self,
         from: &Spot,

@@ -1,5 +1,7 @@
-//! posix-rename: replaces a file at the target, never by an exchange: killed after one and repeated by the client, it would bring
-//! the old file back and remove the new one (`docs/protocol.md` 8.3).
+//! posix-rename, which replaces a file at the target (protocol rule 8.3).
+//!
+//! It never uses an exchange. If the node crashed after one, the client's retry would restore the old file and remove
+//! the new one.
 
 use std::sync::Arc;
 
@@ -15,7 +17,7 @@ use super::root::OpenRoot;
 use super::staging::StagingFolder;
 use super::system::{attempt, fact, kind};
 
-/// Each further try needs another session to change a name between two system calls.
+/// The maximum number of attempts. Each retry needs another session to change a name between two system calls.
 const TRIES: usize = 64;
 
 impl OpenRoot {
@@ -41,7 +43,8 @@ impl OpenRoot {
                     Err(VfsError::Unsupported(_)) => rename_plainly(&from, &to, guard).map(|()| None),
                     other => other.map(|()| None),
                 },
-                // Folders are not counted; the kernel refuses one over a file and a file over one.
+                // Folders are not counted, so they need no capture. The kernel never lets a folder and a file replace
+                // each other.
                 Some(FileKind::Directory) if moved != FileKind::Directory => Err(VfsError::IsDirectory),
                 Some(FileKind::Directory) => rename_plainly(&from, &to, guard).map(|()| None),
                 Some(_) if moved == FileKind::Directory => Err(VfsError::NotDirectory),
@@ -59,7 +62,7 @@ impl OpenRoot {
         Err(VfsError::Io(std::io::Error::other("the names change as often as they are looked at")))
     }
 
-    /// `None`: the target went away, look again.
+    /// Replaces the target and captures it. Returns `None` if the target has vanished and the caller should retry.
     fn replace_file(&self, from: &Spot, to: &Spot, epoch: u64, guard: &GuardRef) -> VfsResult<Option<CaughtFile>> {
         let staging = self.staging(epoch, guard)?;
         let Some(link) = self.link_into(&staging, to, guard)? else { return Ok(None) };
@@ -72,7 +75,8 @@ impl OpenRoot {
         Ok(Some(CaughtFile::new(staging, link, vec![to.folder.clone(), from.folder.clone()])))
     }
 
-    /// `None`: the target went away. `Some(None)`: it cannot be linked here, so it is replaced without a credit.
+    /// Links the target into staging and returns the link's name. `None` means that the target has vanished.
+    /// `Some(None)` means that it cannot be linked, and is replaced without a credit.
     fn link_into(
         &self,
         staging: &Arc<StagingFolder>,
@@ -85,13 +89,14 @@ impl OpenRoot {
         let link = staging.fresh_name('c');
         match attempt(guard, || rustix::fs::linkat(&to.folder, &to.name[..], &staging.folder, &link, AtFlags::empty()))?
         {
-            // Nobody else uses this name: it was made, and the answer was lost.
+            // The name is unique, so EEXIST means that the link was created and the reply was lost.
             Ok(()) | Err(Errno::EXIST) => Ok(Some(Some(link))),
             Err(Errno::NOENT | Errno::STALE) => match staging.missing(guard) {
                 VfsError::NotFound => Ok(None),
                 error => Err(error),
             },
-            // Too many links, or the system forbids links to others' files; or a folder came to the name: the rename tells.
+            // Too many links, or the system forbids links to others' files. If a folder took the name, the rename
+            // fails.
             Err(Errno::MLINK | Errno::PERM | Errno::ACCESS | Errno::OPNOTSUPP) => Ok(Some(None)),
             Err(errno) => Err(fact(errno)),
         }

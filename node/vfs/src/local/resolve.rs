@@ -1,5 +1,6 @@
-//! From a client's path to an open parent folder and a last name. The kernel resolves, under the root's descriptor; no path is checked first
-//! and opened later.
+//! Resolves a client's path to an open parent folder and a final component.
+//!
+//! The kernel resolves paths under the root's descriptor. No path is checked first and opened later.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -14,43 +15,43 @@ use super::place::Place;
 use super::root::OpenRoot;
 use super::system::{attempt, fact, guarded, kind};
 
-/// Symlinks that an upload follows at its last name.
+/// The maximum number of symlinks that an upload follows at the final component.
 pub(super) const UPLOAD_HOPS: usize = 8;
-/// Symlinks that other operations follow at their last name, as the kernel does.
+/// The maximum number of symlinks that other operations follow at the final component, as in the kernel.
 pub(super) const HOPS: usize = 40;
 /// The kernel's bound on a path, its NUL included.
 const PATH_MAX: usize = 4096;
 
-/// What a folder is opened for: descriptors of `Names` cannot be synced, but need no right to read the folder.
+/// The access with which a folder is opened. `Names` needs no read permission, but its descriptor cannot be synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Names,
     Sync,
 }
 
-/// A last name in an open folder; nothing is said about whether it exists.
+/// A path's final component and its open parent folder. The entry need not exist.
 pub(super) struct Spot {
     pub folder: Arc<OwnedFd>,
     pub name: Vec<u8>,
     pub keeper: Keeper,
-    /// Path of the folder as it was resolved: may contain symlinks and, after a hop, `..`.
+    /// The path by which the folder was opened. It may contain symlinks, and `..` from a symlink's target.
     folder_path: Vec<u8>,
 }
 
-/// A spot that is no symlink, and what is there.
+/// A [`Spot`] after following symlinks, with its metadata if the entry exists.
 pub(super) struct Found {
     pub spot: Spot,
     pub stat: Option<Statx>,
 }
 
 impl Spot {
-    /// Opens what is at the spot; a symlink there is refused with `LinkLoop`.
+    /// Opens the entry. Fails with [`VfsError::LinkLoop`] if it is a symlink.
     pub fn open(&self, flags: OFlags, mode: Mode, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::NOCTTY | OFlags::NONBLOCK;
         self.keeper.open(guard, &self.folder, &self.name, flags, mode)?.map_err(fact)
     }
 
-    /// A descriptor of what is there, whatever it is, for metadata.
+    /// Opens an entry of any kind with `O_PATH`, for metadata operations.
     pub fn open_path(&self, guard: &GuardRef) -> VfsResult<OwnedFd> {
         open_path_at(self.keeper, (&self.folder, &self.name), guard)
     }
@@ -77,7 +78,7 @@ impl Spot {
     }
 }
 
-/// A client's path as the front ends promise it: relative, canonical, no NUL. Whatever else comes is refused, not mended.
+/// Checks that a path is relative, canonical and free of NUL, as front ends must ensure. It never repairs a path.
 pub(super) fn check_path(path: &[u8]) -> VfsResult<()> {
     if path.len() >= PATH_MAX {
         return Err(VfsError::NameTooLong);
@@ -91,7 +92,7 @@ pub(super) fn check_path(path: &[u8]) -> VfsResult<()> {
     Ok(())
 }
 
-/// A descriptor for metadata of a name in a folder; a symlink there is refused with `LinkLoop`.
+/// Opens a name in a folder with `O_PATH`, for metadata operations. Does not follow a symlink.
 pub(super) fn open_path_at(keeper: Keeper, (folder, name): Place<'_>, guard: &GuardRef) -> VfsResult<OwnedFd> {
     keeper.open(guard, folder, name, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.map_err(fact)
 }
@@ -104,7 +105,7 @@ fn split(path: &[u8]) -> (&[u8], &[u8]) {
 }
 
 impl OpenRoot {
-    /// Opens a folder; symlinks on the way and at its end are followed, never out of the root.
+    /// Opens a folder. Follows symlinks in all components, but never out of the root.
     pub(super) fn folder(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<Arc<OwnedFd>> {
         if path.is_empty() {
             return Ok(self.folder.clone());
@@ -118,7 +119,7 @@ impl OpenRoot {
         Ok(Arc::new(folder))
     }
 
-    /// `openat2` under the root. What it finds may lie in `.flotilla`: the caller looks.
+    /// Opens a path with `openat2` under the root. The caller must check that the result is outside `.flotilla`.
     pub(super) fn open_in_root(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
         if path.len() >= PATH_MAX {
             return Err(VfsError::NameTooLong);
@@ -135,8 +136,8 @@ impl OpenRoot {
         guarded(guard, || rustix::fs::openat2(self.folder.as_fd(), path, flags, Mode::empty(), resolve))
     }
 
-    /// Another node may have made what is missing: below the folders that are remembered each name is asked for, down to the first that is
-    /// really missing.
+    /// Retries a failed open on a share, because another node may have created the path. Revalidates each component
+    /// after the cached ones, up to the first that is really missing.
     fn open_anew(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(at, _)| at);
         let ends: Vec<usize> = ends.chain([path.len()]).collect();
@@ -152,7 +153,7 @@ impl OpenRoot {
         self.open_as_remembered(path, flags, guard)
     }
 
-    /// The parent folder and last name of a path. The root itself has none: `Denied`.
+    /// Resolves a path to its parent folder and final component. Fails with [`VfsError::Denied`] for the root itself.
     pub(super) fn spot(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<Spot> {
         check_path(path)?;
         self.spot_of_raw(path, access, guard)
@@ -170,15 +171,15 @@ impl OpenRoot {
         Ok(Spot { folder, name: name.to_vec(), keeper: self.shared.keeper, folder_path: folder_path.to_vec() })
     }
 
-    /// That a folder is missing, or is none, is told only to who might use it: else links would tell which names there are where the guard
-    /// lets nobody look.
+    /// Replaces "not found" and "not a directory" with the guard's refusal if the user may not use the folder.
+    /// Otherwise symlinks would reveal which names exist in forbidden folders.
     pub(super) fn missing(&self, folder: &[u8], name: &[u8], error: VfsError, guard: &GuardRef) -> VfsError {
         if !matches!(error, VfsError::NotFound | VfsError::NotDirectory) {
             return error;
         }
         let judged = guard.may_use(name, Use::Operate, &mut || self.real_path(folder, guard));
         let judged = judged.and_then(|()| match self.open_in_root(folder, OFlags::PATH | OFlags::NOFOLLOW, guard) {
-            // A link that leads to nothing is judged where it leads.
+            // A dangling symlink is authorized at its target.
             Ok(_) => self.follow(folder, Access::Names, HOPS, guard).map(drop),
             Err(_) => Ok(()),
         });
@@ -188,17 +189,17 @@ impl OpenRoot {
         }
     }
 
-    /// Lets the guard decide on a folder that was reached.
+    /// Authorizes the use of a name in an open folder.
     pub(super) fn judge(&self, folder: &OwnedFd, name: &[u8], how: Use, guard: &GuardRef) -> VfsResult<()> {
         guard.may_use(name, how, &mut || self.path_below(folder, guard))
     }
 
-    /// As `judge`, for a folder that is what the operation is about: its name is one in the folder above.
+    /// Authorizes an operation on the folder itself, by the permissions of its parent.
     pub(super) fn judge_itself(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         guard.may_use(b"", Use::Operate, &mut || Ok(split(&self.path_below(folder, guard)?).0.to_vec()))
     }
 
-    /// As `spot`, but follows symlinks at the last name.
+    /// Like [`Self::spot`], but follows symlinks at the final component.
     pub(super) fn follow(&self, path: &[u8], access: Access, hops: usize, guard: &GuardRef) -> VfsResult<Found> {
         let mut spot = self.spot(path, access, guard)?;
         for _ in 0..=hops {
@@ -211,7 +212,7 @@ impl OpenRoot {
         Err(VfsError::LinkLoop)
     }
 
-    /// The spot that the symlink at a spot names; the spot itself when it is no symlink any more.
+    /// Follows one symlink. Returns the same location if it is no longer a symlink.
     pub(super) fn hop(&self, spot: &Spot, access: Access, guard: &GuardRef) -> VfsResult<Spot> {
         let target = match attempt(guard, || rustix::fs::readlinkat(&spot.folder, &spot.name[..], Vec::new()))? {
             Ok(target) => target,
@@ -223,14 +224,15 @@ impl OpenRoot {
     }
 }
 
-/// Where a link leads, left to the kernel to resolve: `..` in it means the real parent, not the one that the path shows.
+/// Joins a symlink's target to its folder's path. `..` is left for the kernel, because it means the real parent and not
+/// the lexical one.
 fn link_target(folder_path: &[u8], target: &[u8]) -> VfsResult<Vec<u8>> {
     let mut path =
         if target.starts_with(b"/") || folder_path.is_empty() { Vec::new() } else { [folder_path, b"/"].concat() };
     path.extend_from_slice(target);
     let start = path.iter().position(|&byte| byte != b'/').unwrap_or(path.len());
     path.drain(..start);
-    // A link to `x/`, `..` or the root names a folder, and no last name that an operation could use.
+    // A link to `x/`, `..` or the root names a folder, and has no usable final component.
     match split(&path).1 {
         b"" | b"." | b".." => Err(VfsError::IsDirectory),
         _ => Ok(path),

@@ -1,4 +1,5 @@
-//! Shows a staged upload to a hook, under its own name in `.flotilla/review/ACCOUNT.EPOCH/FILE/` (`docs/protocol.md` 12.4).
+//! Exposes a staged upload to a hook, under its target name in `.flotilla/review/ACCOUNT.EPOCH/FILE/` (protocol rule
+//! 12.4).
 
 use std::os::fd::OwnedFd;
 
@@ -26,7 +27,8 @@ impl StagedFile {
         Ok((enter_or_make(keeper, guard, &parent, &own)?.0, parent))
     }
 
-    /// Needs hard links, since the hook may move the file away while its session holds it.
+    /// Links the upload into its review folder and returns the link's path. A hard link is needed, because the hook may
+    /// move the file while its session holds it.
     pub(super) fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let (file, name, (folder, _)) = (self.descriptor()?, self.target().name, self.review_folder(guard)?);
         guarded(guard, || rustix::fs::fsync(&**file))?;
@@ -34,7 +36,7 @@ impl StagedFile {
         Ok([format!("{OURS}/{}/", self.review_names().join("/")).into_bytes(), name].concat())
     }
 
-    /// Moves the hook's own files into the target's folder, where the hook meant them to be.
+    /// Removes the review link, and moves any files that the hook created into the target's folder.
     pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
         let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
         let found = self.staging.keeper.look(guard, &folder, &target.name)?;
@@ -58,7 +60,7 @@ impl StagedFile {
     }
 }
 
-/// Removes the unfinished reviews of an epoch that is over. No client was answered for them.
+/// Removes the unfinished reviews of an ended epoch. None of these uploads was acknowledged to a client.
 pub(super) fn clear(shared: &Shared, account: u64, epoch: u64) {
     let folder = shared.path.join(format!("{OURS}/{REVIEW}/{account}.{epoch}"));
     let Ok(reviews) = folder.read_dir() else { return };

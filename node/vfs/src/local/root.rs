@@ -1,4 +1,5 @@
-//! An open root: one descriptor, under which everything is resolved. Each operation is a file of its own; here they are sent to where they may wait.
+//! Implements [`Root`] for a folder. Each operation has its own module, and this one dispatches it inline or to the
+//! blocking pool.
 
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
@@ -17,22 +18,22 @@ use super::staged::Upload;
 use super::staging::StagingFolder;
 use super::system::Identity;
 
-/// What the operations work on.
+/// An open root folder. All paths are resolved under its descriptor.
 pub(super) struct OpenRoot {
     pub shared: Arc<Shared>,
     pub account: u64,
     pub folder: Arc<OwnedFd>,
     pub identity: Identity,
-    /// `.flotilla`, where this root is the storage's own folder.
+    /// The identity of `.flotilla`, if this root is the storage's top folder.
     pub hides: Option<Identity>,
     pub ownership: Ownership,
-    /// The staging folder used last: it stays open as long as the root does.
+    /// The most recently used staging folder, held open for as long as the root.
     pub staging: Mutex<Option<(u64, Arc<StagingFolder>)>>,
 }
 
 impl OpenRoot {
     pub(super) fn staging(&self, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagingFolder>> {
-        // Also asked when it is known here: the registry tells whether the epoch ended.
+        // Always go through the registry, which checks whether the epoch has ended.
         let folder = self.shared.staging(self.account, epoch, guard)?;
         *self.staging.lock().expect("no holder of this lock panics") = Some((epoch, folder.clone()));
         Ok(folder)
@@ -41,7 +42,7 @@ impl OpenRoot {
 
 pub(super) struct LocalRoot(pub Arc<OpenRoot>);
 
-/// What travels to the thread that may block.
+/// Clones an operation's arguments, so that they can move to a blocking thread.
 fn taken(root: &LocalRoot, path: &[u8], guard: &GuardRef) -> (Arc<OpenRoot>, Vec<u8>, GuardRef) {
     (root.0.clone(), path.to_vec(), guard.clone())
 }
@@ -51,7 +52,8 @@ impl LocalRoot {
         &self.0.shared.prompt
     }
 
-    /// What changes names waits for the disk where the durability asks for it, or when many folders wait for their sync.
+    /// Runs an operation that changes names. Uses the pool if it may sync, because of the durability or too many
+    /// unsynced folders.
     async fn run<T: Send + 'static>(&self, durability: Durability, work: impl FnOnce() -> T + Send + 'static) -> T {
         if durability == Durability::Close || self.0.shared.unsynced_is_full() {
             return self.prompt().wait_for(work).await;

@@ -1,4 +1,4 @@
-//! Counts what a root stores, its staging folders included (`docs/protocol.md` 7.2, 7.3).
+//! Counts the usage of a root and its staging folders (protocol rules 7.2 and 7.3).
 
 use crate::backend::{GuardRef, Usage, UsageInUse, VfsResult};
 
@@ -9,10 +9,10 @@ use super::parts;
 use super::system::{guarded, identity, stat_of};
 use super::walk::{Counter, walk};
 
-/// Inodes that a scan of an account in use tells from those that it meets again. Of more than that some are counted twice.
+/// The number of inodes that a scan of an account in use deduplicates. Further ones may be counted twice.
 const REMEMBERED: usize = 1 << 18;
 
-/// `syncfs` first: an unsynced removal would come back after a power cut, uncounted.
+/// Scans an idle account. Runs `syncfs` first, or a power cut could restore a removed file that was not counted.
 pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
     let mut counter = Counter::new(shared.counted, 0);
@@ -23,7 +23,8 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
     Ok(counter.usage)
 }
 
-/// Staging again at the end: what was caught before the walk came to its folder lies there.
+/// Scans an account in use. Walks staging again at the end, for files that were captured before the walk reached their
+/// folder.
 pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
     let mut counter = Counter::new(shared.counted, REMEMBERED);
@@ -48,7 +49,7 @@ fn walk_staging(shared: &Shared, account: u64, counter: &mut Counter, guard: &Gu
     }
 }
 
-/// Kept uploads count as stored files do.
+/// Counts interrupted uploads like stored files.
 fn walk_parts(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
     parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.keeper, parts, None, counter, guard))
 }

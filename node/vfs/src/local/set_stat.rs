@@ -1,4 +1,4 @@
-//! `setstat` by path and by handle: size, owner, mode, times, in this order (a change of owner clears mode bits).
+//! `setstat` by path and by handle. The order is size, owner, mode, times, because a change of owner clears mode bits.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -58,7 +58,7 @@ fn set_found(found: &Found, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> 
     set_by_path(&file, wanted, guard)
 }
 
-/// The size needs a descriptor for writing; what is opened is checked again, it may be another file by now.
+/// Reopens the file for writing and sets its size. Checks its kind again, because it may have been replaced.
 fn truncate_found(found: &Found, size: u64, guard: &GuardRef) -> VfsResult<()> {
     let file = found.spot.open(OFlags::WRONLY, Mode::empty(), guard)?;
     match kind(&stat_of(guard, &file)?) {
@@ -74,7 +74,8 @@ fn set_folder(folder: &Arc<OwnedFd>, wanted: SetStat, guard: &GuardRef) -> VfsRe
     set_by_path(folder, wanted, guard)
 }
 
-/// For descriptors of any kind, `O_PATH` too: the kernel's own path of the descriptor names the same inode for ever.
+/// Sets owner, mode and times through `/proc/self/fd`. That works for `O_PATH` descriptors too, and always names the
+/// same inode.
 fn set_by_path(file: impl AsFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
     let path = descriptor_path(file);
     if let Some((uid, gid)) = wanted.owner {
@@ -90,7 +91,7 @@ fn set_by_path(file: impl AsFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<
     Ok(())
 }
 
-/// Undoes what the process's umask took from a new folder. An inherited setgid bit stays.
+/// Restores the mode bits that the process's umask removed from a new folder. Preserves an inherited setgid bit.
 pub(super) fn widen_folder(folder: &OwnedFd, mode: Mode, guard: &GuardRef) -> VfsResult<()> {
     let found = stat_of(guard, folder)?;
     let has = Mode::from_raw_mode(found.stx_mode.into());
@@ -100,7 +101,7 @@ pub(super) fn widen_folder(folder: &OwnedFd, mode: Mode, guard: &GuardRef) -> Vf
     guarded(guard, || rustix::fs::chmodat(CWD, descriptor_path(folder), has | mode, AtFlags::empty()))
 }
 
-/// By an open file's descriptor.
+/// Sets the attributes of an open file.
 pub(super) fn set_file(file: &OwnedFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
     if let Some(size) = wanted.size {
         guarded(guard, || rustix::fs::ftruncate(file, size))?;

@@ -1,4 +1,4 @@
-//! Free space of the file system behind a root.
+//! Reports the free space of a root's file system.
 
 use crate::backend::{GuardRef, Space, VfsResult};
 

@@ -1,4 +1,4 @@
-//! Begins an upload in the epoch's staging folder, and finds the name that it will have (`docs/protocol.md` 8.2).
+//! Resolves an upload's target and creates its file in the epoch's staging folder (protocol rule 8.2).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use super::staged::StagedFile;
 use super::staging::StagingFolder;
 use super::system::{identity, inode_name, kind, stat_of};
 
-/// Where an upload is going to be: the folder stays the same if it is moved meanwhile, as with any open file.
+/// The destination of an upload. It holds the folder open, so the upload follows if the folder is moved.
 #[derive(Clone)]
 pub(super) struct Target {
     pub folder: Arc<OwnedFd>,
     pub folder_inode: InodeName,
     pub name: Vec<u8>,
-    /// Canonical, relative to the root, when it was resolved.
+    /// The canonical path below the root, at the time of resolution.
     pub path: Vec<u8>,
 }
 
@@ -50,7 +50,7 @@ impl OpenRoot {
         Ok(staged)
     }
 
-    /// The final name, symlinks followed. Refused early if what is there cannot be replaced by a file.
+    /// Resolves an upload's target, following symlinks. Fails early if a file cannot replace the entry there.
     pub(super) fn target(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
         if path.is_empty() {
             return Err(VfsError::IsDirectory);

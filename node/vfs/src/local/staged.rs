@@ -1,4 +1,4 @@
-//! An upload: a file in staging with a name to come. After it is published the same handle goes on in place.
+//! An upload in a staging folder. After it is published, the same handle works in place.
 
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -32,7 +32,7 @@ pub(super) enum Stage {
 
 struct State {
     stage: Stage,
-    /// Closed by a discard or a fence.
+    /// `None` after a discard or a fence.
     descriptor: Option<Arc<Descriptor>>,
     chosen: Chosen,
     target: Target,
@@ -45,7 +45,7 @@ pub(super) struct StagedFile {
     pub own: Identity,
     state: Mutex<State>,
     reader: Reader,
-    /// Held while the file gets its name, gets another name to come, or is thrown away.
+    /// Held while the upload is published, retargeted or discarded.
     turn: Mutex<()>,
 }
 
@@ -95,7 +95,7 @@ impl StagedFile {
         self.state().chosen
     }
 
-    /// From here on the file stands at its name (or no longer does, after an undone exchange).
+    /// Records that the file is at its name, or is back in staging after an undone exchange.
     pub fn set_published(&self, is_published: bool) {
         let mut state = self.state();
         state.stage = if is_published { Stage::Published } else { Stage::Staged };
@@ -104,7 +104,7 @@ impl StagedFile {
         }
     }
 
-    /// The fence closes what is not published; calls that have the descriptor already end by themselves.
+    /// Closes an unpublished upload for a fence. Calls that already hold the descriptor run to completion.
     pub fn close_as_fenced(&self) {
         let mut state = self.state();
         if state.stage == Stage::Staged {
@@ -126,7 +126,7 @@ impl StagedFile {
             }
             state.descriptor.take()
         };
-        // Before it is unlinked: NFS keeps a name for what is still open.
+        // Close before unlinking, because NFS retains a name for an open file.
         if let Some(last) = last {
             last.close();
         }

@@ -1,4 +1,5 @@
-//! Staging folders, `.flotilla/<account>/<epoch>/`: opened once, used through that descriptor, so that a fence makes late calls fail.
+//! The staging folders, `.flotilla/<account>/<epoch>/`. Each is opened once and used through that descriptor, so that
+//! late calls fail after a fence.
 
 use std::collections::{BTreeSet, HashMap};
 use std::os::fd::OwnedFd;
@@ -17,12 +18,12 @@ use super::ours::enter_or_make;
 use super::prompt::Prompt;
 use super::staged::StagedFile;
 
-/// Fenced (account, epoch) pairs that a process remembers; older epochs go first.
+/// The number of fenced (account, epoch) pairs that a process retains. The oldest epochs are evicted first.
 const ENDED_MAX: usize = 4096;
-/// Entries without a user are looked for when the table has grown to this, and then at each doubling.
+/// The table size at which unused entries are first pruned. They are pruned again at each doubling.
 const FIRST_PRUNE: usize = 64;
 
-/// One epoch's staging folder of one account.
+/// The staging folder of one account in one epoch.
 pub(super) struct StagingFolder {
     pub folder: OwnedFd,
     pub epoch: u64,
@@ -30,7 +31,7 @@ pub(super) struct StagingFolder {
     pub prompt: Arc<Prompt>,
     token: u64,
     next: AtomicU64,
-    /// Unpublished uploads of this process in it: a fence closes them first.
+    /// This process's unpublished uploads in the folder. A fence closes them first.
     uploads: Mutex<HashMap<String, Weak<StagedFile>>>,
 }
 
@@ -40,12 +41,12 @@ pub(super) fn is_upload_name(name: &[u8]) -> bool {
 }
 
 impl StagingFolder {
-    /// A name that nobody else uses: `u` for uploads, `c` for what was caught.
+    /// Returns a unique file name. `letter` is `u` for uploads and `c` for captured files.
     pub fn fresh_name(&self, letter: char) -> String {
         format!("{letter}-{:016x}-{}", self.token, self.next.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// What lies here under a name now.
+    /// Stats a name in this folder, bypassing the cache.
     pub fn look(&self, name: &str, guard: &GuardRef) -> VfsResult<Option<Statx>> {
         self.keeper.look(guard, &self.folder, name.as_bytes())
     }
@@ -76,13 +77,13 @@ impl StagingFolder {
         }
     }
 
-    /// What a missing name means: the fence removed the folder, or really no such file.
+    /// Returns the error for a missing name: `Fenced` if this folder was removed, or else `NotFound`.
     pub fn missing(&self, guard: &GuardRef) -> VfsError {
         match measure(guard, &self.folder) {
             Ok(stat) if stat.stx_nlink == 0 => VfsError::Fenced,
             Ok(_) => VfsError::NotFound,
             Err(VfsError::Stopped(stopped)) => VfsError::Stopped(stopped),
-            // NFS answers for a folder that is gone with an error.
+            // NFS returns an error for a removed folder.
             Err(_) => VfsError::Fenced,
         }
     }
@@ -96,7 +97,7 @@ pub(super) struct Registry(Mutex<Table>);
 struct Table {
     open: HashMap<(u64, u64), Weak<StagingFolder>>,
     prune_at: usize,
-    /// (epoch, account), so that the oldest epochs come first.
+    /// The fenced pairs as (epoch, account), so that the oldest epochs sort first.
     ended: BTreeSet<(u64, u64)>,
 }
 
@@ -122,7 +123,7 @@ impl Registry {
         Ok(table.open.get(&(account, epoch)).and_then(Weak::upgrade))
     }
 
-    /// Keeps the first of two that were opened at once.
+    /// Registers an open folder. If two were opened concurrently, returns the first.
     fn keep(&self, account: u64, epoch: u64, folder: StagingFolder) -> VfsResult<Arc<StagingFolder>> {
         let mut table = self.table();
         if table.ended.contains(&(epoch, account)) {
@@ -137,7 +138,7 @@ impl Registry {
         Ok(folder)
     }
 
-    /// Ends an epoch in this process: its uploads are closed, and no new one begins.
+    /// Ends an account's epoch in this process. Closes its uploads and refuses new ones.
     pub fn end(&self, account: u64, epoch: u64) {
         let folder = {
             let mut table = self.table();
@@ -154,8 +155,8 @@ impl Registry {
 }
 
 impl Shared {
-    /// Returns the staging folder of an account in an epoch. It is made at its first use, and again after a job has
-    /// removed it. After a fence the guard refuses every call that would use a new one.
+    /// Returns the staging folder of an account in an epoch. Creates it on first use, and again if a cleanup job has
+    /// removed it. After a fence, the guard refuses every call that would use a new one.
     pub(super) fn staging(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagingFolder>> {
         if let Some(folder) = self.staging.find(account, epoch)? {
             if !folder.is_removed() {

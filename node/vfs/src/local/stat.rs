@@ -18,7 +18,7 @@ impl OpenRoot {
         }
         match self.follow(path, Access::Names, HOPS, guard) {
             Ok(found) => found.stat.map(|stat| file_stat(&stat)).ok_or(VfsError::NotFound),
-            // A link to `..` or to the root: no last name, but a folder.
+            // A link to `..` or to the root names a folder, but has no final component.
             Err(VfsError::IsDirectory) => {
                 let folder = self.folder(path, Access::Names, guard)?;
                 self.judge_itself(&folder, guard)?;

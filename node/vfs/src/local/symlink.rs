@@ -1,4 +1,4 @@
-//! Makes and reads symlinks. Targets are stored as given; resolving them never leaves the root.
+//! Creates and reads symlinks. Targets are stored as given, and resolving them never leaves the root.
 
 use crate::backend::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 

@@ -1,4 +1,4 @@
-//! System calls: the guard before each of them, their errors as facts, and the one way to a thread that may block.
+//! Helpers for system calls: guard checks, retries, error conversion and `statx` results.
 
 use std::sync::Arc;
 
@@ -8,15 +8,16 @@ use rustix::io::Errno;
 
 use crate::backend::{FileKind, FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult};
 
-/// Bits that a client may set; setuid, setgid and sticky are masked.
+/// The mode bits that a client may set. They exclude setuid, setgid and sticky.
 pub(super) const MODE_BITS: u32 = 0o777;
-/// Taken from the mode of everything new.
+/// The default umask for new files and folders.
 pub(super) const UMASK: u32 = 0o022;
-/// How often a call is repeated that the kernel answers with EAGAIN because something was renamed meanwhile, or with EXDEV because what a
-/// scoped lookup found was moved out of its scope before the lookup ended (another session captured it).
+/// The number of retries for a call that loses a race. The kernel returns EAGAIN after a concurrent rename. It returns
+/// EXDEV if a file leaves a lookup's scope during the lookup, as when another session captures it.
 const RACE_RETRIES: usize = 16;
 
-/// One guarded system call whose error number the caller looks at.
+/// Runs a system call and returns its raw result. Checks the guard before each attempt, and retries interrupts and
+/// races.
 pub(super) fn attempt<T>(
     guard: &GuardRef,
     mut call: impl FnMut() -> rustix::io::Result<T>,
@@ -32,12 +33,13 @@ pub(super) fn attempt<T>(
     }
 }
 
-/// One guarded system call.
+/// Like [`attempt`], but converts the error number to a [`VfsError`].
 pub(super) fn guarded<T>(guard: &GuardRef, call: impl FnMut() -> rustix::io::Result<T>) -> VfsResult<T> {
     attempt(guard, call)?.map_err(fact)
 }
 
-/// For steps that leave no half of a change behind: a cut does not stop them. Once the lease is over they are a fence's affair.
+/// Returns a guard that ignores cuts, for steps that complete or undo a half-done change. If the lease ends, the fence
+/// cleans up.
 pub(super) fn by_lease(guard: &GuardRef) -> GuardRef {
     struct ByLease(GuardRef);
     impl Guard for ByLease {
@@ -48,10 +50,10 @@ pub(super) fn by_lease(guard: &GuardRef) -> GuardRef {
     Arc::new(ByLease(Arc::clone(guard)))
 }
 
-/// The fact behind an error number.
+/// Converts an error number to a [`VfsError`].
 pub(super) fn fact(errno: Errno) -> VfsError {
     match errno {
-        // NFS says ESTALE of a folder that was removed while it was open.
+        // NFS returns ESTALE for a folder that was removed while it was open.
         Errno::NOENT | Errno::STALE => VfsError::NotFound,
         Errno::EXIST => VfsError::Exists,
         Errno::ACCESS | Errno::PERM | Errno::ROFS => VfsError::Denied,
@@ -74,7 +76,7 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The runtime is shutting down and threw the job away before it began: nobody waits for an answer any more.
+        // The runtime is shutting down and dropped the job before it started, so the result is no longer needed.
         Err(_) => std::future::pending().await,
     }
 }
@@ -83,8 +85,9 @@ pub(super) fn wanted_stat() -> StatxFlags {
     StatxFlags::BASIC_STATS | StatxFlags::BTIME | StatxFlags::MNT_ID
 }
 
-/// `lstat` of a name in a folder, `None` when nothing has that name. On a share it may be what was true a minute ago: whatever is counted or
-/// decided on asks the storage's `Keeper`.
+/// Runs `lstat` on a name in a folder. Returns `None` if the name does not exist.
+///
+/// On a share the result may be a minute old, so counts and decisions must use `Keeper::look`.
 pub(super) fn look_at(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
     match attempt(guard, || rustix::fs::statx(&folder, name, AtFlags::SYMLINK_NOFOLLOW, wanted_stat()))? {
         Ok(stat) => Ok(Some(stat)),
@@ -93,17 +96,17 @@ pub(super) fn look_at(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsRe
     }
 }
 
-/// `fstat` with the birth time, for who a file is and what it may be used for; its size and links are `measure`d.
+/// Runs `fstat` with the birth time, for a file's identity, kind and mode. Use `measure` for its size and link count.
 pub(super) fn stat_of(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, wanted_stat()))
 }
 
-/// The path of an open descriptor for calls that have no form for `O_PATH` descriptors.
+/// Returns a descriptor's `/proc` path, for calls that do not accept `O_PATH` descriptors.
 pub(super) fn descriptor_path(file: impl AsFd) -> String {
     format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())
 }
 
-/// What tells two descriptors of one node apart; never compared between nodes.
+/// A file's device and inode. It is valid only on this node, and must not be compared across nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Identity {
     device: (u32, u32),

@@ -12,24 +12,25 @@ use super::keeper::Keeper;
 use super::ours::folder_flags;
 use super::system::{Identity, fact, guarded, identity, inode_name, kind, stat_of};
 
-/// Levels that keep their descriptor and buffer; those above are opened again through `..` when the walk comes back.
+/// The number of levels that keep their descriptor and buffer. Higher levels are reopened through `..` when the walk
+/// returns.
 const OPEN_LEVELS: usize = 64;
 
-/// Sums files and sizes. Memory grows only with inodes of several links, and with as many others as it is told to remember.
+/// Sums file counts and sizes. It retains only inodes with several links, and up to `remembered` others.
 #[derive(Default)]
 pub(super) struct Counter {
     pub usage: Usage,
-    /// What was counted while `count_apart` was on: each time it was met.
+    /// The usage seen while [`Self::count_apart`] was on, without deduplication.
     pub apart: Usage,
     is_apart: bool,
-    /// Counted size of inodes that may turn up again.
+    /// The counted size of each inode that may be seen again.
     linked: HashMap<InodeName, u64>,
     remembered: usize,
     counted: Counted,
 }
 
 impl Counter {
-    /// So many inodes are `remembered`, and counted once although they turn up again.
+    /// Creates a counter that deduplicates the first `remembered` inodes, even if they have only one link.
     pub fn new(counted: Counted, remembered: usize) -> Self {
         Counter { remembered, counted, ..Counter::default() }
     }
@@ -73,13 +74,13 @@ impl Counter {
 
 struct Level {
     identity: Identity,
-    /// `None` while more than `OPEN_LEVELS` are open below it.
+    /// `None` once the walk has gone [`OPEN_LEVELS`] deeper, until it returns.
     names: Option<Dir>,
-    /// Where to go on reading after a return.
+    /// The directory offset at which to resume after reopening.
     position: i64,
 }
 
-/// Counts what lies under `root`, apart from the folder `hidden`.
+/// Counts the files under `root`, skipping the folder `hidden`.
 pub(super) fn walk(
     keeper: Keeper,
     root: OwnedFd,
@@ -117,7 +118,7 @@ fn open_names(level: &mut Level) -> &mut Dir {
     level.names.as_mut().expect("the lowest level is open")
 }
 
-/// Counts entries until the next folder to go into.
+/// Counts entries up to the next subfolder, and opens it. Returns `None` at the end of the folder.
 fn next_folder(
     keeper: Keeper,
     level: &mut Level,
@@ -151,7 +152,7 @@ fn next_folder(
     }
 }
 
-/// `None` for what is no folder any more, or is another mount (not part of this storage).
+/// Opens a subfolder. Returns `None` if it is no longer a folder, or is another mount and thus outside this storage.
 fn enter_below(
     keeper: Keeper,
     folder: std::os::fd::BorrowedFd<'_>,

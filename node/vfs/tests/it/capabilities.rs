@@ -1,4 +1,4 @@
-//! What is probed, and that probing leaves nothing behind.
+//! Tests that probing detects file system features and leaves no files behind.
 
 use flotilla_vfs::{Capability, LocalOptions, LocalStorage, VfsError, local::Without};
 
@@ -28,7 +28,7 @@ async fn what_cannot_be_done_is_refused_where_it_is_missing() {
     let close = flotilla_vfs::Durability::Close;
     assert_fails!(fixture.root.rename(b"a", b"b", close, &free()).await, VfsError::Unsupported(_));
     assert_fails!(fixture.root.hard_link(b"a", b"b", close, &free()).await, VfsError::Unsupported(_));
-    // Uploads still work, without a credit for what they replace.
+    // Uploads still work, without a credit for the replaced file.
     assert_eq!(put(&*fixture.root, "a", b"again").await.unwrap(), None);
     assert_eq!(get(&*fixture.root, "a").await.unwrap(), b"again");
 }

@@ -1,4 +1,4 @@
-//! The suite that every backend passes, as functions over a storage; what a backend lacks it says in its `Capability`.
+//! The conformance suite for storage backends. A backend declares its missing features in its `Capability`.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ async fn root_of(storage: &dyn Storage, name: &str) -> Arc<dyn Root> {
     storage.open_root(&format!("suite/{name}"), ACCOUNT).await.unwrap()
 }
 
-/// Everything, in roots of its own.
+/// Runs the whole suite, each test in its own root.
 pub async fn conforms(storage: &dyn Storage) {
     uploads_are_invisible_until_published(storage).await;
     uploads_replace_and_yield_what_they_replaced(storage).await;
@@ -86,7 +86,7 @@ async fn uploads_fail_early(storage: &dyn Storage) {
     assert_fails!(stage(&*root, "", b"").await, VfsError::IsDirectory);
     assert_fails!(stage(&*root, "missing/f", b"").await, VfsError::NotFound);
     assert_fails!(stage(&*root, "f/f", b"").await, VfsError::NotDirectory);
-    // A folder that comes to the name, or a parent that goes, before CLOSE.
+    // Before CLOSE, a folder takes the name or the parent is removed.
     let staged = stage(&*root, "g", b"x").await.unwrap();
     root.make_dir(b"g", 0o755, CLOSE, &free()).await.unwrap();
     assert_fails!(staged.publish(CLOSE, &free()).await, VfsError::IsDirectory);
@@ -106,7 +106,7 @@ async fn uploads_keep_the_attributes_of_what_they_replace(storage: &dyn Storage)
     root.set_stat(b"f", mode(0o640), &free()).await.unwrap();
     put(&*root, "f", b"x").await.unwrap();
     assert_eq!(root.stat(b"f", false, &free()).await.unwrap().mode & 0o7777, 0o640);
-    // What the client asked for on the upload itself wins.
+    // Attributes that the client set on the upload take precedence.
     let staged = stage(&*root, "f", b"y").await.unwrap();
     staged.set_stat(mode(0o604), &free()).await.unwrap();
     settle(staged.publish(CLOSE, &free()).await.unwrap()).await.unwrap();

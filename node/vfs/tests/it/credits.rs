@@ -1,4 +1,4 @@
-//! What is credited: a file whose last link went, by its size when it was gone, once.
+//! Tests that a file is credited once, with its final size, when its last link is removed.
 
 use bytes::Bytes;
 use flotilla_vfs::{Durability, LocalOptions, VfsError};
@@ -52,7 +52,7 @@ async fn the_folder_is_synced_before_a_credit_is_measured() {
         let caught = fixture.root.remove(b"f", EPOCH, durability, &free()).await.unwrap();
         let guard = StopAfter::new(usize::MAX);
         caught.measure_and_unlink(&as_guard(&guard)).await.unwrap().unwrap();
-        // Sync with `none`, look, unlink.
+        // The calls are a sync (only with `none`), a stat and an unlink.
         assert_eq!(guard.asked(), calls);
     }
 }
@@ -82,7 +82,7 @@ async fn folders_made_without_a_sync_are_synced_by_a_publish_below_them() {
     let plain = count("f").await;
     fixture.root.make_dir(b"a", 0o755, Durability::None, &free()).await.unwrap();
     fixture.root.make_dir(b"a/b", 0o755, Durability::None, &free()).await.unwrap();
-    // Look and step at b, a, home; sync above b and above a; look at the storage's folder.
+    // Stat and go up at b, a and home. Sync the parents of b and a. Stat the storage's folder.
     assert_eq!(count("a/b/f").await, plain + 3 * 2 + 2 + 1);
     assert_eq!(count("a/b/g").await, plain, "once");
 }

@@ -1,5 +1,5 @@
-//! An operation that is cut before each of its system calls in turn: what was there is whole and visible or the new one is, a fence leaves
-//! nothing behind, and the client's repetition succeeds.
+//! Cuts an operation before each of its system calls in turn. The old or the new file must be intact, a fence must
+//! leave nothing behind, and the client's retry must succeed.
 
 use flotilla_vfs::{Durability, GuardRef, LocalOptions, Root, VfsResult, local::Without};
 
@@ -47,7 +47,7 @@ async fn prepare(operation: Operation, root: &dyn Root, is_there: bool) {
     }
 }
 
-/// Cut at the n-th call, fenced, looked at, repeated. `false` when the operation has fewer calls.
+/// Cuts the operation at the n-th call, then fences, checks and retries. Returns `false` if it has fewer calls.
 async fn cut_at(calls: usize, operation: Operation, is_there: bool, durability: Durability, without: Without) -> bool {
     let context = format!("{operation:?} there={is_there} {durability:?} {without:?} cut before call {calls}");
     let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
@@ -128,7 +128,7 @@ async fn publishing_a_new_file_makes_no_needless_call() {
     let staged = stage(&*fixture.root, "f", NEW).await.unwrap();
     let guard = StopAfter::new(usize::MAX);
     staged.publish(Durability::Close, &as_guard(&guard)).await.unwrap();
-    // Look at the name, sync the file, rename, sync the folder.
+    // Stat the name, sync the file, rename, sync the folder.
     assert_eq!(guard.asked(), 4);
     let staged = stage(&*fixture.root, "g", NEW).await.unwrap();
     let guard = StopAfter::new(usize::MAX);

@@ -1,5 +1,5 @@
-//! An attacker who exchanges a folder with a link that leaves the root, as fast as the kernel does it, while every operation goes through
-//! that name: nothing outside is read or changed.
+//! Tests that no operation escapes its root while a thread keeps swapping a folder on its path with a symlink to the
+//! outside.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Tally {
     }
 }
 
-/// Every operation once through `d/`, with names that also exist outside.
+/// Runs every operation once through `d/`, with names that also exist outside.
 async fn try_everything(root: &dyn Root, round: u64, tally: &mut Tally) {
     tally.note_read(&get(root, "d/f").await);
     tally.note_read(&get(root, "through").await);
@@ -76,7 +76,7 @@ async fn try_everything(root: &dyn Root, round: u64, tally: &mut Tally) {
     }
 }
 
-/// Where the attacker wants to get to, and the root it starts from.
+/// A root, and the outside folder that the attacker tries to reach.
 struct Attack {
     fixture: Fixture,
     root: Arc<dyn Root>,
@@ -94,7 +94,7 @@ impl Attack {
         Self { root: fixture.root.clone(), fixture, inside, outside, link }
     }
 
-    /// A root that is the storage's own folder; what the attacker wants lies in `.flotilla`.
+    /// Targets `.flotilla` from a root that is the storage's top folder.
     async fn into_our_folder() -> Self {
         let fixture = Fixture::new().await;
         let inside = fixture.folder.path().to_owned();
@@ -127,7 +127,7 @@ async fn attacked(attack: Attack) {
         exchanges
     });
     let (begun, mut tally, mut round) = (Instant::now(), Tally::default(), 0);
-    // On a busy machine a round takes long: until both outcomes were seen often enough.
+    // Rounds are slow on a busy machine, so continue until both outcomes were seen often enough.
     let is_short = |tally: &Tally| tally.done <= 100 || tally.refused <= 100;
     while begun.elapsed() < Duration::from_secs(2) || (is_short(&tally) && begun.elapsed() < Duration::from_secs(60)) {
         try_everything(&*root, round, &mut tally).await;

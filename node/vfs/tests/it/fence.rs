@@ -1,4 +1,4 @@
-//! Fencing: an ended epoch publishes and catches nothing any more, and nobody's directory is lost by it.
+//! Tests that a fenced epoch can no longer publish or capture files, and that a fence loses no user's directory.
 
 use bytes::Bytes;
 use flotilla_vfs::{Durability, LocalOptions, VfsError};
@@ -48,7 +48,7 @@ async fn a_node_closes_its_own_handles_before_it_fences_them() {
     assert_fails!(staged.retarget(b"h", &free()).await, VfsError::Fenced);
     staged.discard().await.unwrap();
     assert_fails!(stage(&*fixture.root, "f", b"x").await, VfsError::Fenced);
-    // What is published is in place, not in the folder.
+    // A published file has left the staging folder, so the fence does not affect it.
     published.write(0, Bytes::from_static(b"IN"), &free()).await.unwrap();
     assert_eq!(get(&*fixture.root, "g").await.unwrap(), b"IN place");
 }
@@ -129,7 +129,7 @@ async fn publishes_that_race_a_fence_succeed_whole_or_fail_fenced() {
     }
 }
 
-/// A power cut brings back what was unlinked and not synced.
+/// A power cut restores files whose unlink was not synced.
 #[tokio::test]
 async fn empty_folders_of_ended_epochs_are_swept_and_no_others() {
     let fixture = Fixture::new().await;

@@ -61,7 +61,7 @@ pub fn names_in(folder: &Path) -> Vec<String> {
     names
 }
 
-/// Opens a storage, with the marker made by whoever comes first.
+/// Opens a storage, and writes its marker if there is none.
 pub async fn storage_at(path: &Path, options: LocalOptions) -> Arc<dyn Storage> {
     let storage = LocalStorage::open("files", path, options).await.unwrap();
     match storage.write_marker(&marker()).await {
@@ -127,7 +127,7 @@ pub async fn list(root: &dyn Root, path: &str) -> VfsResult<Vec<String>> {
     }
 }
 
-/// Asserts that a call failed with one fact.
+/// Asserts that a call fails with an error that matches the pattern.
 #[macro_export]
 macro_rules! assert_fails {
     ($call:expr, $pattern:pat) => {
@@ -139,7 +139,7 @@ macro_rules! assert_fails {
     };
 }
 
-/// What this machine lacks is a failure, unless the caller of the tests said that such tests may be left out.
+/// Fails the test for a missing prerequisite, unless `FLOTILLA_MAY_SKIP` is set.
 pub fn lacks(what: &str) {
     let may_skip = std::env::var_os("FLOTILLA_MAY_SKIP").is_some();
     assert!(may_skip, "{what}: run the tests as root, or set FLOTILLA_MAY_SKIP=1 to leave such tests out");

@@ -1,5 +1,5 @@
-//! A node that froze inside each of its system calls in turn, past its check, while another one fenced it and stored a file: the late call
-//! does not replace what was acknowledged.
+//! Freezes a node in each of its system calls in turn, after the guard check, while another node fences it and stores a
+//! file. The late call must not replace the acknowledged file.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::guards::*;
 const LATE: u64 = 100;
 const OTHER: u64 = 101;
 
-/// What the live node does: fences the frozen one, then stores a file and gets its acknowledgement.
+/// Returns the live node's action, which fences the frozen node and publishes a file.
 fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnce() + Send + 'static {
     move || {
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
@@ -51,7 +51,7 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) ->
     if !guard.has_acted() {
         return false;
     }
-    // A plain rename that has begun cannot be fenced (`docs/protocol.md` 8.5). Every call before it can.
+    // A plain rename that has begun cannot be fenced (protocol rule 8.5). Every call before it can.
     if matches!(late, Late::RenameOver) && call == RENAME_CALL {
         return true;
     }

@@ -1,4 +1,4 @@
-//! A full file system: refused as such, nothing that was there is harmed, and room that is freed can be used.
+//! Tests that a full file system is reported as full, existing files stay intact, and freed space is usable.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -24,7 +24,7 @@ impl Drop for Mount {
     }
 }
 
-/// `None` where this process may not mount and that was said to be fine.
+/// Mounts a tmpfs. Returns `None` if mounting is not possible and the test may be skipped.
 pub fn mount_tmpfs(at: &Path, size: &str) -> Option<Mount> {
     if !rustix::process::geteuid().is_root() {
         lacks("mounting a tmpfs needs root");

@@ -1,4 +1,4 @@
-//! Guards that count, stop, or let something happen directly before the n-th system call of an operation.
+//! Guards that count system calls, or stop or run an action directly before the n-th one.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -35,7 +35,8 @@ impl Guard for StopAfter {
 
 type Action = Box<dyn FnOnce() + Send>;
 
-/// Runs an action directly before the n-th (from 0) system call; then lets that call and all later ones pass, or only that call.
+/// Runs an action directly before the n-th system call, counted from 0. That call passes, and later ones pass unless
+/// `only_that_call` is set.
 pub struct Interrupt {
     at: usize,
     only_that_call: bool,
@@ -44,12 +45,13 @@ pub struct Interrupt {
 }
 
 impl Interrupt {
-    /// Another session acts between two of our calls.
+    /// Simulates another session that acts between two calls.
     pub fn meanwhile(at: usize, action: impl FnOnce() + Send + 'static) -> Arc<Self> {
         Self::new(at, false, action)
     }
 
-    /// Our thread freezes in its n-th call, past the check; everything happens; it thaws, and its lease is over.
+    /// Simulates a thread that freezes in its n-th call, after the check. The action runs, and the thread resumes with
+    /// its lease expired.
     pub fn frozen(at: usize, action: impl FnOnce() + Send + 'static) -> Arc<Self> {
         Self::new(at, true, action)
     }
@@ -84,7 +86,7 @@ pub struct Cut {
 }
 
 impl Cut {
-    /// `others`: what another session does meanwhile.
+    /// Creates the guard. `others` runs another session's concurrent action.
     pub fn new(at: usize, keeps_lease: bool, others: Arc<Interrupt>) -> Arc<Self> {
         Arc::new(Self { at, keeps_lease, asked: AtomicUsize::new(0), others })
     }

@@ -1,4 +1,5 @@
-//! Where a root is the storage's own folder, `.flotilla` is not there for its client: by name, in any case, or through links.
+//! Tests that a client whose root is the storage's top folder cannot reach `.flotilla`, in any letter case or through
+//! symlinks.
 
 use flotilla_vfs::{Durability, LocalOptions, SetStat, VfsError};
 
@@ -58,7 +59,7 @@ async fn our_folder_is_hidden_and_refused() {
         assert_fails!(root.make_dir(format!("{path}/d").as_bytes(), 0o755, CLOSE, &free()).await, VfsError::Denied);
     }
     assert_eq!(fixture.storage.read_marker().await.unwrap(), Some(marker()));
-    // Deeper down the name is anybody's.
+    // The name is reserved only at the top level.
     root.make_dir(b"home/.flotilla", 0o755, CLOSE, &free()).await.unwrap();
     put(root, "home/.flotilla/f", b"mine").await.unwrap();
     assert_eq!(get(root, "home/.flotilla/f").await.unwrap(), b"mine");

@@ -1,4 +1,5 @@
-//! A process that uploads, removes and renames is killed at random moments: each name holds a whole file, and the fence leaves nothing.
+//! Kills a process at varying moments while it uploads, removes and renames. Each name must hold a whole file, and the
+//! fence must leave nothing behind.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -9,11 +10,11 @@ use flotilla_vfs::{Durability, LocalOptions};
 use crate::fixtures::*;
 
 const FOLDER: &str = "FLOTILLA_TEST_KILLED_FOLDER";
-/// The child says so once a file of it stays.
+/// The line that the child prints once it has stored a lasting file.
 const UNDER_WAY: &str = "under way";
 const CHUNK: usize = 40_000;
 
-/// Not a test of its own: what the killed process does, without end.
+/// The endless workload of the child process. It does nothing when run as an ordinary test.
 #[tokio::test]
 async fn the_child_that_is_killed() {
     let Ok(folder) = std::env::var(FOLDER) else { return };
@@ -52,7 +53,7 @@ async fn a_killed_process_leaves_whole_files_and_nothing_after_its_fence() {
             .unwrap();
         let said = BufReader::new(child.stderr.as_mut().unwrap()).lines().next();
         assert_eq!(said.unwrap().unwrap(), UNDER_WAY);
-        // The moment of the kill is the test's variable, not a wait for something.
+        // This sleep varies the moment of the kill.
         std::thread::sleep(Duration::from_millis(7 * round));
         child.kill().unwrap();
         child.wait().unwrap();

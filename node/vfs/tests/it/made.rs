@@ -1,5 +1,4 @@
-//! A name that was made, or a file that was taken from its name, is told from one that never was: what it is counted by
-//! depends on it.
+//! Tests that an error reports whether a name was already created or a file captured. Quota accounting depends on that.
 
 use flotilla_vfs::{Durability, VfsError, VfsResult};
 

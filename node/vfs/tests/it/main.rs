@@ -1,4 +1,4 @@
-//! Tests of storage backends: the conformance suite, and what the local backend promises beyond it.
+//! Tests of storage backends: the conformance suite and the local backend's further guarantees.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -1,4 +1,4 @@
-//! The marker, and refusals of storages that are not there or not ours.
+//! Tests of the marker, and of refusing missing or foreign storages.
 
 use flotilla_vfs::{LocalOptions, LocalStorage, Marker, Storage, VfsError};
 

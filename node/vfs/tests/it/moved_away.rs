@@ -1,5 +1,5 @@
-//! A file that leaves the root while it is opened (another session's capture takes it to staging) is missing, nothing else: the kernel
-//! answers EXDEV to a scoped lookup whose result was moved out before it ended.
+//! Tests that a file captured during an open is reported as missing. The kernel returns EXDEV when a file leaves the
+//! scope of a running lookup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

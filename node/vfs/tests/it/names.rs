@@ -1,4 +1,4 @@
-//! The table of strange names: each is stored as the bytes it is, or refused; none means another file.
+//! Tests that unusual names are stored byte for byte or refused, and never alias another file.
 
 use flotilla_vfs::{Durability, VfsError};
 

@@ -1,4 +1,4 @@
-//! What is made through a root belongs to the owner that the root was opened for.
+//! Tests that new files and folders belong to the owner for which the root was opened.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -7,7 +7,7 @@ use flotilla_vfs::{Durability, Owner, VfsError};
 use crate::fixtures::*;
 use crate::guards::Interrupt;
 
-/// As root everything is given away; another process may not, says so in its log, and its uploads work nevertheless.
+/// A root process changes all owners. Any other process logs a warning, and its uploads still work.
 #[tokio::test]
 async fn what_is_made_belongs_to_the_roots_owner() {
     let fixture = Fixture::new().await;
@@ -42,7 +42,7 @@ async fn a_replaced_file_keeps_its_owner_and_an_absent_part_is_left_alone() {
     assert_eq!((fresh.uid(), fresh.gid()), (before.uid(), gid));
 }
 
-/// Who owns the folder puts something else, that is not ours, in the place of what was just made.
+/// The folder's owner replaces the new entry with one that this process does not own.
 #[tokio::test]
 async fn what_takes_the_place_of_a_new_folder_or_symlink_is_not_given_away() {
     if !rustix::process::geteuid().is_root() {

@@ -1,5 +1,5 @@
-//! Power cuts of a real ext4: its image is copied while it is mounted, so what the file system has not written yet is lost in the copy.
-//! Commits by themselves are put off for minutes, and the copy is taken at a moment of the test's choosing.
+//! Simulates power cuts on a real ext4 by copying its image while it is mounted, which loses all unwritten data.
+//! Automatic commits are delayed by minutes, so the test controls the state of the copy.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -34,7 +34,7 @@ fn mount_image(image: &Path, at: &Path) -> Option<Mount> {
 }
 
 impl Disk {
-    /// `None` where this process may not mount and that was said to be fine.
+    /// Creates and mounts an image. Returns `None` if that is not possible and the test may be skipped.
     async fn new() -> Option<Self> {
         let folder = tempfile::tempdir().unwrap();
         let (image, at) = (folder.path().join("image"), folder.path().join("disk"));
@@ -55,7 +55,7 @@ impl Disk {
         self.folder.path().join("image")
     }
 
-    /// The disk as it is after a power cut now.
+    /// Returns the disk as a power cut would leave it now.
     async fn cut(&self) -> After {
         let folder = tempfile::tempdir().unwrap();
         std::fs::copy(self.image(), folder.path().join("image")).unwrap();
@@ -144,7 +144,7 @@ async fn what_was_acknowledged_survives() {
     assert_eq!(after.content("over").await.unwrap(), b"by posix-rename");
 }
 
-/// Shows that a copy loses what was not synced: without this the other tests would say nothing.
+/// Checks that a copy loses unsynced data. The other tests would prove nothing otherwise.
 #[tokio::test]
 async fn what_was_not_synced_is_lost_in_the_copy() {
     let Some(disk) = Disk::new().await else { return };
@@ -221,7 +221,8 @@ async fn a_fence_and_a_scan_outlast_a_cut() {
     let staging = after.folder.path().join("disk/.flotilla").join(ACCOUNT.to_string());
     assert_eq!(names_in(&staging), Vec::<String>::new(), "the fence is durable");
     drop(after);
-    // On ext4 any sync commits everything before it, so the fence's own is enough here; elsewhere it is the scan's `syncfs`.
+    // On ext4 any sync commits all earlier changes, so the fence's sync is enough. Other file systems need the scan's
+    // `syncfs`.
     let usage = disk.storage.scan("home", ACCOUNT, &free()).await.unwrap();
     let after = disk.cut().await;
     let stored = after.storage.scan("home", ACCOUNT, &free()).await.unwrap();

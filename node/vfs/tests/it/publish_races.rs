@@ -1,5 +1,5 @@
-//! Two nodes on one folder that upload to, remove and rename one name at once: nothing acknowledged is lost, and what is credited is what
-//! is gone.
+//! Two nodes concurrently upload to, remove and rename one name. No acknowledged file may be lost, and only removed
+//! files may be credited.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::fixtures::{ACCOUNT, free, get, list, storage_at};
 
 const ROUNDS: u64 = 60;
 
-/// What a node charged, was credited for, and had acknowledged.
+/// A node's charges, credits and acknowledged uploads.
 #[derive(Default)]
 struct Ledger {
     charged: u64,
@@ -65,7 +65,7 @@ struct Mix {
     renames: bool,
 }
 
-/// One session of a node; each size occurs once, so that sums tell.
+/// Runs one session. Each upload has a unique size, so that mistakes show in the sums.
 async fn session(root: Arc<dyn Root>, epoch: u64, number: u64, mix: Mix) -> Ledger {
     let mut ledger = Ledger::default();
     for round in 0..ROUNDS {

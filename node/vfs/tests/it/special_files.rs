@@ -1,4 +1,4 @@
-//! Pipes, sockets and devices neither block nor act; other mounts are not entered.
+//! Tests that pipes, sockets and devices are refused without blocking, and that other mounts are not entered.
 
 use flotilla_vfs::{Durability, FileKind, SetStat, VfsError};
 use rustix::fs::{CWD, FileType, Mode, mknodat};

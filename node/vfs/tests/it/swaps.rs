@@ -1,4 +1,5 @@
-//! What another session does to a name between any two system calls of an upload or remove: a folder, a file or nothing is there suddenly.
+//! Tests of an upload or remove whose name another session swaps for a folder, a file or nothing, between any two
+//! system calls.
 
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ use crate::guards::*;
 const CLOSE: Durability = Durability::Close;
 
 fn exchange(left: PathBuf, right: PathBuf) -> impl FnOnce() + Send + 'static {
-    // Where one of them is in staging just then, the other session's call fails; that is its affair.
+    // The exchange fails if one of the two is in staging at that moment, which is fine.
     move || {
         let _ = renameat_with(CWD, &left, CWD, &right, RenameFlags::EXCHANGE);
     }
@@ -23,7 +24,7 @@ async fn with_full_folder(fixture: &Fixture) {
     put(&*fixture.root, "folder/thesis", b"years").await.unwrap();
 }
 
-/// The full folder stands at one of the names.
+/// Returns whether the non-empty folder is at one of the two names.
 fn is_in_root(fixture: &Fixture) -> bool {
     ["f", "folder"].iter().any(|name| fixture.inside(name).join("thesis").exists())
 }
@@ -70,7 +71,7 @@ async fn a_folder_swapped_to_the_name_of_an_upload_is_never_lost() {
     assert!(caught_by_exchange >= 2);
 }
 
-/// The folder is caught, and before it goes back another session stores a file at the name (its upload replaces ours).
+/// The folder is captured. Before it is restored, another session's upload replaces ours at the name.
 #[tokio::test]
 async fn another_sessions_file_is_not_lost_when_a_caught_folder_goes_back() {
     // The calls up to the exchange, counted once without interruption.
@@ -89,7 +90,7 @@ async fn another_sessions_file_is_not_lost_when_a_caught_folder_goes_back() {
         let staged = stage(&*fixture.root, "f", b"new").await.unwrap();
         let (f, folder, other) = (fixture.inside("f"), fixture.inside("folder"), fixture.inside("other"));
         std::fs::write(&other, "acknowledged").unwrap();
-        // What a publish of another node does: exchange, then take away what came back, if it was a file.
+        // Imitate another node's publish: exchange with the file at the name, then remove the replaced file.
         let replace = move || {
             if f.is_file() {
                 renameat_with(CWD, &other, CWD, &f, RenameFlags::EXCHANGE).unwrap();
@@ -174,7 +175,7 @@ async fn a_folder_swapped_to_a_name_that_is_removed_goes_back() {
     assert!(refused > 0);
 }
 
-/// While its node goes on nobody else would look into staging; later a fence does.
+/// The cut session must restore the folder itself, because nothing else inspects staging before a fence.
 #[tokio::test]
 async fn a_caught_folder_goes_back_although_the_session_is_cut() {
     let mut went_back = 0;
