@@ -1,4 +1,4 @@
-//! The operator's hook, and the runner of the actions that the log owes (`docs/protocol.md` 12).
+//! Calls the operator's hook, and runs the pending actions that are recorded in the Raft log (protocol section 12).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,33 +13,37 @@ use tokio::time::sleep;
 
 use crate::files::OpenFlags;
 
-/// Owed actions that one node runs at a time.
+/// The maximum number of pending actions that one node runs concurrently.
 const AT_ONCE: usize = 16;
 const ATTEMPT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// The arguments of one call to the [`Hook`].
 pub struct Call<'a> {
-    /// `upload`, `pre-upload` and so on.
+    /// The action's name, such as `upload` or `pre-upload`.
     pub action: &'a str,
     pub event: &'a FileEvent,
-    /// Of an owed action: it stays the same if the action runs again. `None`: a client waits for this call.
+    /// The id of a logged action, which stays the same if the action runs again. `None` if a client waits for this
+    /// call.
     pub id: Option<u64>,
     pub flags: OpenFlags,
-    /// The path below the storage at which the hook finds an upload that is not published yet.
+    /// The path of an unpublished upload, relative to the storage.
     pub staged: Option<&'a [u8]>,
 }
 
+/// The operator's handler for file events.
 #[async_trait]
 pub trait Hook: Send + Sync + std::fmt::Debug {
-    /// Ends in bounded time. An error says why, for the log.
+    /// Runs the hook, and returns in bounded time. The text of an error is logged.
     async fn run(&self, call: &Call<'_>) -> Result<(), String>;
 }
 
+/// The configured hook and the actions that trigger it.
 #[derive(Debug)]
 pub struct Actions {
     hook: Box<dyn Hook>,
     pub(crate) on: BTreeSet<String>,
-    /// Those of them that the client waits for.
+    /// The actions in `on` that the client waits for.
     pub(crate) sync: BTreeSet<String>,
     running: Mutex<BTreeSet<u64>>,
     is_stopping: AtomicBool,
@@ -54,13 +58,13 @@ impl Actions {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves the actions that have not begun to other nodes. Returns whether none runs any more.
+    /// Stops starting actions, and leaves the rest to other nodes. Returns `true` once none is running.
     pub(crate) fn stop(&self) -> bool {
         self.is_stopping.store(true, Ordering::Release);
         self.running().is_empty()
     }
 
-    /// Whether the hook succeeds.
+    /// Calls the hook, and returns whether it succeeded.
     pub(crate) async fn call(&self, call: Call<'_>) -> bool {
         record(call.action, call.event, self.hook.run(&call).await)
     }
@@ -76,7 +80,7 @@ impl Actions {
     fn start_some(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
         let Some(lease) = cluster.lease().filter(|lease| !lease.is_dead()) else { return };
         let mut running = self.running();
-        // Behind the lock: an action leaves the set only after the state shows it done.
+        // Read the state under the lock, because an action leaves the set only after the state shows it as done.
         let (state, runner) = (cluster.state(), (lease.node(), lease.epoch()));
         metrics::gauge!("flotilla_actions_owed").set(state.owed_actions().len() as f64);
         for owed in state.owed_actions() {
@@ -88,7 +92,7 @@ impl Actions {
         }
     }
 
-    /// Runs an action, or first asks to `adopt` it.
+    /// Runs an action and logs it as done. If `adopt` is set, only submits that command, and the action runs later.
     async fn attend(self: Arc<Self>, cluster: Arc<dyn Cluster>, owed: Arc<OwedAction>, adopt: Option<FilesCommand>) {
         let OwedAction { number, event, .. } = &*owed;
         if adopt.is_none() {
@@ -113,7 +117,7 @@ impl Actions {
     }
 }
 
-/// Counts an action, and logs its failure. Returns whether it went well.
+/// Counts an action in the metrics, and logs a failure. Returns whether the action succeeded.
 pub(crate) fn record(action: &str, event: &FileEvent, outcome: Result<(), String>) -> bool {
     metrics::counter!("flotilla_actions_total", "result" => if outcome.is_ok() { "ok" } else { "failed" }).increment(1);
     if let Err(error) = &outcome {

@@ -1,4 +1,4 @@
-//! The node's side of the cluster's effects: cuts sessions, wakes the ledger, answers probes.
+//! The node's callbacks for the cluster. They cut sessions, wake the ledger and answer probes.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::ledger::Ledger;
 use crate::registry::Registry;
 use crate::storages::Storages;
 
-/// Sessions that one probe may ask about.
+/// The maximum number of sessions in one probe.
 const MAX_PROBED: usize = 64;
 
 pub(crate) struct NodeAgent {

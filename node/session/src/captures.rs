@@ -1,5 +1,7 @@
-//! Caught files whose measure is on its way, per account on this node: whoever lacks room waits for them before asking the log,
-//! so that a remove just answered counts.
+//! Tracks, per account, the captured files that this node is still measuring.
+//!
+//! An operation that is short of quota waits for them before it requests a grant. So it can use the quota freed by a
+//! REMOVE that was just acknowledged.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +11,7 @@ use std::time::Duration;
 use flotilla_model::AccountId;
 use tokio::sync::Notify;
 
-/// A measure is a sync of a folder and an unlink; one that hangs longer is not waited for.
+/// The timeout of the wait for measurements. Each takes only a folder sync and an unlink.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -23,7 +25,7 @@ pub(crate) struct Captures {
     by_account: Mutex<HashMap<AccountId, Arc<Pending>>>,
 }
 
-/// One caught file that is being measured.
+/// Counts one captured file as being measured until it is dropped.
 pub(crate) struct Capture {
     pending: Arc<Pending>,
 }
@@ -37,7 +39,7 @@ impl Captures {
         Capture { pending }
     }
 
-    /// Returns when the account's caught files of this moment are measured.
+    /// Waits until no captured file of the account is being measured, for at most [`LONGEST_WAIT`].
     pub async fn measured(&self, account: AccountId) {
         let pending = self.by_account.lock().unwrap_or_else(PoisonError::into_inner).get(&account).cloned();
         if let Some(pending) = pending {

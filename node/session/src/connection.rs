@@ -1,4 +1,4 @@
-//! One accepted connection before and after its login: its gate, its addresses, and whether its client still lives (`docs/protocol.md` 2.5).
+//! An accepted connection, with its gate, its addresses and the liveness of its client (protocol rule 2.5).
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -13,30 +13,30 @@ use crate::gate::Gate;
 
 /// A client silent for this long is probed.
 pub const SILENCE: Duration = Duration::from_secs(2);
-/// What a probed client has to answer within.
+/// The time in which a probed client must answer.
 pub const PROBE_ANSWER: Duration = Duration::from_secs(2);
-/// A job that waits to send counts as silence once the send queue has not moved for this long.
+/// A send queue that is stalled for this long counts as silence, even while a job is running.
 pub const SEND_STALL: Duration = Duration::from_secs(8);
 
-/// Whether a session's client can be believed to be there.
+/// The liveness of a client, as far as it is known without a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     Alive,
-    /// Silent: ask it.
+    /// The client is silent and must be probed.
     Doubtful,
 }
 
-/// One per accepted connection; the front end and the session share it.
+/// The state of one accepted connection, shared by the front end and the session.
 pub struct Connection {
     gate: Arc<Gate>,
     remote: SocketAddr,
     local: SocketAddr,
     protocol: &'static str,
     started: Instant,
-    /// Milliseconds after `started`.
+    /// The time of the last received bytes, in milliseconds after `started`.
     received_at: AtomicU64,
     received: Notify,
-    /// Milliseconds after `started`.
+    /// The time of the last request, in milliseconds after `started`.
     asked_at: AtomicU64,
     jobs: AtomicUsize,
     idle: Notify,
@@ -81,28 +81,28 @@ impl Connection {
         self.protocol
     }
 
-    /// The version string that the client began with; once.
+    /// Sets the client's version string. Later calls are ignored.
     pub fn name_client(&self, version: String) {
         let _ = self.client.set(version);
     }
 
-    /// Empty while it has said nothing.
+    /// Returns the client's version string, or an empty string if none has arrived yet.
     pub fn client(&self) -> &str {
         self.client.get().map_or("", String::as_str)
     }
 
-    /// Bytes came from the client. Called by the socket at each read that gave some: one atomic store.
+    /// Records that the client sent bytes. The socket calls this after each non-empty read, so it must stay cheap.
     pub fn note_received(&self) {
         self.received_at.store(self.now(), Ordering::Release);
         self.received.notify_waiters();
     }
 
-    /// The client asks for something of its session. Keepalives do not come here.
+    /// Records a request to the session. Keepalives do not count.
     pub(crate) fn note_request(&self) {
         self.asked_at.store(self.now(), Ordering::Relaxed);
     }
 
-    /// How long nothing was asked for and nothing ran.
+    /// Returns the time since the last request, or zero while a job is running.
     pub fn rest(&self) -> Duration {
         if self.jobs() > 0 {
             return Duration::ZERO;
@@ -110,28 +110,30 @@ impl Connection {
         self.started.elapsed().saturating_sub(Duration::from_millis(self.asked_at.load(Ordering::Relaxed)))
     }
 
-    /// Milliseconds after `started`.
+    /// Returns the milliseconds since `started`.
     fn now(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The client's machine has answered a probe, though its program may say nothing.
+    /// Records that the client's machine answered a probe. The client program may still be silent.
     pub fn note_answer(&self) {
         self.received.notify_waiters();
     }
 
-    /// How long nothing came from the client.
+    /// Returns the time since the client last sent bytes.
     pub fn silence(&self) -> Duration {
         self.started.elapsed().saturating_sub(Duration::from_millis(self.received_at.load(Ordering::Acquire)))
     }
 
-    /// Asks the client's machine whether it is there, whatever its program does, and calls `note_answer` if so. Set once by the front end,
-    /// before the login: one that takes long is asked for, too.
+    /// Sets the function that probes the client's machine and calls [`Self::note_answer`] if it answers. The probe must
+    /// not depend on the client program.
+    ///
+    /// The front end sets it once, before the login, because a slow login can be probed too.
     pub fn set_probe(&self, hook: Box<dyn Fn() + Send + Sync>) {
         let _ = self.probe.set(hook);
     }
 
-    /// Counts a job as running until dropped: a session that works is not a ghost, and its slot is not given back before.
+    /// Counts a job as running until the result is dropped. Meanwhile the session counts as alive and keeps its slot.
     pub fn job(self: &Arc<Self>) -> Job {
         self.jobs.fetch_add(1, Ordering::AcqRel);
         Job { connection: Arc::clone(self) }
@@ -141,7 +143,7 @@ impl Connection {
         self.jobs.load(Ordering::Acquire)
     }
 
-    /// Returns when no job runs. No new one starts once the gate is cut: jobs check it.
+    /// Waits until no job is running. Jobs check the gate, so none starts after a cut.
     pub async fn jobs_done(&self) {
         loop {
             let idle = self.idle.notified();
@@ -154,18 +156,19 @@ impl Connection {
         }
     }
 
-    /// The judgement without asking.
+    /// Returns the client's liveness without probing it.
     pub fn life(&self) -> Life {
         let stalled = self.gate.stalled().is_some_and(|since| since >= SEND_STALL);
         if !stalled && (self.jobs() > 0 || self.silence() < SILENCE) { Life::Alive } else { Life::Doubtful }
     }
 
-    /// A probe is held back behind data that does not move: until that has stalled for long nothing can be said of the client.
+    /// Returns whether an unanswered probe proves nothing, because it is queued after unsent data. That holds until the
+    /// send queue has been stalled for [`SEND_STALL`].
     pub fn is_unknown(&self) -> bool {
         self.gate.stalled().is_some_and(|since| since < SEND_STALL)
     }
 
-    /// Asks for a doubtful client and waits for its machine's answer, or any byte. `false`: nothing came in time.
+    /// Probes the client. Returns whether its machine answers, or any byte arrives, within [`PROBE_ANSWER`].
     pub async fn ask(&self) -> bool {
         let received = self.received.notified();
         tokio::pin!(received);

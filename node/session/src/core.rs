@@ -1,4 +1,4 @@
-//! The session core of a node: what front ends call at a connection and at a login.
+//! The entry point through which front ends accept connections and log users in.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::registry::Registry;
 use crate::services::{CoreConfig, Services};
 use crate::storages::{StorageStatus, Storages};
 
-/// One per node. Cheap to share behind its `Arc`.
+/// The session core of a node, shared by all its front ends.
 pub struct Core {
     pub(crate) services: Arc<Services>,
     pub(crate) verifier: Verifier,
@@ -33,7 +33,8 @@ pub struct Core {
 }
 
 impl Core {
-    /// Becomes the cluster's agent and starts the watchers. Needs a tokio runtime.
+    /// Creates the core, registers its callbacks with the cluster and starts the background tasks. Needs a tokio
+    /// runtime.
     pub fn new(config: CoreConfig, cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
         let registry = Arc::new(Registry::default());
         let storages = Storages::new(Arc::clone(&cluster), storages, config.opener.clone());
@@ -67,27 +68,27 @@ impl Core {
         })
     }
 
-    /// A connection that was accepted. Nothing is known of its client.
+    /// Creates the state of a newly accepted, unauthenticated connection.
     pub fn connection(&self, remote: SocketAddr, local: SocketAddr) -> Arc<Connection> {
         Connection::new(remote, local)
     }
 
-    /// Which logins are refused here, and who is held off.
+    /// Returns the login monitor, which lists this node's refused logins and banned addresses.
     pub fn door(&self) -> &Arc<Door> {
         &self.services.door
     }
 
-    /// Sessions and logins under way on this node.
+    /// Returns the number of sessions on this node, including logins in progress.
     pub fn session_count(&self) -> usize {
         self.registry.len()
     }
 
-    /// The storages of this node, for readiness and status.
+    /// Returns the status of each storage that is configured on this node.
     pub fn storages(&self) -> Vec<StorageStatus> {
         self.services.storages.status()
     }
 
-    /// From here on no new session is admitted here; running ones go on.
+    /// Stops admitting new sessions. Running sessions continue.
     pub fn drain(&self) {
         self.draining.cancel();
     }
@@ -96,12 +97,13 @@ impl Core {
         self.draining.is_cancelled()
     }
 
-    /// Ends all sessions of this node and returns when they have given back their slots, or the time is over: how many are left.
+    /// Ends all sessions of this node, and waits up to `within` for them to release their slots. Returns the number of
+    /// sessions left.
     pub async fn end_sessions(&self, reason: EndReason, within: std::time::Duration) -> usize {
         self.drain();
         let begun = Instant::now();
         loop {
-            // Half of the time is for the last requests of clients that have gone by themselves.
+            // Sessions that are already closing get half of the time to finish their last requests.
             let is_late = begun.elapsed() >= within / 2;
             for entry in self.registry.all() {
                 if is_late || !entry.closing.load(Ordering::Acquire) {

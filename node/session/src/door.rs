@@ -1,4 +1,4 @@
-//! A node's door: which logins it refused, and whom it holds off. Operators ask for it through any node.
+//! The login monitor of a node. Operators can query it through any node.
 
 mod book;
 mod cause;
@@ -14,38 +14,40 @@ use self::book::Book;
 pub use self::cause::{Cause, Why};
 pub(crate) use self::offers::{Offer, Offers};
 
-/// Longer names are cut in logs and lists, at a character's end.
+/// Longer usernames are truncated to this many characters in logs and lists.
 const NAME_CHARS: usize = 255;
-/// RFC 4253 section 4.2 gives a version string 255 bytes.
+/// RFC 4253 section 4.2 limits a version string to 255 bytes.
 const CLIENT_CHARS: usize = 255;
 const REASON_CHARS: usize = 1_000;
 
-/// One per node.
+/// Records this node's refused logins and lists its banned addresses.
 #[derive(Default)]
 pub struct Door {
     refused: Book,
     holds: Mutex<Vec<Arc<dyn Holds>>>,
 }
 
-/// Who stood at the door, as far as it came.
+/// The client of a refused login. Fields that are not known yet are empty.
 pub(crate) struct Visitor<'a> {
     pub address: IpAddr,
     pub client: &'a str,
     pub username: &'a str,
     pub method: &'static str,
-    /// A user has that name: strangers' names never push theirs out of the book.
+    /// Whether the username exists. Records of unknown names never evict those of real users.
     pub is_user: bool,
-    /// It has guessed nothing: no line for those who count failures.
+    /// Whether the client left without guessing a credential. Its log line then has another `sender`, so that tools
+    /// which count failed logins skip it.
     pub guessed_nothing: bool,
 }
 
 impl Door {
-    /// Lists from now on whom this one holds off.
+    /// Registers a ban list, so that operators can list and lift its bans.
     pub fn add(&self, holds: Arc<dyn Holds>) {
         self.holds().push(holds);
     }
 
-    /// A connection that came to nothing before anybody could log in. One line at once, then at most one a minute with how many came.
+    /// Records a connection that was refused before any login attempt. The first refusal is logged at once. Repeats are
+    /// logged at most once a minute, with their count.
     pub fn turned_away(&self, address: IpAddr, client: &str, why: &Why) {
         let refused =
             row(&Visitor { address, client, username: "", method: "", is_user: false, guessed_nothing: false }, why);
@@ -61,7 +63,8 @@ impl Door {
         );
     }
 
-    /// A login that failed. The order of the fields is what filters of log lines go by: nothing that a client wrote comes first.
+    /// Records and logs a failed login. Log filters depend on the order of the fields, so text from the client must not
+    /// come first.
     pub(crate) fn refused(&self, visitor: &Visitor<'_>, protocol: &str, why: &Why) {
         let refused = row(visitor, why);
         let sender = if visitor.guessed_nothing { "login_given_up" } else { "connection_failed" };

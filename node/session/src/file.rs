@@ -1,4 +1,4 @@
-//! Open files of a session: in place, and uploads that are staged until their first CLOSE.
+//! The open files of a session. A file is either accessed in place, or staged as an upload until its first CLOSE.
 
 mod directory;
 mod in_place;

@@ -1,6 +1,6 @@
-//! What a front end does with files: one trait for a session's view, one for an open file, one for an open directory.
+//! The traits through which front ends access files: [`Files`], [`OpenFile`] and [`OpenDir`].
 //!
-//! Client paths are bytes as sent; the session makes them canonical (`VPath`), relative ones start at `/`.
+//! Paths are the bytes that the client sent, and the session normalizes them to a `VPath`. Relative paths start at `/`.
 
 use std::sync::Arc;
 
@@ -9,21 +9,22 @@ use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
 pub use flotilla_vfs::{DirEntry, FileKind, FileStat, SetStat, Space};
 
-/// Why an operation failed, as a fact. Each front end has one table from this to its codes.
+/// The error of a file operation. Each front end maps it to its own status codes.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("no such file or directory")]
     NotFound,
     #[error("already exists")]
     Exists,
-    /// The right that is missing, by its wire name.
+    /// The user lacks a permission, given by its wire name.
     #[error("permission denied: {0} is not allowed here")]
     NotAllowed(&'static str),
     #[error("permission denied")]
     Denied,
     #[error("permission denied: the server's hook has refused it")]
     RefusedByHook,
-    /// Over quota: the text has the numbers and whether room is taken, in use, or held by a node out of reach (`docs/protocol.md` 5.4).
+    /// The quota is exceeded. The text gives the numbers, and whether the quota is taken, in use, or held by an
+    /// unreachable node (protocol rule 5.4).
     #[error("{0}")]
     QuotaExceeded(String),
     #[error("file is larger than the {limit} bytes that are allowed")]
@@ -34,17 +35,17 @@ pub enum Failure {
     Unsupported(&'static str),
     #[error("too many open handles")]
     TooManyHandles,
-    /// An earlier WRITE of this handle failed: nothing was published.
+    /// An earlier WRITE of this handle failed, so nothing was published.
     #[error("upload failed before and was not stored: {0}")]
     UploadFailed(String),
     #[error("the interrupted upload was resumed or removed meanwhile: ask for the file's size again")]
     UploadTaken,
     #[error("an earlier upload to this name cannot be resumed: upload the whole file")]
     CannotResume,
-    /// The session is over: close the channel, answer nothing.
+    /// The session is over. The front end must close the channel without a reply.
     #[error("session ended: {0}")]
     SessionOver(String),
-    /// No quorum in time: nothing can be decided.
+    /// No quorum answered in time.
     #[error("cluster unavailable: {0}")]
     Unavailable(String),
     #[error("{0}")]
@@ -62,14 +63,15 @@ pub struct OpenFlags {
     pub exclusive: bool,
 }
 
-/// `statvfs` with the quota folded in.
+/// The result of `statvfs`, capped by the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceLeft {
     pub space: Space,
     pub read_only: bool,
 }
 
-/// A session's files. All calls check permission, lease and cut; a cut session answers `SessionOver`.
+/// The file operations of a session. Each call checks permissions and the gate, and returns [`Failure::SessionOver`]
+/// after a cut or a lost lease.
 #[async_trait]
 pub trait Files: Send + Sync + 'static {
     async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, Failure>;
@@ -80,9 +82,9 @@ pub trait Files: Send + Sync + 'static {
     async fn remove(&self, path: &[u8]) -> Result<(), Failure>;
     async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), Failure>;
     async fn remove_dir(&self, path: &[u8]) -> Result<(), Failure>;
-    /// Absolute canonical client path; need not exist.
+    /// Returns the absolute, canonical form of a client path. The path need not exist.
     async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, Failure>;
-    /// Fails if the target exists (draft-02 6.5).
+    /// Renames a file or folder. Fails if the target exists (SFTP draft-02, section 6.5).
     async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure>;
     async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure>;
     async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, Failure>;
@@ -91,51 +93,57 @@ pub trait Files: Send + Sync + 'static {
     async fn hard_link(&self, _from: &[u8], _to: &[u8]) -> Result<(), Failure> {
         Err(Failure::Unsupported("hard links"))
     }
-    /// As `set_stat`, but a symlink is changed itself.
+    /// Like [`Self::set_stat`], but does not follow a final symlink.
     async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat) -> Result<(), Failure> {
         Err(Failure::Unsupported("attributes of symlinks"))
     }
-    /// Whether the storage reads ahead in blocks of its own, so that a front end need not.
+    /// Returns whether the storage reads ahead by itself, so that the front end need not.
     fn reads_ahead(&self) -> bool {
         false
     }
-    /// Whose files these are.
+    /// Returns the name of the user who owns these files.
     fn owner(&self) -> &str {
         ""
     }
 }
 
-/// An open file. Reads and writes of one file may run at the same time; the engine keeps the order that the protocol needs.
+/// An open file. Reads and writes may run concurrently. The front end must keep the order that its protocol needs.
 #[async_trait]
 pub trait OpenFile: Send + Sync + 'static {
-    /// The fast path: what is in the page cache, after the checks. Appends to `out`. `None`: use `read`. Not counted before `note_read`.
+    /// Appends data from the page cache to `out` without blocking, after the usual checks. Returns `None` if the caller
+    /// must use [`Self::read`]. The bytes are not counted until [`Self::note_read`].
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>>;
-    /// So many bytes of `read_now` are the client's answer. Others are thrown away, and read once more.
+    /// Counts bytes from [`Self::read_now`] that are sent to the client. Bytes that are discarded and read again do not
+    /// count.
     fn note_read(&self, _bytes: usize) {}
-    /// Empty at the end of the file.
+    /// Reads up to `len` bytes. The result is empty at the end of the file.
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure>;
-    /// Charges growth before it writes. A failure makes a later `close` fail.
+    /// Charges any growth, and then writes `data`. After a failure, [`Self::close`] fails too.
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure>;
     async fn stat(&self) -> Result<FileStat, Failure>;
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure>;
     async fn sync(&self) -> Result<(), Failure>;
-    /// Publishes an upload. OK means stored (P5). Exactly once; all writes have returned before.
+    /// Closes the file, and publishes it if it is an upload. `Ok` means that the file is stored (promise P5).
+    ///
+    /// Call it exactly once, after all writes have returned.
     async fn close(&self) -> Result<(), Failure>;
-    /// Once it is closed: whether the file was removed meanwhile. Its room is freed when this is dropped, which takes the time of the disk.
+    /// Returns, after the close, whether the file was removed while it was open. Dropping the handle then frees its
+    /// disk space, which can block.
     fn frees_room(&self) -> bool {
         false
     }
-    /// What goes on with it, for people; `None`: nothing to tell.
+    /// Returns the progress of the transfer for operators, or `None` if there is none to report.
     fn active(&self) -> Option<ActiveTransfer> {
         None
     }
-    /// The connection ended without a CLOSE: discards an upload, gives room back.
+    /// Ends a handle whose connection ended without a CLOSE. An unpublished upload is either kept for resuming, or
+    /// discarded and its quota released.
     async fn abandon(&self);
 }
 
-/// An open directory. `.` and `..` are the front end's business.
+/// An open directory. The front end adds `.` and `..` if it needs them.
 #[async_trait]
 pub trait OpenDir: Send + Sync {
-    /// At most `max` entries; empty at the end.
+    /// Returns up to `max` entries, and none at the end of the directory.
     async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, Failure>;
 }

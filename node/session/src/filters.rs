@@ -1,4 +1,4 @@
-//! From where, how and by which protocol a user may log in. Deny wins over allow.
+//! Checks a login against the user's status, expiry, addresses, methods and protocols. Deny rules override allow rules.
 
 use std::net::IpAddr;
 
@@ -8,12 +8,13 @@ use flotilla_model::{Filters, Status, User};
 use crate::door::{Cause, Why};
 use crate::text::utc;
 
-/// Why a user may not log in although the credential may be right. For operators only: clients hear the same as for a wrong one.
+/// The reason why a user may not log in, even with a valid credential. Only operators see it. Clients get the same
+/// reply as for a wrong credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginForbidden {
     #[error("user is disabled")]
     Disabled,
-    /// Milliseconds since the epoch.
+    /// The user expired at this time, in milliseconds since the Unix epoch.
     #[error("user expired on {}", utc(*.0))]
     Expired(u64),
     #[error("user may not come from {0}")]
@@ -37,12 +38,12 @@ impl LoginForbidden {
     }
 }
 
-/// How somebody tries to log in.
+/// The properties of a login attempt that the filters check.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt {
     pub address: IpAddr,
     pub method: &'static str,
-    /// Milliseconds since the epoch: dates that people set run on the wall clock.
+    /// Milliseconds since the Unix epoch. Expiry dates are set by people, so they use the wall clock.
     pub wall_ms: u64,
 }
 
@@ -69,7 +70,7 @@ pub fn judge(user: &User, attempt: Attempt) -> Result<(), LoginForbidden> {
 }
 
 fn address_allowed(filters: &Filters, address: IpAddr) -> bool {
-    // What cannot be read contains nothing.
+    // A range that does not parse matches no address.
     let contains = |block: &String| block.parse::<Cidr>().is_ok_and(|block| block.contains(address));
     let within = |blocks: &[String]| blocks.iter().any(contains);
     !within(&filters.denied_ip) && (filters.allowed_ip.is_empty() || within(&filters.allowed_ip))

@@ -1,5 +1,6 @@
-//! The gate of one connection: every write to its socket and every system call on behalf of its client passes here
-//! (`docs/protocol.md` 2.3, 3.2). A cut closes it for good.
+//! The gate of a connection, which a cut closes permanently.
+//!
+//! Every socket write, and every system call made for the client, checks the gate first (protocol rules 2.3 and 3.2).
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -11,10 +12,11 @@ use flotilla_model::CutReason;
 use flotilla_vfs::{Guard, Stopped};
 use tokio::time::Instant;
 
-/// Tasks that wait on one connection: its reader, its writer, and what else asked to hear of the cut.
+/// The maximum number of wakers per connection. They belong to its reader, its writer and other tasks that await the
+/// cut.
 const MAX_WAKERS: usize = 8;
 
-/// Why a connection ended from our side.
+/// The reason why the server ended a connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndReason {
     #[error("{}", cut_text(*.0))]
@@ -49,25 +51,27 @@ fn cut_text(reason: CutReason) -> &'static str {
 
 type AbortHook = Box<dyn Fn() + Send + Sync>;
 
-/// How the socket's writes went: when one last moved bytes, and since when they would block.
+/// Whether socket writes are blocked, and the time at which they last progressed or began to block.
 #[derive(Clone, Copy)]
 struct Sending {
     progressed: Instant,
     blocked: bool,
 }
 
-/// One per accepted connection. No lease before the session is admitted: the handshake passes.
+/// Stops all IO of one connection after a cut or the loss of the lease.
+///
+/// The gate has no lease until the session is admitted, so the handshake can pass.
 pub struct Gate {
     lease: OnceLock<Arc<Lease>>,
     ended: OnceLock<EndReason>,
-    /// Held over each write's system call, and by a cut while it aborts the connection.
+    /// Held during each write's system call, and by a cut while it resets the connection.
     sending: Mutex<Sending>,
     abort: OnceLock<AbortHook>,
     wakers: Mutex<Vec<Waker>>,
     changed: tokio::sync::Notify,
 }
 
-/// A panic while the lock was held leaves nothing half done: there is no state behind it that could be.
+/// Locks a mutex and ignores poisoning. A panic cannot leave the guarded values inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -90,8 +94,10 @@ impl Gate {
         Arc::new(Gate::default())
     }
 
-    /// What resets the connection: `connect(AF_UNSPEC)` and `SO_LINGER` 0. Called once, by a cut, under the lock of the write;
-    /// at once if the gate is cut already. A second hook is ignored.
+    /// Sets the function that resets the connection, with `connect(AF_UNSPEC)` and `SO_LINGER` 0.
+    ///
+    /// A cut calls it once, under the write lock. It runs immediately if the gate is already cut. A second hook is
+    /// ignored.
     pub fn set_abort(&self, hook: AbortHook) {
         let _ = self.abort.set(hook);
         if self.ended.get().is_some() {
@@ -99,7 +105,7 @@ impl Gate {
         }
     }
 
-    /// The lease under which the session was admitted; checked from here on.
+    /// Sets the lease under which the session was admitted. All later checks include it.
     pub(crate) fn set_lease(&self, lease: Arc<Lease>) {
         let _ = self.lease.set(lease);
     }
@@ -108,7 +114,7 @@ impl Gate {
         self.lease.get()
     }
 
-    /// The first check: directly before each system call or backend request.
+    /// Fails if the gate is cut or the lease is over. Call it directly before each system call or backend request.
     pub fn check(&self) -> Result<(), EndReason> {
         if let Some(reason) = self.ended.get() {
             return Err(reason.clone());
@@ -128,13 +134,15 @@ impl Gate {
         self.check().is_ok()
     }
 
-    /// Why the gate was cut, if it was.
+    /// Returns the reason for the cut, if there was one.
     pub fn ended(&self) -> Option<&EndReason> {
         self.ended.get()
     }
 
-    /// The second check, the last point before the kernel: runs a non-blocking write under the lock that a cut takes.
-    /// Once `cut` has returned no write starts. `ConnectionAborted` when the gate is closed.
+    /// Checks the gate and runs a non-blocking socket write, both under the lock that a cut takes. So no write starts
+    /// after [`Self::cut`] has returned.
+    ///
+    /// Fails with `ConnectionAborted` if the gate is closed.
     pub fn write(&self, syscall: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         let mut sending = lock(&self.sending);
         if let Err(reason) = self.check() {
@@ -152,20 +160,20 @@ impl Gate {
         written
     }
 
-    /// How long the send queue has not moved although there is something to send; `None` when nothing waits.
+    /// Returns how long the send queue has been blocked, or `None` if it is not blocked.
     pub fn stalled(&self) -> Option<Duration> {
         let sending = *lock(&self.sending);
         sending.blocked.then(|| sending.progressed.elapsed())
     }
 
-    /// Closes the gate for good and resets the connection. The first reason stands.
+    /// Closes the gate permanently and resets the connection. Later calls do nothing.
     pub fn cut(&self, reason: EndReason) {
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("no-revoke") && matches!(reason, EndReason::Cut(_)) {
             return;
         }
         {
-            // Whoever sees the end waits here until the connection is reset: nobody closes it in order before that.
+            // A task that sees the cut waits on this lock, so it cannot close the socket gracefully before the reset.
             let _no_write_runs = lock(&self.sending);
             if self.ended.set(reason).is_err() {
                 return;
@@ -180,7 +188,7 @@ impl Gate {
         self.changed.notify_waiters();
     }
 
-    /// Returns once a cut that has begun has reset the connection; before its descriptor is closed.
+    /// Waits until a cut in progress has reset the connection. Call it before closing the descriptor.
     pub fn settle(&self) {
         drop(lock(&self.sending));
     }
@@ -192,7 +200,7 @@ impl Gate {
         }
     }
 
-    /// Wakes this task when the gate is cut; a socket's `poll_*` calls it before it returns `Pending`.
+    /// Registers a waker for the cut. A socket's `poll_*` methods call this before they return `Pending`.
     pub fn register(&self, waker: &Waker) {
         if self.ended.get().is_some() {
             return waker.wake_by_ref();
@@ -210,7 +218,7 @@ impl Gate {
         }
     }
 
-    /// Returns when the gate is cut.
+    /// Waits until the gate is cut, and returns the reason.
     pub async fn closed(&self) -> EndReason {
         loop {
             let changed = self.changed.notified();

@@ -1,4 +1,4 @@
-//! Brings what users did with files to the history, in at most ten commands a second (`docs/protocol.md` 12.1).
+//! Submits file events to the history in batches, at most ten commands a second (protocol rule 12.1).
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ const MAX_WAITING: usize = 2_500;
 
 #[derive(Default)]
 pub(crate) struct Journal {
-    /// With the count of those that found no place.
+    /// The queued events, and the number of dropped events.
     waiting: Mutex<(VecDeque<FileEvent>, u64)>,
     added: Notify,
 }
@@ -51,7 +51,7 @@ impl Journal {
             let told = cluster.submit_owed(Owed::new(&lease, command, Patience::Endless), drop).await;
             let mut waiting = self.waiting();
             waiting.0.drain(..count);
-            // The log may have them, so they are not sent again.
+            // A failed batch may still be in the log, so it counts as lost and is not sent again.
             waiting.1 += if told.is_ok() { 0 } else { lost + count as u64 };
         }
     }

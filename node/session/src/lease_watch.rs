@@ -1,5 +1,6 @@
-//! Ends the node's sessions when their lease is over, besides the checks at each call and write (`docs/protocol.md` 2.3).
-//! It also ends those of users who have expired.
+//! A background task that ends sessions whose lease is over or whose user has expired.
+//!
+//! It supplements the gate's checks at each call and write (protocol rule 2.3).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use flotilla_cluster::Cluster;
 
 use crate::registry::Registry;
 
-/// Deadlines move with each renewal; a sleep is never longer, so that a stopped timer is noticed soon after.
+/// The maximum sleep between checks. Each renewal moves the deadline, and a timer that was stopped must be noticed
+/// soon.
 const LOOK_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(cluster: Arc<dyn Cluster>, registry: Arc<Registry>) {

@@ -1,24 +1,25 @@
-//! The node's side of the quota escrow (`docs/protocol.md` 4 to 8.5). It drives one `flotilla_book::Book` per account and epoch, which has
-//! the rules. It also fences dead epochs and scans marked accounts.
+//! The node's side of quota accounting (protocol section 4 to rule 8.5).
 //!
-//! How a session uses it, in order:
-//! ```text
-//! ledger.reconcile(state, changed)                  from Agent::reconcile, every batch
-//! let account = ledger.enter(..).await?;            once per session, after OpenSession was applied here, before the first file operation
-//! account.before_change(&guard).await?;             before every operation that changes something on the storage (also raises nothing by itself)
-//! let charge = account.charge();                    one per upload, per in-place handle, per symlink, link ...
-//! if !charge.try_raise(bytes, 1) {                  the fast path: no await, one short lock
-//!     charge.raise(bytes, 1, &guard).await?;        waits at most about 10 s; an error is final for a staged upload:
-//! }                                                 discard the staged file at once, then charge.give_back()
-//! charge.publish();                                 a staged upload: after it is published. In place: after each write that grew the file
-//! charge.give_back();                               a staged upload that is unlinked: its room is free again
-//! let measuring = account.measuring();              before a file is caught ...
-//! measuring.measure_now();                          ... before it is measured ...
-//! measuring.credit(claim);                          ... and after, if it may be credited; `hold` if it is open here; otherwise drop it (and `account.mark()` if over-counted)
-//! let moving = account.moving();                    around a rename; `shrinking` where a file in place becomes shorter, `writing_in_place`
-//!                                                   from before it is judged what a write there must be charged for: scans ask for all three
-//! account.leave().await;                            after all jobs returned and all charges ended, before CloseSession
-//! ```
+//! The ledger drives one quota engine ([`flotilla_book::Book`]) per account and epoch, and the engine holds the rules.
+//! The ledger also fences dead epochs and scans marked accounts. The node calls [`Ledger::reconcile`] after each
+//! applied batch.
+//!
+//! A session uses the ledger as follows:
+//!
+//! 1. It calls [`Ledger::enter`] once, after this node has applied its `OpenSession` and before its first file
+//!    operation.
+//! 2. It calls [`AccountHandle::before_change`] before every change to the storage. That call charges nothing.
+//! 3. It creates a [`Charge`] for each upload, in-place growth or link. [`Charge::try_raise`] is the fast path, with
+//!    one short lock. If that fails, [`Charge::raise`] waits up to about 10 s. A staged upload that is refused must be
+//!    discarded at once.
+//! 4. It calls [`Charge::publish`] after publishing an upload, or after each write that grew a file in place. It calls
+//!    [`Charge::give_back`] after unlinking a staged file.
+//! 5. It calls [`AccountHandle::measuring`] before capturing a file, and [`Measuring::measure_now`] before measuring
+//!    it. Then it calls [`Measuring::credit`], or [`Measuring::hold`] if the file is open on this node. If the file
+//!    earns no credit, it drops the guard, and calls [`AccountHandle::mark`] if usage is over-counted.
+//! 6. It reports operations that a scan can miss, with [`AccountHandle::moving`], [`AccountHandle::shrinking`] and
+//!    [`AccountHandle::writing_in_place`].
+//! 7. It calls [`AccountHandle::leave`] after all jobs and charges have ended, and before `CloseSession`.
 
 mod account;
 mod charge;
@@ -61,25 +62,26 @@ pub use unseen::{Moving, WritingInPlace};
 
 use crate::storages::Storages;
 
-/// Sizes and times of the ledger; the defaults are those of `docs/protocol.md`.
+/// The ledger's thresholds and timeouts. The defaults are those of `docs/protocol.md`.
 #[derive(Clone, Debug)]
 pub struct LedgerConfig {
-    /// Settlements travel this often, or once so many bytes wait.
+    /// The interval between settlements. One is sent earlier once `settle_bytes` are unsettled.
     pub settle_every: Duration,
     pub settle_bytes: i64,
-    /// How long a request for room waits (5.3).
+    /// The time that a request waits for quota (protocol rule 5.3).
     pub wait_for_room: Duration,
-    /// One attempt at a command without a number.
+    /// The timeout of one attempt to submit an unnumbered command.
     pub submit_deadline: Duration,
-    /// How often accounts that want a scan are looked at.
+    /// The interval between checks for accounts that need a scan.
     pub scan_every: Duration,
-    /// Whether this node scans by itself.
+    /// Whether this node runs scans.
     pub scans: bool,
-    /// The time between the regular scans of an account. Zero: there are none.
+    /// The interval between scheduled scans of an account. Zero disables them.
     pub scan_interval: Duration,
-    /// Regular scans cover all accounts, not only the limited ones that were used since their last scan.
+    /// Whether scheduled scans cover all accounts, not only the limited ones that were used since their last scan.
     pub scans_all: bool,
-    /// How long the scan of an account in use waits for the nodes that use it; a node out of reach has lost its lease by then.
+    /// The time that a scan waits for the nodes that are using the account. An unreachable node has lost its lease by
+    /// then.
     pub scan_answers: Duration,
 }
 
@@ -99,7 +101,7 @@ impl Default for LedgerConfig {
     }
 }
 
-/// Why a session cannot use its account.
+/// The reason why a session cannot use its account.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EnterRefused {
     #[error("account {0} does not exist here")]
@@ -108,11 +110,11 @@ pub enum EnterRefused {
     NoSession(AccountId),
     #[error("storage {0} is not configured on this node")]
     NoStorage(String),
-    #[error("account cannot be looked at: {0}")]
+    #[error("account cannot be inspected: {0}")]
     Unavailable(String),
 }
 
-/// Who enters: what `OpenSession` was applied with.
+/// The session that enters an account, with the values of its applied `OpenSession`.
 #[derive(Clone)]
 pub struct Entering {
     pub session: SessionId,
@@ -120,11 +122,11 @@ pub struct Entering {
     pub username: Username,
     /// The user's creation index.
     pub incarnation: LogIndex,
-    /// Whether the session goes on: one that is stuck has its waiting uploads count as the youngest (5.2).
+    /// Shows whether the session is stuck. Its waiting uploads then count as the youngest (protocol rule 5.2).
     pub progress: Arc<Progress>,
 }
 
-/// The node's ledger: one per node, cheap to clone.
+/// The quota ledger of a node. It is cheap to clone.
 #[derive(Clone)]
 pub struct Ledger {
     inner: Arc<Inner>,
@@ -136,17 +138,19 @@ pub(crate) struct Inner {
     config: LedgerConfig,
     runtime: tokio::runtime::Handle,
     books: Mutex<BTreeMap<BookKey, Arc<Driver>>>,
-    /// Accounts to look at again; the watcher takes them all.
+    /// The accounts that the watcher task must reconcile next.
     touched: Mutex<BTreeSet<AccountId>>,
     touch: Notify,
-    /// Books that have something for the log, for the settler.
+    /// The quota engines that have something to settle.
     due: Mutex<BTreeSet<BookKey>>,
     settle_now: Notify,
-    /// What `reconcile` has seen last: all first grants in it are in their books.
+    /// The last state passed to `reconcile`. The quota engines have received all first grants in it.
     seen: Mutex<Arc<State>>,
-    /// Books that hold a place for a session whose first grant they took, until it enters or is closed.
+    /// Sessions whose first grant is in a quota engine, but which have not yet entered or closed. The engine already
+    /// counts them as entered.
     reserved: Mutex<BTreeMap<SessionId, BookKey>>,
-    /// Counts the ends of epochs applied here: a book fenced at an older count must look again (8.5).
+    /// Incremented when an epoch may have ended. A session that fenced at a lower count must check again (protocol rule
+    /// 8.5).
     ends: AtomicU64,
     scans: scan::Candidates,
     recounts: recount::Recounts,
@@ -182,7 +186,8 @@ impl Ledger {
         Ledger { inner }
     }
 
-    /// Notes what to look at again. From `Agent::reconcile`: short, no await.
+    /// Takes in a newly applied state, and queues the changed accounts. `Agent::reconcile` calls it, so it must return
+    /// quickly.
     pub fn reconcile(&self, state: &Arc<State>, changed: &Changed) {
         self.inner.take_first_grants(state, changed);
         match changed {
@@ -205,27 +210,30 @@ impl Ledger {
         }
     }
 
-    /// The room that a login asks for with its open: none where no grants are needed, or where enough of it lies here.
+    /// Returns the quota to request with a login's `OpenSession`. It is zero if the account needs no grants or has
+    /// waiters, or if this node holds enough.
     pub fn wanted_at_open(&self, user: &User) -> Amount {
         self.inner.wanted_at_open(user)
     }
 
-    /// A session begins to use its account. Its `OpenSession` has been applied here, under `lease`. At the very first
-    /// use of a limited root its contents are counted; where that takes long, a scan does it, and until then there is
-    /// no room.
+    /// Starts a session's use of its account. This node must have applied its `OpenSession`, under `lease`.
+    ///
+    /// The first use of a limited root counts its contents. If that takes too long, a scan counts them, and no quota is
+    /// granted until then.
     pub async fn enter(&self, who: Entering, lease: Arc<Lease>) -> Result<AccountHandle, EnterRefused> {
         account::enter(&self.inner, who, lease).await
     }
 
-    /// Ends the ledger's tasks. Sessions have left before; what is unsettled stays charged until a scan.
+    /// Stops the ledger's tasks, after the sessions have left. Unsettled usage stays charged until a scan.
     pub fn stop(&self) {
         self.inner.stop.cancel();
-        // Each book holds the ledger.
+        // Each driver holds the ledger, so this breaks a reference cycle.
         self.inner.books.lock().expect("no panic while locked").clear();
     }
 }
 
-/// Returns once nothing is charged by an earlier state than the visible one. A new or lower limit binds from then on (4.4).
+/// Waits for a charge in progress, which may have read an older state. A new or lower limit binds from then on
+/// (protocol rule 4.4).
 fn take_up_limits(book: &Arc<Driver>) {
     drop(book.lock());
 }
@@ -267,7 +275,7 @@ impl Inner {
         books.range(first..).take_while(|(key, _)| key.account == account).map(|(_, book)| Arc::clone(book)).collect()
     }
 
-    /// The log has to hear of this book, soon; at once if much waits or somebody waits for it.
+    /// Queues a quota engine for the next settlement. With `at_once`, that settlement starts immediately.
     fn book_is_due(&self, key: BookKey, at_once: bool) {
         self.due.lock().expect("no panic while locked").insert(key);
         if at_once {

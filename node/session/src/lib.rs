@@ -1,4 +1,4 @@
-//! The one session core under every front end: admission, permission, quota ledger, lease check, throttle, one file per verb.
+//! The session core under every front end. It handles logins, permissions, quota, lease checks and file operations.
 
 pub mod actions;
 mod agent;

@@ -1,4 +1,4 @@
-//! What a front end says and hears at a login.
+//! The credentials that a front end passes in at a login, and the outcomes that it gets back.
 
 mod admit;
 mod authenticate;
@@ -14,20 +14,20 @@ pub use flotilla_auth::{PublicKey, Secret};
 
 use crate::session::Session;
 
-/// What a client presents.
+/// A credential that a client presents.
 pub enum Credential {
-    /// At most 1 KiB; longer ones are rejected at equal cost.
+    /// A password of at most 1 KiB. Longer ones are rejected at the same cost.
     Password(Secret),
-    /// Would this key do? No signature yet: answered `KeyAcceptable` or `Rejected`, no session is opened.
+    /// An unsigned query whether a key is acceptable. It gets `KeyAcceptable` or `Rejected`, and opens no session.
     PublicKeyOffer(PublicKey),
-    /// The front end has verified a signature by this key.
+    /// A key whose signature the front end has verified.
     PublicKey(PublicKey),
-    /// The kernel says that the process at the other end of a local socket runs as this user.
+    /// The kernel reports that the peer of a local socket runs as this user.
     System,
 }
 
 impl Credential {
-    /// The login method as records and filters name it.
+    /// Returns the login method's name, as used in records and filters.
     pub fn method(&self) -> &'static str {
         match self {
             Credential::Password(_) => "password",
@@ -37,20 +37,22 @@ impl Credential {
     }
 }
 
-/// The answer to a credential.
+/// The result of a login attempt.
 pub enum AuthOutcome {
     Accepted(Admitted),
-    /// An offered key would be taken if it signs.
+    /// The offered key will be accepted if the client signs with it.
     KeyAcceptable,
-    /// The credential was right, but no session is to be had. The text (at most 400 bytes) says why: send it as a disconnect
-    /// after a success, since after a failure clients show "Permission denied" instead.
+    /// The credential is valid, but no session can be opened. The text gives the reason, in at most 400 bytes.
+    ///
+    /// Send it as a disconnect after an authentication success. After a failure, clients show "Permission denied"
+    /// instead.
     AcceptedButRefused(String),
     Rejected,
-    /// Nothing can be said now: a disconnect with this reason or a close, never a failure of the credential.
+    /// The login cannot be decided now. Disconnect with this reason or close, but never report a wrong credential.
     Unavailable(String),
 }
 
-/// An admitted session. The front end keeps it as long as the connection lives: dropping it ends the session.
+/// An admitted session, which the front end holds for the life of the connection. Dropping it ends the session.
 pub struct Admitted {
     session: Arc<Session>,
 }

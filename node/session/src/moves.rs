@@ -1,4 +1,4 @@
-//! Takes up the moves that no node runs, and makes one attempt at each (`docs/protocol.md` 15).
+//! Adopts the moves of user homes that have no runner, and makes one attempt at each (protocol section 15).
 
 mod attempt;
 mod careful;
@@ -20,11 +20,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::services::Services;
 
-/// Moves that one node runs at a time.
+/// The maximum number of concurrent moves on one node.
 const AT_ONCE: usize = 2;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs for ever. Once the node is `draining`, its moves are left to others.
+/// Starts due moves for the life of the node. Once `draining` is cancelled, the node leaves its moves to others.
 pub(crate) async fn run(services: Arc<Services>, draining: CancellationToken) {
     let (cluster, mut attempts) = (&services.cluster, JoinSet::new());
     let (mut applied, mut running) = (cluster.applied(), HashMap::<Username, tokio::task::AbortHandle>::new());

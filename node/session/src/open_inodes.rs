@@ -1,6 +1,7 @@
-//! The inodes that are open on this node. Two things hang on them: how large a file in place is charged to be, so that nobody pays twice
-//! for the same growth, nor once too little; and the credit of a removed file, which has to wait until its last handle is closed, since
-//! until then its disk space is taken.
+//! Tracks the inodes that are open on this node.
+//!
+//! Each has a charged size, so that growth in place is charged exactly once. A removed file also holds its credit until
+//! its last handle closes, because it takes disk space until then.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,16 +13,16 @@ use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 
 use crate::ledger::{HeldCredit, Measuring};
 
-/// A file that has handles here.
+/// A file that has open handles on this node.
 pub(crate) struct OpenInode {
-    /// The largest logical size that has been charged for it, by this node or another. It falls only at a scan, which counts what is
-    /// stored: a shrink in place earns no credit (`docs/protocol.md` 6.3).
+    /// The largest logical size that any node has charged for the file. Only a scan lowers it, because shrinking in
+    /// place earns no credit (protocol rule 6.3).
     charged: AtomicU64,
-    /// The last scan of its account when that was known.
+    /// The account's last scan at the time when `charged` was determined.
     known_at: AtomicU64,
-    /// It was made by this node, and no other has made it longer as far as this one knows.
+    /// Whether this node created the file, and knows of no other node that has extended it.
     own: AtomicBool,
-    /// Since when this node had the account for itself when the file was last looked at (`AccountHandle::alone_since`); 0: it had not.
+    /// The value of `AccountHandle::alone_since` at the file's last stat, or 0 if it was `None`.
     looked_alone: AtomicU64,
     growing: AsyncMutex<()>,
     users: Mutex<Users>,
@@ -30,7 +31,7 @@ pub(crate) struct OpenInode {
 #[derive(Default)]
 struct Users {
     handles: usize,
-    /// It was removed or replaced; credited with the last handle.
+    /// The credit of a removed or replaced file, which is released with the last handle.
     held: Option<HeldCredit>,
 }
 
@@ -39,27 +40,28 @@ impl OpenInode {
         self.charged.load(Ordering::Acquire)
     }
 
-    /// What was found at a handle: charged, by whoever made it so large. Returns what was known before.
+    /// Raises the charged size to an observed size, for which its writer has paid. Returns the previous value.
     pub fn found(&self, size: u64) -> u64 {
         self.charged.fetch_max(size, Ordering::AcqRel)
     }
 
-    /// This node has made it, and it has no name yet or a new one.
+    /// Records that this node has just created the file.
     pub fn made_here(&self) {
         self.own.store(true, Ordering::Release);
     }
 
-    /// Whether what it was charged for is known from before this scan: some of it may not be counted any more.
+    /// Returns whether the charged size predates `scan`, so that part of it may no longer be counted.
     pub fn is_stale(&self, scan: LogIndex) -> bool {
         self.known_at.load(Ordering::Acquire) < scan
     }
 
-    /// It was removed or replaced while it was open here; its credit waits for the last handle.
+    /// Returns whether this node removed or replaced the file while it was open. Its credit then waits for the last
+    /// handle.
     pub fn is_removed(&self) -> bool {
         self.users().held.is_some()
     }
 
-    /// One file grows by one writer at a time: what is charged and not stored yet must not be taken for room by another.
+    /// Locks the file for growth. So no writer can rely on quota that another has charged but not yet written.
     pub async fn lock(&self) -> Growing<'_> {
         let held = self.growing.lock().await;
         Growing { inode: self, _held: held }
@@ -69,7 +71,7 @@ impl OpenInode {
         self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All that was charged for it is credited: also what it grew by after it was measured.
+    /// Credits the file's whole charged size, including growth after it was measured.
     fn credit(&self, held: HeldCredit) {
         held.release(self.charged(), self.known_at.load(Ordering::Acquire));
     }
@@ -97,7 +99,7 @@ impl Growing<'_> {
         self.inode.own.load(Ordering::Acquire)
     }
 
-    /// Whether another node may have made it longer since it was last looked at.
+    /// Returns whether another node may have extended the file since its last stat.
     pub fn may_be_longer(&self, alone_since: Option<LogIndex>) -> bool {
         alone_since.is_none_or(|since| since != self.inode.looked_alone.load(Ordering::Acquire))
     }
@@ -106,23 +108,24 @@ impl Growing<'_> {
         self.inode.looked_alone.store(alone_since.unwrap_or(0), Ordering::Release);
     }
 
-    /// As large it is now. `true`: another node makes a file longer that was made here, so that both may have been charged for a part.
+    /// Updates the charged size from `stat`. Returns `true` if another node has extended a file that this node created,
+    /// so both may have paid for the same bytes.
     pub fn found(&self, stat: &FileStat) -> bool {
-        // One that another node has removed is credited already, or will be: nothing of it counts for who writes on.
+        // A file that another node has removed is credited by that node, so its size does not count as paid for.
         if stat.links == 0 && !self.inode.is_removed() {
             return false;
         }
         stat.size > self.inode.found(stat.size) && self.inode.own.swap(false, Ordering::AcqRel)
     }
 
-    /// A scan counts what it found: what is charged for from here on is what goes beyond the file's size as it is now.
+    /// Resets the charged size to the current size after a scan, which counted only the bytes that it found.
     pub fn set_anew(&self, size: u64, scan: LogIndex) {
         self.inode.charged.store(size, Ordering::Release);
         self.inode.known_at.store(scan, Ordering::Release);
     }
 }
 
-/// One handle on an inode. Dropping the last one credits the file, if it was removed meanwhile.
+/// One handle on an open inode. Dropping the last one credits the file, if it was removed meanwhile.
 pub(crate) struct OpenHere(Arc<OpenInode>);
 
 impl OpenHere {
@@ -130,7 +133,7 @@ impl OpenHere {
         &self.0
     }
 
-    /// It was removed or replaced while it was open.
+    /// Returns whether this node removed or replaced the file while it was open.
     pub fn is_removed(&self) -> bool {
         self.0.is_removed()
     }
@@ -149,7 +152,8 @@ impl Drop for OpenHere {
     }
 }
 
-/// The epoch keeps what a cut session still holds apart from what its successors do: no credit of one goes through the other.
+/// An account, an epoch and an inode. The epoch separates a cut session's handles from those of its successors, so no
+/// credit crosses epochs.
 type Key = (AccountId, u64, InodeName);
 
 #[derive(Default)]
@@ -160,12 +164,13 @@ pub(crate) struct OpenInodes {
 #[derive(Default)]
 struct Table {
     by_name: HashMap<Key, Weak<OpenInode>>,
-    /// Swept at this size: twice what was in use at the last sweep.
+    /// The size at which dead entries are next swept. It is twice the number of live entries at the last sweep.
     sweep_at: usize,
 }
 
 impl OpenInodes {
-    /// A handle was opened. Look at the file's link count after this: without one it was caught before anybody knew of the handle.
+    /// Registers an open handle. Check the file's link count afterwards. If it is zero, the file may have been captured
+    /// before the handle was registered.
     pub fn enter(&self, account: AccountId, epoch: u64, inode: InodeName) -> OpenHere {
         let mut table = self.table();
         let known = table.by_name.get(&(account, epoch, inode)).and_then(Weak::upgrade);
@@ -174,7 +179,7 @@ impl OpenInodes {
         OpenHere(known)
     }
 
-    /// Credits a caught file, now or once its last handle is closed.
+    /// Credits a captured file, now or once its last handle is closed.
     pub fn credit(&self, account: AccountId, epoch: u64, measuring: Measuring, claim: CreditClaim) {
         let known = self.table().by_name.get(&(account, epoch, claim.inode)).and_then(Weak::upgrade);
         let Some(inode) = known else { return measuring.credit(claim) };
@@ -184,7 +189,7 @@ impl OpenInodes {
             drop(users);
             inode.credit(held);
         } else {
-            // One inode is caught once: should it be twice, the earlier one marks the account.
+            // An inode should be captured only once. Otherwise this drops the earlier credit, which marks the account.
             users.held = Some(held);
         }
     }

@@ -1,4 +1,4 @@
-//! Storages that belong to users. A node opens each at its first use, and forgets it when it is unused.
+//! A cache of per-user storages. A node opens each at its first use, and evicts it when it is idle.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,34 +9,36 @@ use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Userna
 use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
 use tokio::time::Instant;
 
-/// Longer than a scan waits for Swift's listings: it needs the keys after the last session has gone.
+/// The idle time before eviction. It exceeds a scan's wait for Swift's listings, because the scan needs the keys after
+/// the last session has ended.
 const KEPT: Duration = Duration::from_secs(30 * 60);
 
-/// The node's knowledge of stores.
+/// Opens per-user storages, and verifies passwords with a store's own authentication service.
 #[async_trait]
 pub trait Opener: Send + Sync + std::fmt::Debug {
-    /// Opens what a user's record holds sealed. It sends nothing yet.
+    /// Opens the storage that a user's sealed secret describes. It sends no request yet.
     fn open(&self, filesystem: &SealedSecret) -> Result<Arc<dyn Storage>, String>;
-    /// Whether a store's own service checks the password of the user with this home, or of one without a record.
+    /// Returns whether a store's service verifies the password of the user with this home. `None` stands for a user
+    /// without a record.
     fn checks_password(&self, home: Option<&Root>) -> bool;
-    /// `None`: the service says no. An error: it gives no answer.
+    /// Logs in to the store's service. Returns `None` if it rejects the password, and an error if it does not answer.
     async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, String>;
 }
 
-/// Whom a store's service has let in.
+/// A user whom a store's own service has authenticated.
 pub struct Vouched {
     pub username: Username,
-    /// The record that is made at the first login.
+    /// The record to create at the first login.
     pub spec: UserSpec,
     pub storage: Arc<dyn Storage>,
 }
 
 struct Opened {
     storage: Arc<dyn Storage>,
-    /// Of its secret. `None`: a login has brought it.
+    /// The revision of the storage's secret, or `None` if the storage came from an external login.
     revision: Option<LogIndex>,
     used: Instant,
-    /// Its passphrase, or the lack of one, was checked against its files.
+    /// Whether the passphrase, or its absence, was checked against the stored files.
     is_checked: bool,
 }
 
@@ -61,7 +63,7 @@ impl OwnStorages {
         );
     }
 
-    /// The storage of the user's home. `None`: this node has no keys of this user for it.
+    /// Returns the storage of the user's home, or `None` if this node lacks the user's keys for it.
     pub fn of(&self, state: &State, user: &User) -> VfsResult<Option<Arc<dyn Storage>>> {
         let secret = state.filesystem(&user.username);
         let revision = secret.map(|secret| secret.revision);
@@ -97,7 +99,7 @@ impl OwnStorages {
         Ok(())
     }
 
-    /// Runs for ever.
+    /// Evicts idle storages periodically. Never returns.
     pub async fn forget_unused(&self) {
         loop {
             tokio::time::sleep(KEPT / 30).await;

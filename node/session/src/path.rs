@@ -1,21 +1,22 @@
-//! Client paths, made canonical by their text alone: bytes, relative to the session's root, without `.`, `..` or empty components.
+//! Lexically normalized client paths. They are bytes, relative to the session's root, without `.`, `..` or empty
+//! components.
 
 use crate::files::Failure;
 
 const MAX_PATH_BYTES: usize = 4096;
 const MAX_NAME_BYTES: usize = 255;
 
-/// A canonical path under the root: components joined by `/`; empty is the root itself.
+/// A normalized path under the root, with components joined by `/`. The empty path is the root.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VPath(Vec<u8>);
 
 impl VPath {
-    /// Reads a path as a client sent it. Relative ones start at the root; `..` of the root is the root.
+    /// Parses a path from a client. Relative paths start at the root, and `..` of the root is the root.
     pub fn parse(sent: &[u8]) -> Result<Self, Failure> {
         Self::parse_from(&VPath(Vec::new()), sent)
     }
 
-    /// Reads a path that is relative to a folder, as a symlink's target is.
+    /// Parses a path that is relative to `folder`, such as a symlink's target.
     pub fn parse_from(folder: &VPath, sent: &[u8]) -> Result<Self, Failure> {
         if sent.len() > MAX_PATH_BYTES {
             return Err(Failure::Invalid(format!("path is longer than {MAX_PATH_BYTES} bytes")));
@@ -41,7 +42,7 @@ impl VPath {
         Ok(VPath(joined))
     }
 
-    /// From a path that the storage made canonical.
+    /// Wraps a path that the storage has already normalized.
     pub(crate) fn from_storage(path: Vec<u8>) -> Self {
         VPath(path)
     }
@@ -50,7 +51,7 @@ impl VPath {
         VPath(Vec::new())
     }
 
-    /// A name in this folder; without a name the folder itself.
+    /// Appends a component. An empty `name` leaves the path unchanged.
     pub(crate) fn join(&self, name: &[u8]) -> VPath {
         match (self.is_root(), name.is_empty()) {
             (true, _) => VPath(name.to_vec()),
@@ -71,29 +72,30 @@ impl VPath {
         self.0.split(|byte| *byte == b'/').filter(|part| !part.is_empty())
     }
 
-    /// The folder that it lies in; the root's is the root.
+    /// Returns the parent folder. The root is its own parent.
     pub fn parent(&self) -> VPath {
         let end = self.0.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
         VPath(self.0[..end].to_vec())
     }
 
-    /// The last component; empty for the root.
+    /// Returns the last component, which is empty for the root.
     pub fn name(&self) -> &[u8] {
         let start = self.0.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
         &self.0[start..]
     }
 
-    /// As clients see it: absolute.
+    /// Returns the absolute path that clients see.
     pub fn absolute(&self) -> Vec<u8> {
         [b"/", self.0.as_slice()].concat()
     }
 
-    /// For logs: absolute, the first 256 bytes, those that are no text as `\xNN`, so that no two names look the same.
+    /// Formats the first 256 bytes of the absolute path for logs. Invalid UTF-8 is escaped as `\xNN`, so that such
+    /// names stay distinct.
     pub fn shown(&self) -> String {
         let absolute = self.absolute();
         let mut text = String::with_capacity(absolute.len());
         for part in absolute[..absolute.len().min(256)].utf8_chunks() {
-            // A name that has such a mark in it is not taken for those bytes.
+            // Escape a literal `\x` too, so that it is not mistaken for an escaped byte.
             text.push_str(&part.valid().replace(r"\x", r"\x5cx"));
             text.extend(part.invalid().iter().map(|byte| format!(r"\x{byte:02x}")));
         }

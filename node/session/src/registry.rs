@@ -1,5 +1,6 @@
-//! The node's table of sessions: what cuts find, and what other nodes' logins ask about. A gate stands here before its
-//! `OpenSession` is proposed (`docs/protocol.md` 3.3).
+//! The node's table of sessions, which serves cuts and other nodes' probes.
+//!
+//! A session's gate is registered here before its `OpenSession` is proposed (protocol rule 3.3).
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,15 +14,15 @@ use crate::connection::{Connection, Life};
 use crate::gate::EndReason;
 use crate::session::Lifecycle;
 
-/// A session or a login under way.
+/// A session, or a login in progress.
 pub(crate) struct Entry {
     pub id: SessionId,
     pub username: Username,
     pub connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
-    /// The state has held its row: should it be gone, the session is over.
+    /// Whether the session's row has appeared in the state. A missing row then means that the session is over.
     opened: AtomicBool,
-    /// Its end has begun; its slots are on the way back.
+    /// Whether the session is ending and will release its slots.
     pub closing: AtomicBool,
 }
 
@@ -82,12 +83,12 @@ impl Registry {
         self.tables().by_id.values().cloned().collect()
     }
 
-    /// What all sessions read and write now.
+    /// Returns the active transfers of all sessions.
     pub fn transfers(&self) -> Vec<ActiveTransfer> {
         self.all().iter().flat_map(|entry| entry.lifecycle.transfers()).take(MAX_TRANSFERS).collect()
     }
 
-    /// When each session was asked for something last.
+    /// Returns the time of each session's last request.
     pub fn last_requests(&self) -> Vec<LastRequest> {
         let now = SystemTime::now();
         let told = |entry: &Arc<Entry>| {
@@ -108,7 +109,7 @@ impl Registry {
         self.tables().by_id.get(&id).cloned()
     }
 
-    /// Cuts what the state says is over, among the sessions that these effects name.
+    /// Checks the sessions that `effects` concern, and cuts those that the state has ended.
     pub fn reconcile_rows(&self, state: &State, node: NodeId, effects: &[Effect]) {
         if self.tables().by_id.is_empty() {
             return;
@@ -127,7 +128,7 @@ impl Registry {
         self.all().iter().for_each(|entry| entry.reconcile(state));
     }
 
-    /// Ends every session whose lease is over; returns how many it ended.
+    /// Ends every session whose lease is over, and returns their number.
     pub fn end_without_lease(&self) -> usize {
         let dead = |entry: &Arc<Entry>| {
             let gate = entry.connection.gate();
@@ -138,7 +139,7 @@ impl Registry {
         over.len()
     }
 
-    /// Ends the sessions of users whose date has passed. No log entry marks that moment.
+    /// Ends the sessions of expired users. No log entry marks the moment of expiry.
     pub fn end_expired(&self, state: &State) {
         let now = WallTime(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64));
         for entry in self.all() {
@@ -148,7 +149,7 @@ impl Registry {
         }
     }
 
-    /// Answers for one session of this node (2.5).
+    /// Checks whether a session of this node is alive, and cuts it if its client does not answer (protocol rule 2.5).
     pub async fn probe(&self, id: SessionId) -> ProbeAnswer {
         match self.get(id) {
             None => ProbeAnswer::Gone,
@@ -167,7 +168,8 @@ impl Entry {
                     gate.cut(EndReason::Cut(reason));
                 }
             }
-            // Before its open is applied there is no row. After it only the epoch's end or our own close removes it.
+            // The row is missing until the open is applied. After that, only the epoch's end or our own close removes
+            // it.
             None if self.opened.load(Ordering::Acquire) && !self.closing.load(Ordering::Acquire) => {
                 gate.cut(EndReason::LeaseLost);
             }

@@ -1,8 +1,10 @@
-//! What a user may do in a folder: the entry that reaches deepest decides (`flotilla_model::rights`).
+//! Checks a user's permissions in a folder. The deepest matching entry decides (see `flotilla_model::rights`).
 //!
-//! Judged twice: by the path that the client sent, and by the folder that it led to, once the storage has that folder open. Entries
-//! are for paths, so what has one of its own keeps its place: it is not renamed, nothing is renamed to its name, and no symlink
-//! stands in for it.
+//! Each operation is checked twice. The first check uses the path that the client sent. The second uses the resolved
+//! folder, once the storage has it open.
+//!
+//! Entries apply to paths, so a path with its own entry is pinned. It cannot be the source or target of a rename, and
+//! no symlink can be created there.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -15,10 +17,10 @@ use flotilla_vfs::{FileKind, Guard, GuardRef, RealPath, Stopped, Use, VfsError, 
 use crate::files::Failure;
 use crate::path::VPath;
 
-/// A user on their storage.
+/// A user's record, with the case sensitivity of the user's storage.
 pub(crate) struct Member {
     user: Arc<User>,
-    /// The storage takes names for one that differ in case alone: `/REPORTS` is `/reports` there.
+    /// Whether the storage ignores case, so that `/REPORTS` is `/reports`.
     case_folding: bool,
 }
 
@@ -27,7 +29,8 @@ impl Member {
         Member { user, case_folding }
     }
 
-    /// The entries and a path as they are compared: where case tells nothing, in small letters.
+    /// Returns the permission entries and the absolute path for comparison. Both are lowercased if the storage ignores
+    /// case.
     fn spelt(&self, path: &VPath) -> (Cow<'_, Permissions>, Vec<u8>) {
         let path = path.absolute();
         if !self.case_folding {
@@ -46,7 +49,7 @@ impl Deref for Member {
     }
 }
 
-/// Of entries that become one, what all of them allow.
+/// Lowercases the paths of the entries. Entries that collide keep only their common permissions.
 fn folded(entries: &Permissions) -> Permissions {
     let mut folded = Permissions::new();
     for (path, rights) in entries {
@@ -63,18 +66,18 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
     of_one.chain(other.iter().filter(|right| held(one, **right))).copied().collect()
 }
 
-/// Whether the user may do this in that folder.
+/// Returns whether the user has a permission in `folder`.
 pub(crate) fn allows(user: &Member, folder: &VPath, wanted: Permission) -> bool {
     let (entries, folder) = user.spelt(folder);
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
 }
 
-/// Whether more than one entry is there, so that symlinks could lead from one rule's folder into another's.
+/// Returns whether the user has several entries, so that a symlink could lead to a folder with other permissions.
 pub(crate) fn differ_by_folder(user: &Member) -> bool {
     user.permissions.len() > 1
 }
 
-/// All of these rights, in that folder.
+/// Requires all of the `needed` permissions in `folder`.
 pub(crate) fn demand(user: &Member, folder: &VPath, needed: &[Permission]) -> Result<(), Failure> {
     match needed.iter().find(|right| !allows(user, folder, **right)) {
         None => Ok(()),
@@ -93,9 +96,11 @@ pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
         }
 }
 
-/// Whether something of this kind, at this path, has an entry of its own, or one for what lies in it. An entry that names the path is for
-/// whatever is there: a folder may come to a file's name. A pattern fits many names, most of them files': it is for what may serve as
-/// a folder. No such thing is moved to a name that it fits, so what comes to one meanwhile was made there.
+/// Returns whether `path` is pinned, because an entry names it or a path below it.
+///
+/// A literal entry pins any kind of file, because a folder may later take a file's name. A pattern matches many names,
+/// mostly of regular files, so it pins only the kinds that can act as folders. None of those can be renamed to a
+/// matching name, so one that appears there meanwhile was created there.
 fn keeps_its_place(user: &Member, path: &VPath, kind: FileKind) -> bool {
     let (entries, path) = user.spelt(path);
     match entry_from(&entries, &path) {
@@ -105,14 +110,14 @@ fn keeps_its_place(user: &Member, path: &VPath, kind: FileKind) -> bool {
     }
 }
 
-/// Files and symlinks need `rename_files`, folders `rename_dirs`.
+/// Returns the permission for a rename. Files and symlinks need `rename_files`, and folders need `rename_dirs`.
 fn right_to_move(kind: FileKind) -> Permission {
     if kind == FileKind::Directory { Permission::RenameDirs } else { Permission::RenameFiles }
 }
 
 const TO_MOVE: &[Permission] = &[Permission::RenameFiles, Permission::RenameDirs];
 
-/// One of these rights, in that folder. The first is named where none is held.
+/// Requires at least one of the `wanted` permissions in `folder`. The error names the first.
 fn demand_any(user: &Member, folder: &VPath, wanted: &[Permission]) -> Result<(), Failure> {
     match wanted.first() {
         Some(first) if !wanted.iter().any(|right| allows(user, folder, *right)) => {
@@ -122,14 +127,14 @@ fn demand_any(user: &Member, folder: &VPath, wanted: &[Permission]) -> Result<()
     }
 }
 
-/// Nothing is moved away from entries for it and for what lies in it, nor to others.
+/// Authorizes `path` as the source or target of a rename. A pinned path is refused.
 fn demand_move(user: &Member, path: &VPath, kind: FileKind) -> Result<(), Failure> {
     let right = right_to_move(kind);
     demand(user, &path.parent(), &[right])?;
     if keeps_its_place(user, path, kind) { Err(Failure::NotAllowed(right.name())) } else { Ok(()) }
 }
 
-/// A symlink under a name that has an entry would show, as what that entry guards, files from where it does not reach.
+/// Refuses a new symlink at a pinned path. It would make files that the entry does not protect appear under that path.
 fn demand_no_stand_in(user: &Member, link: &VPath, needed: &[Permission]) -> Result<(), Failure> {
     let right = Permission::CreateSymlinks;
     let stands_in = needed.contains(&right) && keeps_its_place(user, link, FileKind::Symlink);
@@ -137,20 +142,21 @@ fn demand_no_stand_in(user: &Member, link: &VPath, needed: &[Permission]) -> Res
 }
 
 enum Needed {
-    /// All of these.
+    /// All of these permissions are required.
     All(Vec<Permission>),
-    /// One of these, to be told what is there.
+    /// One of these permissions is required to learn whether the name exists.
     Any(&'static [Permission]),
-    /// The right for the kind of what is moved, which the storage finds out; also in the folders that the client named.
+    /// The rename permission for the kind of file that the storage finds. It is also required in the folders that the
+    /// client named.
     Move { from: VPath, to: VPath },
 }
 
-/// A session's gate, and the rights that one operation needs wherever its path leads.
+/// A storage guard that checks the session's gate, and one operation's permissions in the resolved folder.
 pub(crate) struct Rights {
     gate: GuardRef,
     user: Member,
     needed: Needed,
-    /// The last folder that was reached.
+    /// The last folder that the storage resolved.
     reached: Mutex<Option<VPath>>,
 }
 
@@ -159,7 +165,8 @@ impl Rights {
         Self::with(gate, user, Needed::All(needed.to_vec()))
     }
 
-    /// To look at a name of which it depends what is needed: who has none of these rights in its folder is not told what is there.
+    /// Creates the guard for a stat whose result decides which permission is needed. A user with none of the `any`
+    /// permissions in the folder does not learn whether the name exists.
     pub fn to_look(
         gate: &GuardRef,
         user: Member,
@@ -170,7 +177,7 @@ impl Rights {
         Ok(Self::with(gate, user, Needed::Any(any)))
     }
 
-    /// For a rename: without any right to one, in each folder, it is refused before it is known what is there.
+    /// Creates the guard for a rename. Fails before any lookup unless the user has a rename permission in both folders.
     pub fn to_move(gate: &GuardRef, user: Member, from: VPath, to: VPath) -> Result<Arc<Self>, Failure> {
         for named in [&from, &to] {
             demand_any(&user, &named.parent(), TO_MOVE)?;
@@ -186,7 +193,8 @@ impl Rights {
         Arc::clone(self) as GuardRef
     }
 
-    /// Where the operation took place, if that matters: a handle stays bound to it.
+    /// Returns the resolved folder of the operation, if permissions differ by folder. A handle stays bound to that
+    /// folder.
     pub fn reached(&self) -> Option<VPath> {
         self.reached.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -205,7 +213,7 @@ impl Rights {
                 let named = [from, to].into_iter().try_for_each(|path| demand_move(&self.user, path, kind));
                 named.and_then(|()| demand_move(&self.user, &folder.join(name), kind))
             }
-            // Nothing else moves what is there.
+            // Only a rename may move a file.
             (Use::Move(kind), Needed::All(_) | Needed::Any(_)) => Err(Failure::NotAllowed(right_to_move(kind).name())),
         }
     }

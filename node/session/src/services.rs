@@ -1,4 +1,4 @@
-//! What all sessions of a node share.
+//! The configuration and services that all sessions of a node share.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -20,37 +20,37 @@ use crate::ledger::{Ledger, LedgerConfig};
 use crate::open_inodes::OpenInodes;
 use crate::storages::Storages;
 
-/// Bounds and choices of the core.
+/// The settings and limits of the session core.
 #[derive(Clone, Debug)]
 pub struct CoreConfig {
     pub durability: Durability,
-    /// An upload is published at its OPEN, and goes on in place.
+    /// Whether uploads are published at OPEN and written in place.
     pub in_place: bool,
-    /// How long an interrupted upload is kept. Zero: not at all.
+    /// The time for which an interrupted upload is kept. Zero disables keeping.
     pub keep: Duration,
-    /// One that was cut sooner than this is not kept.
+    /// The time that an upload must have run to be kept after an interruption.
     pub keep_after: Duration,
-    /// An upload makes the folders of its path.
+    /// Whether an upload creates its missing parent folders.
     pub create_missing_folders: bool,
-    /// Changes of mode, owner and times are answered with OK, and not made.
+    /// Whether changes of mode, owner and times are acknowledged but not applied.
     pub ignore_attributes: bool,
-    /// OPENs on a store that are no further apart form a series. Zero: none do.
+    /// The maximum gap between the OPENs of a series on an object store. Zero disables series.
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
-    /// The hook judges an upload before it is published.
+    /// Whether the hook reviews an upload before it is published.
     pub reviews_uploads: bool,
-    /// Whether what users do with files enters the history.
+    /// Whether file events are recorded in the history.
     pub file_events: bool,
-    /// Begins the `sender` of log lines about files.
+    /// The prefix of the `sender` field in log lines about files.
     pub sender_prefix: &'static str,
     pub storage_paths: StoragePaths,
-    /// Opens the storages that users have of their own.
+    /// Opens per-user storages.
     pub opener: Option<Arc<dyn crate::own_storages::Opener>>,
-    /// Open files and directories of one session.
+    /// The maximum number of open files and directories per session.
     pub handles_per_session: usize,
-    /// File operations of one session that run at one time.
+    /// The maximum number of concurrent file operations per session.
     pub jobs_per_session: usize,
-    /// Sessions of this node, logins under way included.
+    /// The maximum number of sessions on this node, including logins in progress.
     pub sessions: usize,
     pub verifier: VerifierConfig,
     pub ledger: LedgerConfig,
@@ -81,12 +81,12 @@ impl Default for CoreConfig {
     }
 }
 
-/// Where this node has its storages, for logs and hooks.
+/// The local path of each storage by name, for logs and hooks.
 #[derive(Clone, Debug, Default)]
 pub struct StoragePaths(pub BTreeMap<String, PathBuf>);
 
 impl StoragePaths {
-    /// A client's absolute path on this machine. Empty for none.
+    /// Maps a client's absolute path to a path on this machine. The result is empty if there is none.
     pub fn of(&self, home: &Root, path: &[u8]) -> PathBuf {
         let found = self.0.get(home.storage.as_str()).zip(path.strip_prefix(b"/"));
         found.map(|(storage, below)| storage.join(home.path()).join(OsStr::from_bytes(below))).unwrap_or_default()

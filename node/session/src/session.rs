@@ -1,4 +1,4 @@
-//! An admitted session: one authenticated connection with its account, its root, its open files.
+//! An admitted session, with its connection, account, root and open files.
 
 mod change;
 mod channel;
@@ -41,14 +41,15 @@ use crate::ledger::{AccountHandle, Entering, Progress};
 use crate::services::Services;
 use crate::storages::StorageState;
 
-/// KB/s (1000 bytes); 0 = unlimited.
+/// A user's bandwidth limits in KB/s (1000 bytes). Zero means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bandwidth {
     pub upload: u64,
     pub download: u64,
 }
 
-/// Caught files of one session that are measured at one time; more are measured before their client is answered.
+/// The maximum number of captured files that a session measures in the background. Further ones are measured before the
+/// reply.
 const MEASURED_AT_ONCE: usize = 64;
 
 /// One authenticated connection. Implements `Files`.
@@ -74,13 +75,13 @@ pub struct Session {
     handles: Arc<Semaphore>,
     measuring: Arc<Semaphore>,
     channels: channel::Channels,
-    /// Files that have not been closed, so that the session's end can end them.
+    /// The open files, which are abandoned when the session ends.
     open_files: Mutex<HashMap<u64, Arc<dyn OpenFile>>>,
-    /// Its own unpublished uploads: found by (parent inode, name).
+    /// The session's unpublished uploads, which are looked up by parent inode and name.
     uploads: Mutex<Vec<Arc<Upload>>>,
     series: Mutex<series::Series>,
     shown: kept::Shown,
-    /// Each CLOSE of an upload shares it, so that the session's end can wait for them.
+    /// Each CLOSE of an upload holds a read lock, so that the session's end can wait for them.
     pub(crate) publishing: tokio::sync::RwLock<()>,
     next_handle: AtomicU64,
     bytes_uploaded: AtomicU64,
@@ -88,7 +89,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Enters the account and opens the root. The slot is taken; an error's text is for the client.
+    /// Opens the root, enters the account and creates the session. The slot must already be taken. The text of an error
+    /// goes to the client.
     pub(crate) async fn enter(
         services: &Arc<Services>,
         connection: &Arc<Connection>,
@@ -99,7 +101,7 @@ impl Session {
     ) -> Result<Arc<Session>, String> {
         let gate = connection.gate();
         gate.set_lease(Arc::clone(&lease));
-        // The account at the open: a home that changed since then cuts the session.
+        // Use the account from the open. If the home has changed since, the session is cut anyway.
         let account_id = services.cluster.state().session(id).map_or(user.account, |row| row.account);
         let storage =
             services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
@@ -164,7 +166,7 @@ impl Session {
         &self.connection
     }
 
-    /// The user's present bandwidth limits.
+    /// Returns the user's current bandwidth limits.
     pub fn bandwidth(&self) -> Bandwidth {
         self.user().map_or(Bandwidth::default(), |user| Bandwidth {
             upload: user.upload_bandwidth,

@@ -1,5 +1,7 @@
-//! Takes a slot of a user's limit, for a login and for a further channel alike: what is in the way is asked about and waited for, so
-//! that no ghost keeps a user out (`docs/protocol.md` 2.5).
+//! Takes one of a user's session slots, for a login or an additional channel.
+//!
+//! At the limit, it probes the slot holders and waits for dead ones to end, so that they cannot lock the user out
+//! (protocol rule 2.5).
 
 mod way;
 
@@ -13,31 +15,31 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::Connection;
 pub(crate) use way::ending;
 
-/// The longest wait for sessions in the way that may be over (2.5).
+/// The maximum wait for slot holders that may be dead (protocol rule 2.5).
 pub(crate) const GHOST_WAIT: Duration = Duration::from_secs(8);
 
-/// Why there is no slot.
+/// The reason why no slot was granted.
 pub(crate) enum NoSlot {
-    /// All are held; the text names by whom.
+    /// All slots are held. The text names the holders.
     Full(String),
     /// The log refused for another reason.
     Refused(Refusal),
     Unavailable(String),
 }
 
-/// Who asks for a slot.
+/// A request for a slot.
 pub(crate) struct Asker<'a> {
     pub cluster: &'a dyn Cluster,
     pub connection: &'a Connection,
     pub username: &'a Username,
-    /// The session that asks for a further one: it lives.
+    /// The session that requests an additional slot. It is known to be alive.
     pub session: Option<SessionId>,
-    /// The client does not wait any more.
+    /// Cancelled when the client stops waiting.
     pub gone: CancellationToken,
     pub latest: Instant,
 }
 
-/// Proposes with `ask` until there is a slot, the way is blocked, the time is over or the asker has gone.
+/// Calls `ask` until it gets a slot. Gives up if live sessions hold all slots, the time runs out or the client leaves.
 pub(crate) async fn take<T, F>(asker: &Asker<'_>, ask: impl Fn() -> F) -> Result<T, NoSlot>
 where
     F: Future<Output = Result<T, NoSlot>>,
@@ -49,7 +51,7 @@ where
             outcome => return outcome,
         };
         let until = *until.get_or_insert_with(|| (Instant::now() + GHOST_WAIT).min(asker.latest));
-        // Others may take each slot that comes free: then the way is clear again and again.
+        // Check the deadline too, because other logins may take each freed slot, and the loop would never end.
         if !is_way_clear(asker, until).await || Instant::now() >= until {
             return Err(NoSlot::Full(format!("{refusal}: {}", way::describe(asker.cluster, &refusal))));
         }

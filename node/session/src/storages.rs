@@ -1,4 +1,6 @@
-//! The node's configured storages: whether each is this cluster's and there (`docs/protocol.md` 8.1). A file-side task looks every TTL/4.
+//! Verifies that each configured storage is present and belongs to this cluster (protocol rule 8.1).
+//!
+//! A background task, separate from lease renewal, checks each marker every TTL/4.
 
 mod restore;
 
@@ -18,19 +20,19 @@ use crate::own_storages::{Opener, OwnStorages};
 
 const LOOK_EVERY: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
-/// What reading a marker may take before the storage counts as hanging.
+/// The timeout of a marker check, after which the storage counts as hung.
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 
-/// What sessions are told that have their files from before.
+/// The error for sessions that opened the storage before it was remounted.
 const MOUNTED_ANEW: &str = "it was mounted anew: log in again";
 
-/// One configured storage as it was opened, and what was last seen of it.
+/// An opened storage, and the result of its last check.
 pub(crate) struct StorageState {
     pub storage: Arc<dyn Storage>,
     name: StorageName,
-    /// `None`: usable.
+    /// The reason why the storage is unusable, or `None` if it is usable.
     refused: ArcSwap<Option<String>>,
-    /// This process has seen the right marker there.
+    /// Whether this process has ever seen the right marker in the storage.
     was_usable: AtomicBool,
 }
 
@@ -39,7 +41,7 @@ impl StorageState {
         Arc::new(StorageState { storage, name, refused: ArcSwap::from_pointee(refused), was_usable: false.into() })
     }
 
-    /// Why the storage must not be used; looked at by every operation.
+    /// Fails if the storage is unusable. Every operation calls this.
     pub fn check(&self) -> Result<(), VfsError> {
         match self.refused.load().as_ref() {
             None => Ok(()),
@@ -60,15 +62,15 @@ impl StorageState {
     }
 }
 
-/// A storage as status pages show it.
+/// The status of a configured storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageStatus {
     pub name: StorageName,
-    /// `None`: usable.
+    /// The reason why the storage is unusable, or `None` if it is usable.
     pub refused: Option<String>,
 }
 
-/// The storages that are configured on this node, and those of users.
+/// This node's configured storages and per-user storages.
 pub struct Storages {
     pub(crate) own: OwnStorages,
     cluster: Arc<dyn Cluster>,
@@ -105,7 +107,10 @@ impl Storages {
         self.by_name.keys().cloned().collect()
     }
 
-    /// The storage of a root. A user's own has no marker. It is opened with the keys of `by`, or else of a user who may write there.
+    /// Returns the storage of a root.
+    ///
+    /// A per-user storage has no marker. It is opened with the keys of `by`. If that is `None`, it uses those of a user
+    /// of the account, preferably one who may write.
     pub(crate) async fn of(&self, root: &Root, by: Option<&Username>) -> Result<Arc<StorageState>, VfsError> {
         let state = self.cluster.state();
         if let Some(account) = state.account_by_root(root).filter(|_| !self.by_name.contains_key(&root.storage)) {
@@ -121,7 +126,7 @@ impl Storages {
         self.usable(&root.storage).await
     }
 
-    /// The storage that a user's secret names, if there is one.
+    /// Opens the storage that `secret` describes. Without a secret, returns the configured storage `name`.
     pub(crate) async fn sealed_or_configured(
         &self,
         secret: Option<&SealedSecret>,
@@ -131,7 +136,7 @@ impl Storages {
         Ok(StorageState::new(opener.open(secret).map_err(VfsError::StorageRefused)?, name.clone(), None))
     }
 
-    /// A storage that has just been found to be this cluster's.
+    /// Returns a configured storage, after verifying that it belongs to this cluster.
     pub(crate) async fn usable(&self, name: &StorageName) -> Result<Arc<StorageState>, VfsError> {
         let missing = || VfsError::StorageRefused(format!("{name} is not configured on this node"));
         let refused = |why: &str| VfsError::StorageRefused(format!("{name}: {why}"));
@@ -143,7 +148,8 @@ impl Storages {
         }
     }
 
-    /// Looks at all storages for ever. Each on its own: one that hangs does not keep the others from being looked at.
+    /// Checks all storages periodically, and never returns. The checks run concurrently, so a hung storage does not
+    /// delay the others.
     pub async fn watch(self: Arc<Self>) {
         let each = self.by_name.values().map(|state| self.watch_one(state));
         tokio::join!(futures::future::join_all(each), self.own.forget_unused());
@@ -162,14 +168,15 @@ impl Storages {
         }
     }
 
-    /// Returns what has been looked at: where that could not be opened, or is not at its path any more, the storage is opened anew.
-    /// `None`: the look was blind, and the last verdict stands.
+    /// Checks a storage and returns its state. Reopens it first if it could not be opened or is no longer at its path.
+    ///
+    /// Returns `None` if no file descriptor was free for the check. The previous result then stays in effect.
     async fn look_at(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
         let mut state = place.load_full();
         if let Some(storage) = state.storage.anew() {
             let refused = state.refused.load().as_ref().clone();
             let next = StorageState::new(storage, state.name.clone(), refused);
-            // Whoever looks at the same time may have been first.
+            // A concurrent check may already have reopened it.
             if Arc::ptr_eq(&place.compare_and_swap(&state, Arc::clone(&next)), &state) {
                 state.refused.store(Arc::new(Some(MOUNTED_ANEW.to_owned())));
             }
@@ -183,7 +190,7 @@ impl Storages {
     }
 
     async fn steps(&self, state: &StorageState) -> Result<Look, String> {
-        // A step of the adoption makes the next one possible: read, propose, write, say so.
+        // Adoption takes several rounds to read, propose, write and confirm the marker.
         for _ in 0..4 {
             let looked = tokio::time::timeout(LOOK_DEADLINE, self.look(state));
             match looked.await.unwrap_or_else(|_| Err("it does not answer".into()))? {
@@ -220,9 +227,10 @@ impl Storages {
             (Some(_), Some(row)) if row.marker_written => Ok(Look::Usable),
             (Some(marker), Some(_)) => self.say_written(state, marker).await,
             (Some(_), None) => Err("its marker names a storage that this cluster does not know".into()),
-            // Somebody wrote it while it was read.
+            // The marker was written during our read.
             (None, Some(row)) if row.marker_written && !was_written => Ok(Look::Again),
-            // A store stays the same while the process runs. A new process may have a wrong bucket or passphrase.
+            // A lost marker is rewritten only in an object store that this process has already verified. A new process
+            // may have a wrong bucket or passphrase.
             (None, Some(row))
                 if row.marker_written && (state.storage.is_mounted() || !state.was_usable.load(Ordering::Relaxed)) =>
             {
@@ -269,13 +277,13 @@ impl Storages {
 
 enum Look {
     Usable,
-    /// Something was done: look again.
+    /// The adoption has advanced, so the check must be repeated.
     Again,
     /// No file descriptor was left to read the marker.
     Blind,
 }
 
-/// A random UUID as text.
+/// Returns a random UUID as text.
 fn fresh_id() -> String {
     let hex = format!("{:032x}", flotilla_cluster::new_request_id().0);
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])

@@ -1,9 +1,9 @@
-//! Parts of the texts that clients are shown.
+//! Formatting helpers for messages to clients.
 
-/// The longest text of a refusal, so that it passes through every client whole.
+/// The maximum length of a refusal, so that no client truncates it.
 const MAX_REFUSAL_BYTES: usize = 400;
 
-/// Cuts a text to `MAX_REFUSAL_BYTES` at a character's end.
+/// Truncates a text to [`MAX_REFUSAL_BYTES`] at a character boundary.
 pub(crate) fn bounded_text(mut text: String) -> String {
     if text.len() > MAX_REFUSAL_BYTES {
         let mut end = MAX_REFUSAL_BYTES - 3;
@@ -16,7 +16,9 @@ pub(crate) fn bounded_text(mut text: String) -> String {
     text
 }
 
-/// Milliseconds since the epoch as `2026-11-25 00:14:01 UTC` (days to civil date: Hinnant, "chrono-compatible low-level date algorithms").
+/// Formats milliseconds since the Unix epoch as `2026-11-25 00:14:01 UTC`.
+///
+/// The conversion from days to a civil date is from Hinnant, "chrono-compatible low-level date algorithms".
 pub(crate) fn utc(ms: u64) -> String {
     let seconds = ms / 1000;
     let (days, second) = (seconds / 86_400, seconds % 86_400);

@@ -1,4 +1,4 @@
-//! The verbs of a session's files, one file each. Front ends reach them through `Files`.
+//! Implements [`Files`] for a session, with one module per operation.
 
 mod attributes;
 mod hard_link;

@@ -1,4 +1,6 @@
-//! The refused logins that a node remembers: what is alike is one row, and what strangers try pushes out only what strangers tried.
+//! A bounded history of the node's refused logins.
+//!
+//! Similar refusals share one row. Rows of unknown usernames evict only each other.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -7,9 +9,9 @@ use std::time::Duration;
 use flotilla_cluster::door::RefusedLogin;
 use tokio::time::Instant;
 
-/// Of users, and again of strangers: with names and reasons of usual length 1 MB in all.
+/// The capacity of each of the two lists. With names and reasons of usual length, both together take 1 MB.
 const ROWS: usize = 1_000;
-/// What goes on is told of so often.
+/// The minimum interval between two log lines for one row.
 const TELL_AGAIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -21,12 +23,12 @@ pub(super) struct Book {
 struct Row {
     login: RefusedLogin,
     told: Instant,
-    /// Of its times, those that came since.
+    /// The number of refusals since the row was last logged.
     untold: u64,
 }
 
 impl Book {
-    /// Returns how many alike have come since that was last said, if it is time to say it.
+    /// Records a refusal. If a log line is due, returns the number of similar refusals since the last one.
     pub(super) fn note(&self, login: RefusedLogin, is_user: bool) -> Option<u64> {
         let rows = if is_user { &self.users } else { &self.strangers };
         let mut rows = rows.lock().unwrap_or_else(PoisonError::into_inner);
@@ -49,7 +51,7 @@ impl Book {
         told
     }
 
-    /// Newest first.
+    /// Returns all rows, newest first.
     pub(super) fn rows(&self) -> Vec<RefusedLogin> {
         let mut all = Vec::new();
         for rows in [&self.users, &self.strangers] {

@@ -1,8 +1,8 @@
-//! Why somebody was not let in: a word for programs, a sentence for people. Clients hear less.
+//! The reasons for refusing a login, as operators see them. Clients get less detail.
 
 use std::borrow::Cow;
 
-/// The word is part of the interfaces of administration and of log lines: it stays.
+/// The category of a refusal. Its [`Cause::word`] appears in the admin API and in log lines, and must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Disabled,
@@ -12,14 +12,14 @@ pub enum Cause {
     Protocol,
     UnknownUser,
     WrongCredential,
-    /// The client offered keys, none would do, and it tried nothing else.
+    /// The client offered only keys, and none was accepted.
     NoKeyTaken,
-    /// The client named a user and left, or let its time run out.
+    /// The client sent a username, and then left or timed out.
     NothingTried,
     SessionLimit,
-    /// The credential was right, and the session could not begin.
+    /// The credential was valid, but the session could not start.
     NoSession,
-    /// Nothing could be decided: no quorum, no time, a node that ends.
+    /// The login could not be decided because of a missing quorum, a timeout or a shutdown.
     Unavailable,
     NoCommonAlgorithm,
     ProxyHeader,
@@ -54,7 +54,7 @@ impl Cause {
     }
 }
 
-/// A cause with its facts.
+/// The reason for a refusal, as a [`Cause`] and a human-readable explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Why {
     pub cause: Cause,

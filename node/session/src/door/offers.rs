@@ -1,10 +1,10 @@
-//! The keys that one connection offered in vain.
+//! Tracks a connection's public key offers that did not lead to a login.
 
 use std::sync::{Mutex, PoisonError};
 
 use super::cause::Why;
 
-/// Of one connection: the last key that was offered in vain, and how many there were.
+/// The last unsuccessful key offer of a connection, with the number of such offers.
 #[derive(Default)]
 pub(crate) struct Offers(Mutex<Option<Offer>>);
 
@@ -26,7 +26,7 @@ impl Offers {
         *slot = Some(Offer { username: username.to_owned(), is_user, why, times });
     }
 
-    /// The client has tried something else, and that is what counts.
+    /// Clears the offers after a real login attempt, which is reported instead.
     pub fn forget(&self) {
         *self.slot() = None;
     }

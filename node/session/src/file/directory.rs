@@ -15,9 +15,9 @@ pub(crate) struct OpenDirectory {
     pub session: Arc<Session>,
     pub path: VPath,
     pub dir: Box<dyn Dir>,
-    /// The user's interrupted uploads, which come first.
+    /// The user's interrupted uploads, which are listed first.
     pub kept: Vec<DirEntry>,
-    /// Their names. The stored files of these names are left out.
+    /// The names in `kept`. Stored files with these names are omitted from the listing.
     pub hidden: HashSet<Vec<u8>>,
     pub _handle: OwnedSemaphorePermit,
 }

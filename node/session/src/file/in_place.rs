@@ -1,4 +1,6 @@
-//! A file that is read and written at its name: no staging. Growth is charged before it is written, a shrink earns no credit (`docs/protocol.md` 6.3).
+//! Files that are read and written in place, without staging.
+//!
+//! Growth is charged before it is written. Shrinking earns no credit (protocol rule 6.3).
 
 mod growth;
 
@@ -19,14 +21,14 @@ use crate::files::{Failure, OpenFile};
 use crate::open_inodes::{OpenHere, OpenInode};
 use crate::session::{Change, ReadOnly, Session, Work};
 
-/// What a handle needs to write in place.
+/// The write state of an in-place handle.
 struct Writer {
     inode: Arc<OpenInode>,
     append: bool,
 }
 
 impl Writer {
-    /// Charges the growth that this write would bring, before it is made.
+    /// Charges the growth that a write will cause. Call it before the write.
     async fn charge(
         &self,
         session: &Session,
@@ -49,27 +51,27 @@ pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, Failure> {
     end.ok_or_else(|| Failure::Invalid("offset beyond any file".into()))
 }
 
-/// An open file in place.
+/// A handle on a file that is accessed in place.
 pub(crate) struct InPlace {
     session: Arc<Session>,
     file: ReadOnly<dyn File>,
     number: u64,
     read: bool,
-    /// `None`: opened for reading only.
+    /// `None` if the handle is read-only.
     writer: Option<Writer>,
     state: UploadState,
     changed: AtomicBool,
     closed: AtomicBool,
-    /// Known once it is closed.
+    /// Whether the file was removed while it was open. Set when the handle closes.
     removed: AtomicBool,
-    /// Until the handle is closed.
+    /// Registers the inode as open on this node until the handle closes.
     here: Mutex<Option<OpenHere>>,
     transfer: Transfer,
     _handle: OwnedSemaphorePermit,
 }
 
 impl InPlace {
-    /// `append`: whether its writes append; `None` for one that only reads.
+    /// Creates a handle and registers it with the session. `append` is `None` for a read-only handle.
     pub fn open(
         session: Arc<Session>,
         (file, here): (ReadOnly<dyn File>, OpenHere),
@@ -155,7 +157,7 @@ impl InPlace {
     }
 }
 
-/// Makes a file in place longer or shorter. Growth is charged before; a shrink earns nothing and wants a scan.
+/// Resizes a file in place. Growth is charged first. Shrinking earns no credit and marks the account for a scan.
 pub(crate) async fn resize(
     session: &Session,
     change: &Change<'_>,
@@ -175,8 +177,10 @@ pub(crate) async fn resize(
     done.map_err(|error| session.failure(error))
 }
 
-/// Ends the hold on an open file; whether it was removed here meanwhile. If it was by another node, what it grew by since then is in no
-/// credit: a scan is wanted.
+/// Releases an open inode, and returns whether this node removed the file while it was open.
+///
+/// If the file was `changed` and another node removed it, the account is marked for a scan. That node's credit does not
+/// cover growth after the removal.
 pub(crate) async fn leave(
     session: &Session,
     file: &ReadOnly<impl File + ?Sized>,
@@ -184,7 +188,7 @@ pub(crate) async fn leave(
     changed: bool,
 ) -> bool {
     if changed && !here.is_removed() {
-        // Also for a session that was cut. NFS no longer knows such a file.
+        // No guard, because this must also run after a cut. On NFS, stat fails for a removed file.
         let links = file.fstat(&NoGuard::shared()).await.map_or(0, |stat| stat.links);
         if links == 0
             && let Ok(account) = session.account()

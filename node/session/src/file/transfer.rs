@@ -1,4 +1,4 @@
-//! What is counted and logged of one handle: bytes, time, outcome.
+//! Counts and logs the bytes, duration and outcome of a transfer.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,12 +13,13 @@ use crate::files::Failure;
 use crate::path::VPath;
 use crate::session::{ReadOnly, Session, Via};
 
-/// Bytes that one handle moved.
+/// The statistics of one file handle.
 pub(crate) struct Transfer {
     path: VPath,
-    /// The folder in which the file was found, where rights differ by folder.
+    /// The resolved folder of the file, if the user's permissions differ by folder.
     folder: Option<VPath>,
-    /// It changes a file that had content before, which no client can send again.
+    /// Whether the handle edits an existing file. A hook's refusal does not remove such a file, because the client
+    /// cannot send its old content again.
     is_edit: bool,
     via: Via,
     started: Instant,
@@ -60,7 +61,7 @@ impl Transfer {
         failure
     }
 
-    /// The hook has reviewed this upload already.
+    /// Suppresses the hook call at the end of the transfer, for an upload that the hook has already reviewed.
     pub fn skip_hook(&self) {
         self.skips_hook.store(true, Ordering::Relaxed);
     }
@@ -78,7 +79,7 @@ impl Transfer {
         self.folder.as_ref()
     }
 
-    /// What it is so far, for lists of what goes on.
+    /// Returns the current progress, for the list of active transfers.
     pub fn active(&self, session: &Session, for_writing: bool) -> ActiveTransfer {
         let started = SystemTime::now().checked_sub(self.started.elapsed()).unwrap_or(UNIX_EPOCH);
         let moved = if for_writing { &self.written } else { &self.read };
@@ -91,7 +92,8 @@ impl Transfer {
         }
     }
 
-    /// Tells of its end, and returns what the client is to hear. `written`: the file of an upload, and where it is.
+    /// Reports the end of the transfer, and returns the result for the client. `written` is the file and path of an
+    /// upload, and `None` for a download.
     pub async fn end(
         &self,
         session: &Session,
@@ -124,13 +126,13 @@ impl Transfer {
         let error = outcome.as_ref().and(told.as_ref()).err().map(ToString::to_string);
         self.log(session, &logged, read_error.cloned().or(error));
         if let (Err(Failure::RefusedByHook), Some((file, path))) = (&told, written.filter(|_| !self.is_edit)) {
-            // The hook may have moved it away itself.
+            // Errors are ignored, because the hook may have moved the file away.
             let _ = session.take_back(path, file.inode()).await;
         }
         outcome.and(told)
     }
 
-    /// One line per transfer, in the sender that its direction has.
+    /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.
     fn log(&self, session: &Session, event: &FileEvent, error: Option<String>) {
         let connection = session.connection();
         tracing::info!(

@@ -1,4 +1,6 @@
-//! An upload: staged, charged by its largest size, published by its first CLOSE (`docs/protocol.md` 8.2, 8.3). Its handles share it.
+//! An upload, shared by all its handles.
+//!
+//! It is staged, charged for its largest size and published by its first CLOSE (protocol rules 8.2 and 8.3).
 
 mod end;
 mod note;
@@ -32,9 +34,9 @@ const COPIED_AT_ONCE: u64 = 1 << 20;
 
 enum Phase {
     Staged,
-    /// Goes on in place.
+    /// The file is published, and further writes go in place.
     Published(Arc<OpenInode>),
-    /// Nothing was or will be stored. `UploadState` says why.
+    /// The upload will never be published. [`UploadState`] holds the reason.
     Discarded,
 }
 
@@ -42,43 +44,43 @@ pub(crate) struct Upload {
     staged: ReadOnly<dyn Staged>,
     room: UploadRoom,
     written: Mutex<Written>,
-    /// Locked while the log is told about it.
+    /// The state of the upload's note. It stays locked while a change is submitted to the log.
     note: AsyncMutex<Note>,
-    /// Its note is that of a replacement, and outlives a failure (11.7).
+    /// Whether the upload is noted as a replacement. Such a note outlives a failure (protocol rule 11.7).
     pub replaces: AtomicBool,
-    /// A replacement without TRUNC must reach this size without a gap. 0: it need not.
+    /// The size that a replacement without TRUNC must reach without a gap, or 0 if there is none.
     least_size: AtomicU64,
-    /// It began at a free name without TRUNC, and its client has not seen or set its size. A hole at its start then
-    /// means that the client resumes an upload which was not kept.
+    /// Whether the upload began at a free name without TRUNC, and its client has not seen or set its size. A hole at
+    /// its start then means that the client is resuming an upload which was not kept.
     pub may_resume_blindly: AtomicBool,
-    /// It is published, discarded or kept.
+    /// Cancelled once the upload is published, discarded or kept.
     unstaged: CancellationToken,
-    /// Writes share it; what changes the whole file, publishes or discards it has it alone.
+    /// Writes take this lock shared. Resizing, publishing and discarding take it exclusively.
     phase: RwLock<Phase>,
     /// The largest size while staged.
     size: AtomicU64,
-    /// It began with the content of a stored file.
+    /// Whether the upload began with the content of a stored file.
     pub(super) is_version: AtomicBool,
-    /// Room is held for what was announced at OPEN and is not written yet.
+    /// Whether quota is reserved ahead for the size that the client announced at OPEN.
     is_ahead: AtomicBool,
-    /// Appends come one after another, so that each finds the end that the last one made.
+    /// Serializes appends, so that each starts where the previous one ended.
     appending: AsyncMutex<()>,
     pub(super) state: UploadState,
     review: OnceLock<review::Review>,
-    /// Its content or size was changed while it was staged.
+    /// Whether the content or size was changed while the upload was staged.
     is_written: AtomicBool,
-    /// Open handles; it begins with one.
+    /// The number of open handles, initially one.
     handles: AtomicUsize,
-    /// Whether it was written to after it was published.
+    /// Whether the file was changed after it was published.
     changed: AtomicBool,
-    /// Known once its last handle is closed.
+    /// Whether the published file was removed while it was open. Set when the last handle closes.
     removed: AtomicBool,
-    /// Once it is published, until its last handle is closed.
+    /// Registers the inode as open on this node, from publishing until the last handle closes.
     here: Mutex<Option<OpenHere>>,
 }
 
 impl Upload {
-    /// `announced`: the size that is charged already.
+    /// Creates an upload with one handle. `announced` is the size that is already charged.
     pub fn new(staged: ReadOnly<dyn Staged>, room: UploadRoom, announced: u64) -> Arc<Self> {
         let (size, note) = room.resumed().map_or((0, Note::NotYet), |length| (length, Note::Confirmed));
         Arc::new(Upload {
@@ -105,13 +107,13 @@ impl Upload {
         })
     }
 
-    /// A version has the size of its base before any write.
+    /// Sets the initial size of a version, which starts with the content of its base file.
     pub fn inherit(&self, size: u64) {
         self.size.store(size, Ordering::Release);
         self.is_version.store(size > 0, Ordering::Release);
     }
 
-    /// Parent inode, and path relative to the root.
+    /// Returns the target's parent inode and its path relative to the root.
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.staged.target()
     }
@@ -152,7 +154,7 @@ impl Upload {
     pub async fn write_at(&self, session: &Session, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
         let end = end_of(offset, data.len() as u64)?;
         session.check_size(end)?;
-        // It makes no file longer, so it must not be charged as if it did.
+        // An empty write does not extend the file, so it must not be charged for its offset.
         if data.is_empty() {
             return self.state.check();
         }
@@ -196,7 +198,7 @@ impl Upload {
         }
     }
 
-    /// Writes the first `length` bytes of another file. `NotFound`: that file is shorter.
+    /// Copies the first `length` bytes of `file` into the upload. Fails with `NotFound` if `file` is shorter.
     pub async fn copy_from(&self, session: &Session, work: &Work, file: &dyn File, length: u64) -> Result<(), Failure> {
         for offset in (0..length).step_by(COPIED_AT_ONCE as usize) {
             let wanted = (length - offset).min(COPIED_AT_ONCE) as usize;
@@ -218,13 +220,13 @@ impl Upload {
         self.write_at(session, work, end, data).await
     }
 
-    /// Whether growing to `end` would use room that was granted ahead under another limit (4.4).
+    /// Returns whether growing to `end` would use quota that was reserved under an outdated limit (protocol rule 4.4).
     fn holds_old_room(&self, end: u64) -> bool {
         let grows_ahead = self.is_ahead.load(Ordering::Acquire) && end > self.size.load(Ordering::Acquire);
         grows_ahead && self.room.charge.is_outdated()
     }
 
-    /// So that it is asked for anew. While no write runs.
+    /// Releases the quota that was reserved ahead, so that it is requested again. No write may be running.
     async fn give_back_old_room(&self) {
         if self.is_ahead.swap(false, Ordering::AcqRel) {
             self.room.lower_to(self.size.load(Ordering::Acquire)).await;
@@ -234,15 +236,16 @@ impl Upload {
     async fn charge_to(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
         self.is_written.store(true, Ordering::Release);
         self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await?;
-        // The quota has no room for a part beside the old file.
+        // After a loan, the quota cannot hold both a part and the old file.
         if self.room.has_borrowed() { self.give_up_part(session).await } else { Ok(()) }
     }
 
-    /// Attributes; a new size of a staged file is charged or given back exactly, since nobody else sees the file.
+    /// Sets attributes. A new size of a staged file is charged or refunded exactly, since no other session sees the
+    /// file.
     pub async fn set_stat(&self, session: &Session, work: &Work, wanted: SetStat) -> Result<(), Failure> {
         let done = self.change(session, work, wanted).await;
         if let Err(failure @ (Failure::QuotaExceeded(_) | Failure::Unavailable(_))) = &done {
-            // Who asks for room and is refused gives back what it holds: others may wait for it.
+            // An upload that is refused quota must release its reservation, because others may be waiting for it.
             self.fail(session, &failure.to_string()).await;
         }
         done
@@ -251,7 +254,7 @@ impl Upload {
     async fn change(&self, session: &Session, work: &Work, wanted: SetStat) -> Result<(), Failure> {
         let change = session.begin_change(work).await?;
         let phase = self.phase.write().await;
-        // In a call of its own: an error must not leave open whether the size was changed.
+        // Set the size in a separate call, so that an error leaves no doubt whether the size changed.
         if let Some(size) = wanted.size {
             session.check_size(size)?;
             match &*phase {
@@ -308,14 +311,16 @@ impl Upload {
         self.state.note(synced.map_err(|error| session.failure(error)))
     }
 
-    /// As a client asks for it. What it finds lost no CLOSE may answer with OK: none is under way meanwhile.
+    /// Syncs the file at the client's request. The lock keeps a concurrent CLOSE from succeeding if the sync reports
+    /// lost data.
     pub async fn sync(&self, session: &Session, work: &Work) -> Result<(), Failure> {
         let _phase = self.phase.read().await;
         self.note_lost(session, self.staged.sync(&work.guard).await)
     }
 
-    /// A further handle, for who found it by its path; `anew`: what was written is gone. `false`: it was published or discarded
-    /// meanwhile, so that the path leads to another file.
+    /// Adds a handle to an upload that was found by its path, and truncates the upload if `anew` is set.
+    ///
+    /// Returns `false` if the upload was published or discarded meanwhile, so that the path no longer leads to it.
     pub async fn join(&self, session: &Session, anew: Option<&Change<'_>>) -> Result<bool, Failure> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
@@ -328,7 +333,7 @@ impl Upload {
         Ok(true)
     }
 
-    /// A handle has gone; with the last one the charge ends. All that it held was published or given back.
+    /// Removes a handle. The last one ends the charge, whose quota was already published or released.
     pub async fn remove_handle(&self, session: &Session) {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.room.charge.publish();
@@ -341,12 +346,12 @@ impl Upload {
         }
     }
 
-    /// Whether the published file was removed before its last handle was closed.
+    /// Returns whether the published file was removed before its last handle was closed.
     pub fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// Renames the unpublished upload. `false`: it was published or discarded meanwhile.
+    /// Renames the unpublished upload. Returns `false` if it was published or discarded meanwhile.
     pub async fn retarget(&self, session: &Session, rights: &Arc<Rights>, to: &VPath) -> Result<bool, Failure> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {

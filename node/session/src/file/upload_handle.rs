@@ -1,4 +1,4 @@
-//! A handle on an upload. The first CLOSE of one that writes publishes; the others go on in place.
+//! A handle on an upload. The first CLOSE of a writable handle publishes the file. Other handles continue in place.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +24,7 @@ pub(crate) struct UploadHandle {
 }
 
 impl UploadHandle {
-    /// For a new upload, or one that was joined.
+    /// Creates a handle on a new or joined upload, and registers it with the session.
     pub fn open(
         session: Arc<Session>,
         upload: Arc<Upload>,
@@ -140,12 +140,13 @@ impl OpenFile for UploadHandle {
     }
 
     async fn close(&self) -> Result<(), Failure> {
-        // Counts before anybody can see that the handle is closed: the session's end waits for the staged file to be unlinked.
+        // Start the job before the handle shows as closed, so that the session's end waits for the staged file to be
+        // unlinked.
         let _job = self.session.connection().job();
         if self.closed.swap(true, Ordering::AcqRel) {
             return Err(Failure::Invalid("file is closed already".into()));
         }
-        // What could not be published has no handle any more; a published one is not touched by this.
+        // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
         self.end(self.upload.unless_failed(&self.session, self.finish().await).await).await
     }
 

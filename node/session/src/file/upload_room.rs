@@ -1,4 +1,6 @@
-//! An upload's room: free room, else that of the file which it replaces, else that of kept uploads (`docs/protocol.md` 10).
+//! Reserves quota for an upload (protocol section 10).
+//!
+//! The upload takes free quota first, then borrows from the file that it replaces, and then evicts kept uploads.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -13,19 +15,20 @@ use crate::ledger::Charge;
 use crate::path::VPath;
 use crate::session::{ReadOnly, Session, Work, named};
 
-/// A scan, or another upload to the name, may come between a claim and its loan.
+/// The maximum number of attempts to borrow. A scan or another upload to the name can invalidate a claim before its
+/// loan.
 const CLAIMS: usize = 3;
 
 pub(crate) struct UploadRoom {
     pub charge: Charge,
-    /// Of a resumed upload: the bytes that count as stored already, and its file with them.
+    /// For a resumed upload, the bytes that already count as stored. The file is already in the file count too.
     resumed: Option<AtomicU64>,
-    /// The file whose room it has, and that file's size. Locked while room is sought.
+    /// The file whose quota is borrowed, and its size. Locked while quota is being acquired.
     loan: Mutex<Option<(CreditedInode, u64)>>,
     has_borrowed: AtomicBool,
 }
 
-/// Where an upload will be published.
+/// The location at which an upload will be published.
 #[derive(Clone, Copy)]
 pub(crate) enum Place<'a> {
     Path(&'a VPath),
@@ -33,7 +36,7 @@ pub(crate) enum Place<'a> {
 }
 
 impl Place<'_> {
-    /// The file there and its size, if replacing it frees its room.
+    /// Returns the existing file and its size, if replacing it frees its quota.
     async fn replaced(self, session: &Session, work: &Work) -> Option<(CreditedInode, u64)> {
         let found: FileStat = match self {
             Place::Path(path) => session.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
@@ -57,12 +60,13 @@ impl UploadRoom {
         self.resumed.as_ref().map(|bytes| bytes.load(Ordering::Acquire))
     }
 
-    /// A resumed upload becomes shorter than it was kept. That earns no credit, and growing again is charged.
+    /// Lowers the stored size of a resumed upload that is truncated. That earns no credit, and growing again is
+    /// charged.
     pub fn shrink_resumed(&self, size: u64) {
         self.resumed.iter().for_each(|bytes| _ = bytes.fetch_min(size, Ordering::AcqRel));
     }
 
-    /// Bytes and files that an upload of this size is charged.
+    /// Returns the bytes and files to charge for an upload of this size.
     fn cost(&self, size: u64) -> (u64, u64) {
         self.resumed().map_or((size, 1), |stored| (size.saturating_sub(stored), 0))
     }
@@ -101,7 +105,7 @@ impl UploadRoom {
             let is_heard = session.await_answers().await;
             if let Some((_, size)) = place.replaced(session, work).await.filter(|(now, _)| is_heard && *now == file) {
                 let lent = tell(LoanStep::Borrow { size: Amount::of(size, 1), holds: self.charge.held() }).await;
-                // Should the log have lent it, nothing that is held may go back.
+                // After an error the loan may still have been applied, so none of the held quota may be released.
                 let lent = lent.inspect_err(|_| self.write_off(session))?;
                 if let Ok(Done::Account(AccountDone::Granted { index, limits, amount })) = lent.reply {
                     self.has_borrowed.store(true, Ordering::Release);
@@ -117,13 +121,14 @@ impl UploadRoom {
         Ok(None)
     }
 
-    /// Whether the upload has borrowed nothing, or replaces the very file that it has borrowed from.
+    /// Returns whether the upload has no loan, or still replaces the file that it borrowed from.
     pub async fn fits(&self, session: &Session, work: &Work, place: Place<'_>) -> bool {
         let Some((file, size)) = *self.loan.lock().await else { return true };
         place.replaced(session, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
     }
 
-    /// Unlike `borrows`, this does not wait for a search for room.
+    /// Returns whether the upload ever took a loan. Unlike [`Self::borrows`], it does not wait for a pending quota
+    /// request.
     pub fn has_borrowed(&self) -> bool {
         self.has_borrowed.load(Ordering::Acquire)
     }
@@ -132,27 +137,28 @@ impl UploadRoom {
         self.loan.lock().await.is_some()
     }
 
-    /// Borrowed room stays: others must not get it while the old file stands.
+    /// Lowers the charge to `size`, but not below the loan. Other uploads must not get borrowed quota while the old
+    /// file exists.
     pub async fn lower_to(&self, size: u64) {
         let (bytes, files) = self.cost(size);
         let (bytes, files) = self.loan.lock().await.map_or((bytes, files), |(_, lent)| (bytes.max(lent), 1));
         self.charge.lower_to(bytes, files);
     }
 
-    /// The upload has taken the old file's name. `end_loan` follows once that file is credited.
+    /// Counts the upload as stored with `size` bytes. Call [`Self::end_loan`] once the replaced file is credited.
     pub fn publish(&self, size: u64) {
         let (bytes, files) = self.cost(size);
         self.charge.lower_to(bytes, files);
         self.charge.publish();
     }
 
-    /// This much is stored, and replaces nothing.
+    /// Ends the loan and counts `size` bytes as stored, for a file that replaces nothing.
     pub async fn store(&self, session: &Session, size: u64) {
         self.end_loan(session).await;
         self.publish(size);
     }
 
-    /// Nothing is stored.
+    /// Ends the loan and releases all quota that is still reserved.
     pub async fn give_back(&self, session: &Session) {
         self.end_loan(session).await;
         self.charge.give_back();
@@ -166,7 +172,7 @@ impl UploadRoom {
         }
     }
 
-    /// All that is held counts as stored until a scan.
+    /// Counts all reserved quota as stored, and marks the account so that a scan corrects it.
     pub fn write_off(&self, session: &Session) {
         self.charge.publish();
         session.account().iter().for_each(|account| account.mark());

@@ -1,4 +1,4 @@
-//! Whether a file that is written has failed, and why.
+//! The failure state of a file that is being written.
 
 use std::sync::OnceLock;
 
@@ -6,19 +6,21 @@ use flotilla_model::FileStatus;
 
 use crate::files::Failure;
 
-/// Once a write or a sync has failed, no CLOSE of the file says OK (P5). The storage reports a loss only once, so this remembers it.
+/// Remembers the first failed write or sync, so that every later CLOSE fails (promise P5). The storage reports lost
+/// data only once.
 #[derive(Default)]
 pub(super) struct UploadState {
     failure: OnceLock<(String, FileStatus)>,
 }
 
 impl UploadState {
-    /// The first reason stands.
+    /// Records a failure, unless one is already recorded.
     pub fn fail(&self, why: impl ToString) {
         self.failure.get_or_init(|| (why.to_string(), FileStatus::Failed));
     }
 
-    /// The end of a session interrupts an upload. What it has written stays good.
+    /// Records the error in `outcome`, if any. The end of the session does not count, since the written data stays
+    /// valid.
     pub fn note<T>(&self, outcome: Result<T, Failure>) -> Result<T, Failure> {
         match &outcome {
             Ok(_) | Err(Failure::SessionOver(_)) => {}
@@ -28,7 +30,7 @@ impl UploadState {
         outcome
     }
 
-    /// How a transfer went whose end has this outcome.
+    /// Returns the status of a transfer that ended with `outcome`.
     pub fn status(&self, outcome: &Result<(), Failure>) -> FileStatus {
         if outcome.is_ok() {
             FileStatus::Ok

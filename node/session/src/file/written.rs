@@ -1,13 +1,14 @@
-//! How much of an upload is whole from its beginning. Writes arrive in any order.
+//! Tracks the length of an upload's gapless prefix. Writes arrive in any order.
 
 use std::collections::BTreeMap;
 
-/// Further ranges behind a gap are not remembered, so the length falls short rather than covering a hole.
+/// The maximum number of ranges tracked after a gap. Dropping the rest can make the length too short, but never hides a
+/// hole.
 const MAX_AHEAD: usize = 4096;
 
 pub(super) struct Written {
     pub whole: u64,
-    /// Ends by beginnings.
+    /// The ranges after the first gap, as a map from start to end offset.
     ahead: BTreeMap<u64, u64>,
 }
 

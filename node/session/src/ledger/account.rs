@@ -1,4 +1,4 @@
-//! A session's hold on its account: entering, charging, crediting, leaving.
+//! The handle through which a session charges and credits its account.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -11,24 +11,26 @@ use super::driver::Driver;
 use super::seat::Seat;
 use super::{Charge, EnterRefused, Entering, Inner, Measuring};
 
-/// What a user may still store, for `statvfs`; `None` where there is no limit.
+/// A user's remaining quota, for `statvfs`. A field is `None` if it has no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoomLeft {
     pub bytes: Option<Room>,
     pub files: Option<Room>,
 }
 
-/// A limit, and what is free of it for this node now: what others hold may come back.
+/// A limit, and the part of it that is available to this node now. Other nodes' grants count as taken, but may be
+/// returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
     pub limit: u64,
     pub left: u64,
 }
 
-/// A session's hold on its account. Leave it; a dropped one leaves by itself, without waiting for its settlement.
+/// A session's handle on its account. End it with [`Self::leave`]. Dropping it also leaves the account, but does not
+/// wait for the settlement.
 pub struct AccountHandle {
     pub(super) seat: Arc<Seat>,
-    /// The count of epochs' ends at which everything was fenced.
+    /// The value of `Inner::ends` at which all dead epochs were last fenced.
     pub(super) fenced_at: AtomicU64,
 }
 
@@ -48,7 +50,8 @@ pub(super) async fn enter(inner: &Arc<Inner>, who: Entering, lease: Arc<Lease>) 
 }
 
 impl Inner {
-    /// The book of the lease's holder row, made if it is not there. A session `enters` before the book can be forgotten again.
+    /// Returns the quota engine for the lease's holder row, and creates it if needed. If `enters` returns `true`, a
+    /// session enters under the table's lock, so the engine cannot be removed in between.
     pub(super) fn open_book(
         self: &Arc<Self>,
         row: &Account,
@@ -67,22 +70,23 @@ impl Inner {
 }
 
 impl AccountHandle {
-    /// A charge for one upload, or for an in-place handle.
+    /// Creates an empty charge for an upload or an in-place change.
     pub fn charge(&self) -> Charge {
         Charge::new(Arc::clone(&self.seat))
     }
 
-    /// Call before a file is caught.
+    /// Begins a capture. Call it before the file is removed or replaced.
     pub fn measuring(&self) -> Measuring {
         Measuring::begin(Arc::clone(&self.seat.driver))
     }
 
-    /// Something is over-counted that cannot be credited: a scan is wanted.
+    /// Marks the account for a scan, because some usage is over-counted and cannot be credited.
     pub fn mark(&self) {
         self.seat.driver.on(Event::Mark);
     }
 
-    /// Since when no other node uses the account, at the latest; `None`: one does. A node that begins to use it later knows of this one.
+    /// Returns a log index since which only this node has used the account, or `None` if another node uses it. A node
+    /// that starts to use it later knows about this one.
     pub fn alone_since(&self) -> Option<LogIndex> {
         let (state, lease) = (self.seat.driver.inner.cluster.state(), &self.seat.driver.lease);
         let own = (lease.node(), lease.epoch());
@@ -90,12 +94,12 @@ impl AccountHandle {
         row.holders.keys().all(|key| *key == own).then_some(row.activity)
     }
 
-    /// Bytes of removed files that are open here still: not free before they are closed.
+    /// Returns the bytes of removed files that are still open on this node. They are freed when the files close.
     pub fn held_bytes(&self) -> i64 {
         self.seat.driver.lock().book().held_back_bytes()
     }
 
-    /// What is left for this user, as far as this node knows.
+    /// Returns the user's remaining quota, as far as this node knows.
     pub fn room_left(&self) -> RoomLeft {
         let state = self.seat.driver.inner.cluster.state();
         let row = state.account(self.seat.driver.key.account);
@@ -107,8 +111,9 @@ impl AccountHandle {
         RoomLeft { bytes: room(limits.bytes, left.bytes), files: room(limits.files, left.files) }
     }
 
-    /// Ends the session's use: all charges have ended and all jobs returned. Returns once the log has its deltas and credits,
-    /// or its epoch is over. Then comes `CloseSession`.
+    /// Leaves the account, and waits until the log has the session's deltas and credits or the epoch is over.
+    ///
+    /// Call it after all charges and jobs have ended, and before `CloseSession`.
     pub async fn leave(self) {
         let driver = Arc::clone(&self.seat.driver);
         drop(self);

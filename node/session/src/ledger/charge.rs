@@ -1,4 +1,4 @@
-//! What one upload holds of its account's room: raised before the write, published or given back after.
+//! The quota that one upload reserves. It is raised before a write, and published or released afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +10,18 @@ use tokio::time::{Instant, sleep};
 
 use super::seat::Seat;
 
-/// How often a waiting request looks at its guard.
+/// The interval at which a waiting request checks its guard.
 const GUARD_EVERY: Duration = Duration::from_millis(100);
-/// A request waits no longer than this beyond its 10 s, whatever the log says.
+/// The extra time after `wait_for_room` at which a request gives up, even without a decision from the log.
 const GRACE: Duration = Duration::from_secs(20);
 
-/// The room that one upload holds. End it with `give_back`. One that is dropped while it holds room counts as stored, and marks.
+/// The quota reserved for one upload. End it with [`Self::give_back`].
+///
+/// If it is dropped while it holds quota, that quota counts as stored and the account is marked for a scan.
 pub struct Charge {
     seat: Arc<Seat>,
     upload: u64,
-    /// An upload has one ask at a time. Writes that come meanwhile find what it brought.
+    /// Allows one quota request per upload at a time. Concurrent writes then use the quota that it obtained.
     asking: tokio::sync::Mutex<()>,
 }
 
@@ -30,18 +32,21 @@ impl Charge {
         Charge { seat, upload, asking: tokio::sync::Mutex::new(()) }
     }
 
-    /// Charges this much more if the room is here. `false`: nothing was charged, use `raise`.
+    /// Adds to the charge if this node has the quota. Otherwise charges nothing and returns `false`, and the caller
+    /// uses [`Self::raise`].
     pub fn try_raise(&self, bytes: u64, files: u64) -> bool {
         self.try_charge(Want::More(Amount::of(bytes, files)))
     }
 
-    /// Charges this much more, and waits for room about 10 s at most. A refusal is final for a staged upload: discard the
-    /// staged file at once, then `give_back`, since others wait for its room.
+    /// Adds to the charge, and waits up to about 10 s for quota.
+    ///
+    /// A refusal is final for a staged upload. Discard the staged file at once and call [`Self::give_back`], since
+    /// other uploads wait for its quota.
     pub async fn raise(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaRefused> {
         self.charge(Want::More(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Charges up to this total. That of a staged upload is its largest size and 1 file.
+    /// Like [`Self::try_raise`], but takes a total. A staged upload's total is its largest size and one file.
     pub fn try_raise_to(&self, bytes: u64, files: u64) -> bool {
         self.try_charge(Want::Total(Amount::of(bytes, files)))
     }
@@ -50,12 +55,12 @@ impl Charge {
         self.charge(Want::Total(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// As `raise_to`, but only with room that is free now. After `false` the log recalls what nodes have not spent.
+    /// Like [`Self::raise_to`], but takes only quota that is free now. After `false`, the log recalls unspent grants.
     pub async fn raise_if_free(&self, bytes: u64, files: u64, guard: &GuardRef) -> bool {
         self.charge(Want::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
     }
 
-    /// Takes what the log has lent at this index.
+    /// Accepts a loan that the log granted at `index`.
     pub fn take_loan(&self, limits: Limits, amount: Amount, index: LogIndex) {
         self.seat.driver.on(Event::Lent { upload: self.upload, limits, amount, index });
     }
@@ -93,7 +98,7 @@ impl Charge {
         }
     }
 
-    /// Tells the book how the wait goes, and returns when it makes no sense any more.
+    /// Reports the state of the wait to the quota engine. Returns when the request must stop or has timed out.
     async fn lose_patience(&self, guard: &GuardRef) -> QuotaRefused {
         let (driver, upload) = (&self.seat.driver, self.upload);
         let (patience, mut begun) = (driver.inner.config.wait_for_room, None);
@@ -102,7 +107,7 @@ impl Charge {
             if driver.lock().book().is_waiting(upload) {
                 let waited = begun.get_or_insert_with(Instant::now).elapsed();
                 if waited >= patience + GRACE {
-                    return QuotaRefused::Unavailable("no decision about room in time".into());
+                    return QuotaRefused::Unavailable("the quota request timed out".into());
                 }
                 let (time_over, buffer_full) = (waited >= patience, self.seat.progress.is_stuck());
                 driver.on(Event::Impatient { upload, time_over, buffer_full });
@@ -115,12 +120,12 @@ impl Charge {
         QuotaRefused::Stopped
     }
 
-    /// Gives back what is held beyond this total: a staged file was made shorter.
+    /// Releases the quota above this total, as after a staged file was truncated.
     pub fn lower_to(&self, bytes: u64, files: u64) {
         self.seat.driver.on(Event::Lower { upload: self.upload, total: Amount::of(bytes, files) });
     }
 
-    /// Whether some of what is held was granted under limits under which its user may spend no more.
+    /// Returns whether some of the held quota was granted under limits that no longer apply to the user.
     pub fn is_outdated(&self) -> bool {
         let turn = self.seat.driver.lock();
         self.seat.limits().is_some_and(|limits| turn.book().is_outdated(self.upload, limits))
@@ -130,17 +135,17 @@ impl Charge {
         self.seat.driver.lock().book().held(self.upload)
     }
 
-    /// The upload will be discarded, so waiters may count on its room.
+    /// Announces that the upload will be discarded, so waiting uploads can expect its quota.
     pub fn fail(&self) {
         self.seat.driver.on(Event::Fail(self.upload));
     }
 
-    /// What is held is stored from now on. The charge can go on.
+    /// Counts the held quota as stored. The charge can be raised again.
     pub fn publish(&self) {
         self.seat.driver.on(Event::Publish(self.upload));
     }
 
-    /// The staged file is gone, so everything held is free again. The charge is over.
+    /// Releases all held quota and ends the charge. An unpublished staged file must be gone by then.
     pub fn give_back(&self) {
         self.seat.driver.on(Event::End(self.upload));
     }
@@ -157,7 +162,7 @@ impl Drop for Charge {
     }
 }
 
-/// Withdraws an ask that is undecided when its asker goes.
+/// Withdraws an undecided quota request when it is dropped.
 struct Asking<'a>(&'a Charge);
 
 impl Drop for Asking<'_> {

@@ -1,4 +1,4 @@
-//! Credits of caught files: on the way while they are measured, and held back while the file is open here.
+//! Credits for captured files. A credit is held back while its file is open on this node.
 
 use std::sync::Arc;
 
@@ -9,15 +9,19 @@ use flotilla_vfs::{CreditClaim, InodeName};
 
 use super::driver::Driver;
 
-/// A file is about to be caught and measured: until this is credited or dropped the log keeps what it needs to tell a second credit
-/// from the first. Begun before the capture: another node may have caught the same file, and its credit be forgotten in between.
+/// A guard for a file that is being captured and measured. Until it is credited or dropped, the log retains the records
+/// that detect a duplicate credit.
+///
+/// Create it before the capture. Otherwise another node could capture the same file, and the log could forget that
+/// node's credit in between.
 pub struct Measuring {
     driver: Arc<Driver>,
     token: u64,
     index: LogIndex,
 }
 
-/// The credit of a removed file whose disk space is still taken. Dropped without `release` it is lost, and marks.
+/// The credit of a removed file that still takes disk space. If it is dropped without [`Self::release`], the credit is
+/// lost and the account is marked for a scan.
 pub struct HeldCredit {
     measuring: Measuring,
     released: bool,
@@ -30,24 +34,25 @@ impl Measuring {
         Measuring { driver, token, index }
     }
 
-    /// It is measured now, behind what is applied here.
+    /// Records that the measurement begins now, after the index that this node has applied.
     pub fn measure_now(&mut self) {
         self.index = self.driver.inner.cluster.state().applied_index();
         self.driver.on(Event::Unlink(self.token));
     }
 
-    /// Credits what was measured; usable once the log has applied it.
+    /// Credits the measured file. The quota is usable once the credit is applied.
     pub fn credit(self, claim: CreditClaim) {
         self.driver.on(Event::Credit(self.item(claim)));
     }
 
-    /// Credits what was cut off a part. The credit has a name of its own, because the file's is needed at its removal.
+    /// Credits the bytes that were truncated from a part. The credit uses a synthetic inode name, because the real one
+    /// is needed when the file is removed.
     pub fn credit_tail(self, part: InodeName, bytes: u64) {
         let inode = InodeName { inode: !part.inode, birth_ns: self.index.cast_signed() };
         self.credit(CreditClaim { bytes, files: 0, inode, handle: None });
     }
 
-    /// Keeps the credit back. Where too many are kept it is lost, and the account is marked for a scan.
+    /// Holds the credit back. If too many are held, it is lost and the account is marked for a scan.
     pub fn hold(self, claim: CreditClaim) -> HeldCredit {
         self.driver.on(Event::Hold { token: self.token, item: self.item(claim) });
         HeldCredit { measuring: self, released: false }
@@ -64,8 +69,10 @@ impl Measuring {
 }
 
 impl HeldCredit {
-    /// The last handle is closed. `charged`: what the file was charged for in the end, if that is more; it counts only if it was known
-    /// since the scan `known_at`, the last one.
+    /// Releases the credit after the file's last handle has closed.
+    ///
+    /// `charged` is the file's final charged size. It replaces a smaller measured size, but only if `known_at` is still
+    /// the latest scan.
     pub fn release(mut self, charged: u64, known_at: LogIndex) {
         self.released = true;
         self.measuring.driver.on(Event::Release { token: self.measuring.token, charged, known_at });

@@ -1,4 +1,4 @@
-//! Feeds a book its events under one short lock, and carries out its actions.
+//! Feeds events to a quota engine under one short lock, and executes the resulting actions.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,9 +22,9 @@ pub(super) struct Driver {
     pub inner: Arc<Inner>,
     pub key: BookKey,
     pub lease: Arc<Lease>,
-    /// The log has heard of the book, or the book has looked at the log.
+    /// Notified after the engine has received a reply or reconciled with the state.
     pub changed: Notify,
-    /// The look into the root before its first use.
+    /// Set once the root has been inspected before its first use.
     pub inspected: OnceCell<()>,
     numbers: AtomicU64,
     desk: Mutex<Desk>,
@@ -35,7 +35,7 @@ struct Desk {
     askers: HashMap<u64, oneshot::Sender<Decision>>,
 }
 
-/// The book, locked. What is read of the cluster's state meanwhile is no older than the last `Ledger::reconcile`.
+/// A lock guard on the quota engine. Cluster state that is read under it is no older than the last `Ledger::reconcile`.
 pub(super) struct Turn<'a> {
     driver: &'a Arc<Driver>,
     desk: MutexGuard<'a, Desk>,
@@ -56,7 +56,7 @@ impl Driver {
         self.lock().on(event);
     }
 
-    /// A number for an upload or a capture.
+    /// Returns a new id for an upload or a capture.
     pub fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
@@ -65,14 +65,16 @@ impl Driver {
         self.lock().look();
     }
 
-    /// What waited for the errand goes in the same turn, before a settlement can take its place.
+    /// Feeds a proposal's reply to the engine, and reconciles under the same lock. So a command that was waiting for
+    /// the reply is sent before a settlement can take its place.
     pub fn heard(self: &Arc<Self>, errand: Errand, reply: Option<&Reply>) {
         let mut turn = self.lock();
         turn.on(Event::Heard(errand, reply));
         turn.look();
     }
 
-    /// Runs as a task, since a grant must reach its book even if the asker is gone.
+    /// Submits a proposal and feeds back its reply. It runs as a task, since a grant must reach the engine even if the
+    /// requester is gone.
     async fn send(self: Arc<Self>, errand: Errand, command: AccountCommand) {
         let inner = &self.inner;
         let reply = match errand {
@@ -95,13 +97,13 @@ impl Turn<'_> {
         &self.desk.book
     }
 
-    /// Returns the actions that are meant for the caller.
+    /// Feeds an event to the engine and executes its actions. Returns those that the caller must handle.
     pub fn on(&mut self, event: Event<'_>) -> Vec<Action> {
         let actions = self.desk.book.on(event);
         actions.into_iter().filter_map(|action| self.carry_out(action)).collect()
     }
 
-    /// Where the decision about the upload's next ask arrives.
+    /// Returns a receiver for the decision on the upload's next quota request.
     pub fn expect_decision(&mut self, upload: u64) -> oneshot::Receiver<Decision> {
         let (asker, decision) = oneshot::channel();
         self.desk.askers.insert(upload, asker);

@@ -1,4 +1,4 @@
-//! Fences dead epochs of an account before the first change after their end, and before its scans (`docs/protocol.md` 8.5).
+//! Fences the dead epochs of an account before its next change or scan (protocol rule 8.5).
 //!
 //! The staging folders of other ended epochs are swept too, because a power cut can bring back unlinked files. A file
 //! found there marks the account, because a scan may have counted it.
@@ -14,12 +14,13 @@ use tokio::task::JoinHandle;
 use super::Inner;
 use super::account::AccountHandle;
 
-/// A fence on its way to the log.
+/// The task that reports a completed fence to the log.
 type Told = JoinHandle<Option<flotilla_model::Reply>>;
 
 impl AccountHandle {
-    /// Before every change on the storage. Fast when no epoch has ended since the last call; else ends the staging folders of dead
-    /// epochs of this account, so that nothing late of theirs can replace what is stored from here on.
+    /// Fences the account's dead epochs, so that their late publishes cannot replace files stored from now on.
+    ///
+    /// Call it before every change to the storage. It is cheap if no epoch has ended since the last call.
     pub async fn before_change(&self, guard: &GuardRef) -> VfsResult<()> {
         let ends = self.seat.driver.inner.ends.load(Ordering::Acquire);
         if self.fenced_at.load(Ordering::Acquire) == ends {
@@ -30,7 +31,7 @@ impl AccountHandle {
         Ok(())
     }
 
-    /// Fences every epoch that the visible state knows to be dead.
+    /// Fences every epoch of the account that is dead in the local state.
     pub(crate) async fn fence_now(&self, guard: &GuardRef) -> VfsResult<()> {
         let inner = &self.seat.driver.inner;
         let state = inner.cluster.state();
@@ -42,7 +43,7 @@ impl AccountHandle {
 }
 
 impl super::Ledger {
-    /// Returns when the log knows that the dead epochs of a home's account are fenced.
+    /// Fences the dead epochs of a home's account, and waits for the reports to the log.
     pub(crate) async fn fence_ended(&self, home: &Root, guard: &GuardRef) -> VfsResult<()> {
         let state = self.inner.cluster.state();
         let Some(row) = state.account_by_root(home) else { return Ok(()) };
@@ -52,14 +53,14 @@ impl super::Ledger {
 }
 
 impl Inner {
-    /// The account's storage, which has just been found to be this cluster's (8.1): in another folder nothing is
-    /// touched nor counted.
+    /// Returns the account's storage, after verifying that it belongs to this cluster (protocol rule 8.1). So a wrong
+    /// folder is never changed or counted.
     pub(super) async fn storage_of(&self, row: &Account) -> VfsResult<Arc<dyn Storage>> {
         let found = self.storages.of(&row.root, None).await?;
         Ok(Arc::clone(&found.storage))
     }
 
-    /// Ends the staging folders of all epochs that are over. What it returns tells the log of those that were fenced.
+    /// Removes the staging folders of all ended epochs. Returns the tasks that report the fences to the log.
     pub(super) async fn clear_ended(
         self: &Arc<Self>,
         state: &State,
@@ -73,7 +74,7 @@ impl Inner {
         Ok(told)
     }
 
-    /// Fences each dead epoch on the storage, then tells the log without waiting for it.
+    /// Fences each dead epoch on the storage, and reports it to the log in the background.
     async fn fence_all(
         self: &Arc<Self>,
         storage: &dyn Storage,
@@ -95,13 +96,13 @@ impl Inner {
         Ok(told)
     }
 
-    /// Removes the folders of other ended epochs: of those that gave all back in order nothing is left to fence, but a
-    /// power cut may bring back what they unlinked, which a scan would count for ever.
+    /// Removes the staging folders of epochs that ended cleanly. They need no fence, but a power cut can bring back
+    /// their unlinked files, which every scan would then count.
     async fn sweep(&self, storage: &dyn Storage, state: &State, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let known = state.applied_index();
         let alive: Vec<u64> = state.nodes().filter(|node| node.alive).map(|node| node.last_epoch.0).collect();
         let held: Vec<u64> = row.holders.keys().map(|(_, epoch)| epoch.0).collect();
-        // An epoch is the index of its registration: of later ones this node has not heard yet.
+        // An epoch is the index of its registration, so this node knows nothing about those above `known`.
         let is_over = move |epoch: u64| epoch <= known && !alive.contains(&epoch) && !held.contains(&epoch);
         let left = storage.sweep(row.root.path(), row.id.0, Box::new(is_over), guard).await?;
         if let Some(epoch) = left.first() {
@@ -113,9 +114,11 @@ impl Inner {
         Ok(())
     }
 
-    /// A scan may have counted what lies in an ended epoch's folder while the epoch was alive. The log knows before it
-    /// is gone, whatever ends this node then. A settlement of an epoch that has no row any more changes no number, it
-    /// marks (7.1).
+    /// Marks the account before an ended epoch's files are removed, since a scan may have counted them. The mark is
+    /// logged first, so it survives a crash of this node.
+    ///
+    /// The command is a settlement for an epoch without a holder row, which marks the account and changes no number
+    /// (protocol rule 7.1).
     pub(super) async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
         let (account, node) = (row.id, self.cluster.node());
         let late = SettleDead { account, node, epoch, since: 0, total: Amount::ZERO, credits: Vec::new(), mark: true };

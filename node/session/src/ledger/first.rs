@@ -1,5 +1,6 @@
-//! The first grant, which travels with a session's open (`docs/protocol.md` 2.1): taken up when its row is seen, before anybody can ask for an answer
-//! that would overlook it.
+//! Handles the first grant, which comes with a session's `OpenSession` (protocol rule 2.1).
+//!
+//! The quota engine receives it as soon as the session's row appears, so no answer to a recall can miss it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ impl Inner {
         if enough { Amount::ZERO } else { FIRST_AHEAD }
     }
 
-    /// From `reconcile`, in order, each state once: what was opened since the last one is new.
+    /// Passes the first grants of newly opened sessions to their quota engines. `reconcile` calls it once per state, in
+    /// order.
     pub(super) fn take_first_grants(self: &Arc<Self>, state: &Arc<State>, changed: &Changed) {
         let before = self.seen.lock().expect("no panic while locked").applied_index();
         let own = self.cluster.node();
@@ -62,19 +64,19 @@ impl Inner {
         let Some(first) = session.first_grant else { return };
         let Some(lease) = self.cluster.lease().filter(|lease| lease.epoch() == session.id.epoch) else { return };
         let Some(row) = state.account(session.account) else { return };
-        // The session's place in the book: without it the room would go back before the session enters.
+        // Count the session as entered already. Otherwise the engine would return the grant before the session enters.
         let Some(book) = self.open_book(row, &lease, |_| true) else { return };
         self.reserved.lock().expect("no panic while locked").insert(session.id, book.key);
         book.on(Event::FirstGrant(first, session.opened_index));
     }
 
-    /// The session enters: whether its place is there already.
+    /// Removes the session's reservation. Returns `true` if it had one, so the engine already counts it as entered.
     pub(super) fn take_reserved(&self, session: SessionId, key: BookKey) -> bool {
         let mut reserved = self.reserved.lock().expect("no panic while locked");
         reserved.get(&session) == Some(&key) && reserved.remove(&session).is_some()
     }
 
-    /// Sessions that ended without having entered leave their places.
+    /// Releases the reservations of sessions that ended without entering.
     fn forget_reserved(&self, over: impl Fn(SessionId) -> bool) {
         let gone: Vec<BookKey> = {
             let mut reserved = self.reserved.lock().expect("no panic while locked");
@@ -86,7 +88,7 @@ impl Inner {
         }
     }
 
-    /// The state in which every first grant has been taken up.
+    /// Returns the latest state whose first grants have all reached their quota engines.
     pub(super) fn seen(&self) -> Arc<State> {
         Arc::clone(&self.seen.lock().expect("no panic while locked"))
     }

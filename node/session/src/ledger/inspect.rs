@@ -1,4 +1,4 @@
-//! Looks what lies in a root before it is first used: it is counted, or, where that takes long, left to a scan.
+//! Counts the contents of a root before its first use. A count that takes too long is left to a scan.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use tokio::time::{Instant, timeout_at};
 use super::driver::Driver;
 use super::{EnterRefused, Inner};
 
-/// A login does not wait longer for the count of a folder: it has a few seconds in all.
+/// The timeout of the count. A login waits for it, and has only a few seconds in total.
 const COUNT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Ends a count, on whatever thread it runs.
+/// A guard that stops a count at a deadline, on any thread.
 struct Until(Instant);
 impl Guard for Until {
     fn check(&self) -> Result<(), Stopped> {
@@ -23,8 +23,9 @@ impl Guard for Until {
 }
 
 impl Inner {
-    /// Looks into a root that no session has used yet; the first answer counts. No grants are given before it. One look
-    /// serves all logins that wait for it, and the log hears of it also when they have gone.
+    /// Inspects a root that no session has used yet. The log accepts the first result, and gives no grants before it.
+    ///
+    /// Concurrent logins share one inspection. Its result is submitted even if they have all left.
     pub(super) async fn inspect(self: &Arc<Self>, book: &Arc<Driver>) -> Result<(), EnterRefused> {
         let (inner, book) = (Arc::clone(self), Arc::clone(book));
         let looked = self.runtime.spawn(async move {
@@ -44,7 +45,7 @@ impl Inner {
         }
     }
 
-    /// `None`: something lies there, and a scan has to count it. A limited account gets no room before that.
+    /// Returns the root's usage, or `None` if a scan must count it. A limited account gets no grant before that scan.
     async fn count_soon(&self, row: &Account) -> VfsResult<Option<Amount>> {
         let until = Instant::now() + COUNT_WITHIN;
         match timeout_at(until, self.look_into(row, &(Arc::new(Until(until)) as GuardRef))).await {

@@ -1,4 +1,6 @@
-//! Kept uploads that no session cares for: saved from a fence, expired, removed before a scan (`docs/protocol.md` 11).
+//! Maintains kept uploads outside of sessions (protocol section 11).
+//!
+//! It saves them from a fence, expires them, and removes orphaned parts before a scan.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use super::Inner;
 
 const EXPIRE_EVERY: Duration = Duration::from_secs(60);
 
-/// Runs until the ledger stops.
+/// Expires old upload notes until the ledger stops.
 pub(super) async fn expire(inner: Arc<Inner>) {
     while inner.stop.run_until_cancelled(tokio::time::sleep(EXPIRE_EVERY)).await.is_some() {
         let state = inner.cluster.state();
@@ -22,7 +24,10 @@ pub(super) async fn expire(inner: Arc<Inner>) {
     }
 }
 
-/// Before an epoch is fenced. A state that knows of its end knows all that it noted. Another session may have taken a note since.
+/// Turns an epoch's noted uploads into parts before the epoch is fenced.
+///
+/// A state that contains the epoch's end contains all its notes. Notes of any writer are tried, because another session
+/// may have taken one over since.
 pub(super) async fn rescue(
     storage: &dyn Storage,
     state: &State,
@@ -41,7 +46,8 @@ pub(super) async fn rescue(
 }
 
 impl Inner {
-    /// A file is noted before it becomes a part. So one that a later state does not know is nobody's.
+    /// Removes the parts that have no note. A file is noted before it becomes a part, so one that a later state does
+    /// not list is an orphan.
     pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
         let is_unnoted = |file: &String| {

@@ -1,4 +1,4 @@
-//! Whether a session can go on while some of its jobs wait for room (`docs/protocol.md` 5.2).
+//! Tracks whether a session can make progress while some of its jobs wait for quota (protocol rule 5.2).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::connection::SEND_STALL;
 use crate::gate::Gate;
 
-/// Shared by a session and its hold on the account.
+/// Counts a session's jobs that wait for quota. The session shares it with its account handle.
 pub struct Progress {
     waiting: AtomicUsize,
-    /// Jobs that the session runs at one time.
+    /// The maximum number of concurrent jobs in the session.
     places: usize,
     gate: Option<Arc<Gate>>,
 }
 
 impl Default for Progress {
-    /// Of a session that always goes on.
+    /// Returns a tracker that is never stuck.
     fn default() -> Self {
         Progress { waiting: AtomicUsize::new(0), places: usize::MAX, gate: None }
     }
@@ -26,13 +26,14 @@ impl Progress {
         Arc::new(Progress { waiting: AtomicUsize::new(0), places, gate })
     }
 
-    /// A job waits for room until this is dropped.
+    /// Counts a job as waiting for quota until the result is dropped.
     pub fn wait(&self) -> Waits<'_> {
         self.waiting.fetch_add(1, Ordering::AcqRel);
         Waits(self)
     }
 
-    /// All places wait for room, so nothing of the session can end and free some; or its client does not read what it is sent.
+    /// Returns whether the session cannot finish any job and free quota. Either all its job permits are held by waiting
+    /// jobs, or its client has stopped reading.
     pub fn is_stuck(&self) -> bool {
         let full = self.waiting.load(Ordering::Acquire) >= self.places;
         full || self.gate.as_ref().and_then(|gate| gate.stalled()).is_some_and(|since| since >= SEND_STALL)

@@ -1,4 +1,4 @@
-//! Asks for the scans that find other programs' changes, at a bounded rate and on a schedule (`docs/protocol.md` 7.4).
+//! Requests the scans that find other programs' changes, at a bounded rate and on a schedule (protocol rule 7.4).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,14 +12,15 @@ use super::{Inner, Ledger};
 
 /// A request waits this long for the account to become idle, because only an idle scan is exact.
 const IDLE_WAIT: Duration = Duration::from_secs(15);
-/// After a scan, this node asks for no other for this long, or for `REST_FACTOR` times the scan's duration.
+/// The minimum cooldown before this node requests another scan. The cooldown is [`REST_FACTOR`] times the scan's
+/// duration.
 const MIN_REST: Duration = Duration::from_secs(60);
 const MAX_REST: Duration = Duration::from_secs(6 * 3_600);
 const REST_FACTOR: u32 = 10;
-/// The schedule is read this often in an interval.
+/// The number of schedule checks per scan interval.
 const SCHEDULE_STEPS: u32 = 100;
 
-/// This node's requests, by account. An entry ends with its rest.
+/// This node's scan requests, by account. An entry is removed when its cooldown ends.
 #[derive(Default)]
 pub(super) struct Recounts(Mutex<BTreeMap<AccountId, Recount>>);
 
@@ -33,7 +34,7 @@ struct Recount {
 struct Request {
     cause: RecountCause,
     since: Instant,
-    /// The account's last scan at the latest request. A later scan serves the request.
+    /// The account's last scan at the time of the latest request. A later scan satisfies the request.
     last_scan: LogIndex,
 }
 
@@ -42,7 +43,7 @@ impl Recount {
         self.asked_at.is_some() || self.rests_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Returns the cause if the log is to be asked now.
+    /// Returns the cause if a scan request is due now.
     fn poll(&mut self, row: &Account) -> Option<RecountCause> {
         if let Some(asked_at) = self.asked_at.take_if(|_| !row.asked) {
             self.rests_until = Some(Instant::now() + (asked_at.elapsed() * REST_FACTOR).clamp(MIN_REST, MAX_REST));
@@ -88,8 +89,9 @@ impl Ledger {
         self.inner.cluster.state().account(account).inspect(|row| self.inner.recounts.request(row, cause));
     }
 
-    /// Asks for a scan at once where a removal has probably freed room without a credit. Returns whether it has asked.
-    /// Each removal through this node allows one such scan, and a mark by another node allows one in each rest.
+    /// Requests a scan at once if a removal has probably freed quota without a credit. Returns whether it did.
+    ///
+    /// Each removal through this node allows one such scan. A mark by another node allows one per cooldown.
     pub(crate) async fn recount_now(&self, account: AccountId) -> bool {
         let is_marked = self.inner.cluster.state().account(account).is_some_and(|row| row.marked);
         let is_due = {
@@ -111,7 +113,7 @@ impl Inner {
     }
 }
 
-/// Runs until the ledger stops.
+/// Submits due scan requests until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     while inner.stop.run_until_cancelled(sleep(inner.config.scan_every)).await.is_some() {
         for (account, cause) in inner.recounts.due(&inner.cluster.state()) {
@@ -120,8 +122,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// Runs until the ledger stops. Each account has a fixed moment in the interval, by the wall clock, so the scans are
-/// spread out and a restart does not put them off. The living node with the lowest id asks for them.
+/// Requests scheduled scans until the ledger stops. Only the live node with the lowest id does so.
+///
+/// Each account has a fixed wall-clock offset in the interval, so the scans are spread out and a restart does not delay
+/// them.
 pub(super) async fn run_schedule(inner: Arc<Inner>) {
     let (interval, now) = (inner.config.scan_interval, || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis());
     let mut checked = now();

@@ -1,4 +1,6 @@
-//! Scans accounts that are marked or left behind by dead epochs: while nobody uses them (7.2), or, where it presses, in use (`docs/protocol.md` 7.3).
+//! Scans accounts that are marked or that dead epochs left unsettled.
+//!
+//! A scan waits until the account is idle (protocol rule 7.2), unless it is urgent (protocol rule 7.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,18 +17,18 @@ use tokio::time::Instant;
 
 use super::Inner;
 
-/// Accounts looked at per round when all are.
+/// The number of accounts to check before yielding to the runtime.
 const ROUND: usize = 10_000;
-/// Rounds that an account whose scan failed lets others go first.
+/// The pause after a failed scan, in multiples of `scan_every`. Other accounts go first meanwhile.
 const PAUSE_AFTER_FAILURE: u32 = 5;
-/// An account that is still marked behind a scan rests for so many times as long as it took.
+/// The pause for an account that is still marked after a scan, in multiples of the scan's duration.
 const PAUSE_AFTER_SCAN: u32 = 10;
-/// Scans of this node at one time.
+/// The maximum number of concurrent scans on this node.
 const AT_ONCE: usize = 2;
 
-/// Accounts that may want a scan.
+/// The accounts that may need a scan.
 pub(super) struct Candidates {
-    /// From when on there is something to do: nodes take their turns then.
+    /// The time at which each account is ready for a scan, if known. The nodes take turns from then on.
     noted: Mutex<BTreeMap<AccountId, Option<Instant>>>,
     all: AtomicBool,
     places: Arc<Semaphore>,
@@ -49,7 +51,7 @@ impl Candidates {
     }
 }
 
-/// For work that stops only with the node's lease.
+/// A guard that stops work only when the node's lease ends.
 pub(crate) struct LeaseGuard(pub Arc<Lease>);
 impl Guard for LeaseGuard {
     fn check(&self) -> Result<(), Stopped> {
@@ -57,7 +59,8 @@ impl Guard for LeaseGuard {
     }
 }
 
-/// Whether no scan can run now: a process of a dead epoch may still write, or the account is used and can wait until it is not.
+/// Returns whether a scan must wait. Either a dead epoch's process may still write, or the account is in use and the
+/// scan is not urgent.
 fn has_to_wait(state: &State, row: &Account) -> bool {
     match state.scan_obstacle(row, row.forced) {
         None => false,
@@ -70,7 +73,7 @@ fn is_scanned_by_another(state: &State, row: &Account, lease: &Lease) -> bool {
     row.scan.as_ref().is_some_and(|scan| scan.node != lease.node() && state.epoch_alive(scan.node, scan.epoch))
 }
 
-/// Runs until the ledger stops.
+/// Starts due scans until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     if !inner.config.scans {
         return;
@@ -102,7 +105,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 async fn note_all_that_want(inner: &Inner, state: &State) {
     for (looked, row) in state.accounts().enumerate() {
         if state.wants_scan(row) {
-            // A dead epoch of this process may be in the way that a snapshot brought.
+            // Reconcile too, because a snapshot may have brought a dead epoch of this process that blocks the scan.
             inner.touch(row.id);
         }
         if looked % ROUND == ROUND - 1 {
@@ -112,13 +115,15 @@ async fn note_all_that_want(inner: &Inner, state: &State) {
 }
 
 impl Inner {
-    /// Accounts in which this node has something to do now. What is in a scan's way need not touch the row when it goes: an account
-    /// stays noted as long as it wants one.
+    /// Returns the accounts that this node should fence or scan now, most urgent first.
+    ///
+    /// An account stays a candidate as long as it needs a scan, because an obstacle can disappear without a change to
+    /// its row.
     fn most_urgent_first(&self) -> Vec<AccountId> {
         let Some(lease) = self.cluster.lease().filter(|lease| !lease.is_dead()) else { return Vec::new() };
         let mut urgent = Vec::new();
         let mut noted = self.scans.noted.lock().expect("no panic while locked");
-        // Behind the lock: an older state may not know yet why an account was noted.
+        // Read the state under the lock. An older state may not show yet why an account is a candidate.
         let state = &*self.cluster.state();
         noted.retain(|account, ready| {
             if let Some(row) = state.account(*account).filter(|row| row.used.is_negative()) {
@@ -133,7 +138,7 @@ impl Inner {
             let now = Instant::now();
             let from = ready.get_or_insert(now);
             if row.asked {
-                // No pause behind an earlier scan keeps an administrator waiting.
+                // A requested scan skips the pause after an earlier one, so that an administrator does not wait.
                 *from = (*from).min(now);
             }
             if now >= *from + self.turn(state, &lease, *account) {
@@ -145,8 +150,8 @@ impl Inner {
         urgent.into_iter().map(|(_, account)| account).collect()
     }
 
-    /// Removes the staging folders of accounts that are gone: a row goes once nothing of any epoch is left in it, and
-    /// ids are never used again.
+    /// Removes the staging folders of deleted accounts. This is safe because a row is deleted only once no epoch holds
+    /// anything in it, and ids are never reused.
     fn forget_gone(self: &Arc<Self>) {
         let gone: Vec<AccountId> = {
             let mut noted = self.scans.noted.lock().expect("no panic while locked");
@@ -169,7 +174,8 @@ impl Inner {
         }
     }
 
-    /// One node scans; the others come later, each by its rank, and find it done. Accounts are spread over the nodes.
+    /// Returns this node's delay before it scans the account. One node goes first, and the others find the scan done.
+    /// The order varies by account, to spread the load.
     fn turn(&self, state: &State, lease: &Lease, account: AccountId) -> Duration {
         let alive = state.nodes().filter(|node| node.alive).count().max(1) as u64;
         let before = state.nodes().filter(|node| node.alive && node.id < lease.node()).count() as u64;
@@ -186,12 +192,13 @@ impl Inner {
         } else if !self.cluster.state().account(account).is_some_and(|row| row.marked) {
             return;
         }
-        // Of an account that is used all the time only a part of the time is spent on scans.
+        // The pause limits the share of time spent on scanning an account that is always in use.
         let pause = (self.config.scan_every * PAUSE_AFTER_FAILURE).max(begun.elapsed() * PAUSE_AFTER_SCAN);
         self.scans.noted.lock().expect("no panic while locked").insert(account, Some(Instant::now() + pause));
     }
 
-    /// Lets unanswered requests arrive before a walk (13.7). Another scan has this one's place meanwhile.
+    /// Waits before a walk, so that unanswered store requests can take effect (protocol rule 13.7). Another scan may
+    /// use this one's permit meanwhile.
     pub(super) async fn await_late(&self, row: &Account) -> VfsResult<()> {
         let late = self.storage_of(row).await?.late();
         if !late.is_zero() {
@@ -202,15 +209,15 @@ impl Inner {
         Ok(())
     }
 
-    /// What lies in the account's folder and in its staging folders.
+    /// Counts the usage of the account's root and staging folders.
     pub(super) async fn count(&self, row: &Account, guard: &GuardRef) -> VfsResult<Amount> {
         let usage = self.storage_of(row).await?.scan(row.root.path(), row.id.0, guard).await?;
-        // The folder may have been swapped under the walk.
+        // Verify the storage again, because its folder may have been swapped during the walk.
         self.storage_of(row).await?;
         Ok(Amount::of(usage.bytes, usage.files))
     }
 
-    /// Fence, begin, count, commit.
+    /// Runs one scan. Its steps are fence, begin, count and commit.
     async fn scan(self: &Arc<Self>, state: &State, row: &Account, lease: Arc<Lease>) -> Result<(), VfsError> {
         let guard: GuardRef = Arc::new(LeaseGuard(Arc::clone(&lease)));
         for told in self.clear_ended(state, row, None, &guard).await? {
@@ -237,7 +244,8 @@ impl Inner {
         if let Err(refused) = &counted
             && (row.asked || matches!(refused, VfsError::StorageRefused(_)))
         {
-            // Other nodes leave the account to this one until it says so. A scan that is asked for is repeated without a pause.
+            // Other nodes do not scan the account until this one gives up. A requested scan would also repeat without a
+            // pause.
             self.give_up_scan(row.id, begun, refused.to_string()).await;
         }
         let found = counted?;

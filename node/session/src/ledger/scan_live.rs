@@ -1,5 +1,7 @@
-//! Scans an account that is in use (`docs/protocol.md` 7.3): the nodes confirm, one walks the tree, and the nodes
-//! report. A rename during the walk restarts the scan. Apply counts the attempts.
+//! Scans an account that is in use (protocol rule 7.3).
+//!
+//! The nodes confirm, one walks the tree, and the nodes report. A rename during the walk restarts the scan. Apply
+//! counts the attempts.
 //!
 //! The walk's total plus the usage settled after the barrier is an upper bound. If that sum may count a file twice, it
 //! only bounds the old count, and the account stays marked until a quiet scan.
@@ -15,28 +17,29 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Inner;
 
-/// Begins of one scan. Disturbed ones are fewer (apply takes the larger count then); the others are those that an ended lease spoilt.
+/// The maximum number of attempts per scan. Apply takes the larger count after fewer disturbed attempts than this. The
+/// rest allow for leases that end during the scan.
 const TRIES: usize = 6;
 
-/// How one try ended.
+/// The outcome of one attempt.
 enum Tried {
     Done,
-    /// Without a result; why, for people.
+    /// The attempt had no result, for this human-readable reason.
     Again(String),
-    /// Something is in the way that goes by itself: the scan stays wanted.
+    /// A temporary obstacle blocks the scan. The account still needs it.
     Later,
 }
 
-/// A wait for the nodes that use the account.
+/// The outcome of waiting for the nodes that use the account.
 enum Heard {
     SoFar,
-    /// It is over, or another one has begun.
+    /// The scan is over, or another one has begun.
     Over,
     Silent(String),
 }
 
 impl Inner {
-    /// Scans an account in use, or says in the log why not.
+    /// Scans an account that is in use, or logs the reason for giving up.
     pub(super) async fn scan_in_use(
         self: &Arc<Self>,
         account: AccountId,
@@ -104,14 +107,14 @@ impl Inner {
         }
         self.await_late(row).await?;
         let found = self.storage_of(row).await?.scan_in_use(row.root.path(), account.0, guard).await?;
-        // The folder may have been swapped under the walk.
+        // Verify the storage again, because its folder may have been swapped during the walk.
         self.storage_of(row).await?;
         let amount = |usage: Usage| Amount::of(usage.bytes, usage.files);
         let walked = Walked { found: amount(found.all), staged: amount(found.staged) };
         let walked = ScanWalked { account, begun: *begun, walked };
         match self.submit_plain(AccountCommand::ScanWalked(walked)).await {
             Some(Ok(_)) => {}
-            // Repeated without its answer, or over already.
+            // A refusal is harmless if the command was repeated after a lost reply, or the scan is already over.
             Some(Err(refusal)) if !self.is_walked(account, *begun) => return Ok(Tried::Again(refusal.to_string())),
             Some(Err(_)) => {}
             None => return Err(VfsError::Invalid("no quorum: the scan was not ended")),
@@ -133,20 +136,21 @@ impl Inner {
         Tried::Done
     }
 
-    /// Whether the scan's walk is known to the log, or the scan is over.
+    /// Returns whether the log has the scan's walk, or the scan is over.
     fn is_walked(&self, account: AccountId, begun: LogIndex) -> bool {
         let state = self.cluster.state();
         let live = |row: &Account| scan_of(row, begun).map(|scan| scan.live.is_some_and(|live| live.walked.is_some()));
         state.account(account).is_none_or(|row| live(row).unwrap_or(row.scan_committed > begun || row.scan_tries > 0))
     }
 
-    /// Waits until a scan is so far. A node that it waits for and whose lease ends says nothing any more.
+    /// Waits until the scan satisfies the predicate or is over. Gives up after `scan_answers`, or when an awaited node
+    /// loses its lease.
     async fn hear(&self, account: AccountId, begun: LogIndex, is_so_far: impl Fn(&Scan) -> bool) -> Heard {
         let until = Instant::now() + self.config.scan_answers;
         let mut applied = self.cluster.applied();
         loop {
             let state = self.cluster.state();
-            // The begin itself may not be applied here yet.
+            // This node may not have applied the `ScanBegin` yet.
             if state.applied_index() >= begun {
                 let Some(scan) = state.account(account).and_then(|row| scan_of(row, begun)) else { return Heard::Over };
                 if is_so_far(&scan) {

@@ -1,4 +1,4 @@
-//! What the charges of one session share.
+//! The context that all charges of one session share.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// What the user is held to now. `None`: the account has no limit.
+    /// Returns the user's current limits, or `None` if the account has no limit.
     pub fn limits(&self) -> Option<Limits> {
         self.spender.limits(&self.driver.inner.cluster.state(), self.driver.key.account)
     }

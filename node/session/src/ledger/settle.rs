@@ -1,4 +1,4 @@
-//! Settles in batches: what was published, reported, credited and freed, of many accounts in one command.
+//! Settles usage, credits and returned grants in batches, with many accounts in one command.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use flotilla_model::command::{AccountCommand, MAX_CREDITS, MAX_SETTLED_ACCOUNTS,
 use super::Inner;
 use super::driver::Driver;
 
-/// Runs until the ledger stops.
+/// Sends due settlements until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     loop {
         tokio::select! {
@@ -21,7 +21,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Brings everything that is due to the log, in commands of bounded size.
+    /// Submits all due settlements, in commands of bounded size.
     async fn settle_due(self: &Arc<Self>) {
         let due = std::mem::take(&mut *self.due.lock().expect("no panic while locked"));
         let mut books: Vec<Arc<Driver>> = due.into_iter().filter_map(|key| self.book(key)).collect();
@@ -34,7 +34,7 @@ impl Inner {
         }
     }
 
-    /// Takes as many books as fit into one command.
+    /// Settles as many quota engines as fit into one command.
     async fn settle_some(&self, books: &mut std::slice::Iter<'_, Arc<Driver>>) {
         let applied = self.cluster.state().applied_index();
         let (mut packed, mut accounts, mut credits) = (Vec::new(), Vec::new(), 0);

@@ -1,4 +1,4 @@
-//! Brings the ledger's commands to the log.
+//! Submits the ledger's commands to the log.
 
 use std::time::Duration;
 
@@ -8,11 +8,12 @@ use flotilla_model::{Command, CommandId, Reply};
 
 use super::Inner;
 
-/// Pause between two attempts that had no answer.
+/// The pause before retrying an unanswered command.
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Inner {
-    /// `None`: the epoch has ended, or this node is going down.
+    /// Submits a numbered command until it is answered. Returns `None` if the epoch has ended or the node is shutting
+    /// down.
     pub(super) async fn submit_owed(
         &self,
         lease: &Lease,
@@ -23,7 +24,7 @@ impl Inner {
         Some(self.stop.run_until_cancelled(self.cluster.submit_owed(owed, numbered)).await?.ok()?.reply)
     }
 
-    /// A book sends a parcel again that the log has not taken, so this pauses then.
+    /// Submits a settlement. Pauses if the log does not accept it, because the quota engine will send it again.
     pub(super) async fn submit_parcel(&self, lease: &Lease, command: AccountCommand) -> Option<Reply> {
         let verb = verb(&command);
         let reply = self.submit_owed(lease, command, drop).await;
@@ -36,7 +37,7 @@ impl Inner {
         reply
     }
 
-    /// Submits a command that is idempotent by itself, for two deadlines at most. `None`: no answer.
+    /// Submits an idempotent command, and retries for twice `submit_deadline`. Returns `None` if there is no answer.
     pub(super) async fn submit_plain(&self, command: AccountCommand) -> Option<Reply> {
         let (verb, command) = (verb(&command), counted(command));
         let (actor, deadline) = (format!("node {}", self.cluster.node()), self.config.submit_deadline);

@@ -1,4 +1,6 @@
-//! What sessions do that the walk of a scan may miss: noted while it is under way, told once it is over (`docs/protocol.md` 7.3).
+//! Guards for operations that a scan's walk can miss (protocol rule 7.3).
+//!
+//! The quota engine tracks these operations while they run, and reports them afterwards.
 
 use std::sync::Arc;
 
@@ -8,37 +10,38 @@ use flotilla_model::LogIndex;
 use super::account::AccountHandle;
 use super::driver::Driver;
 
-/// A rename, or a file in place that becomes shorter: from before the system call until after it.
+/// A guard held around the system call that renames a file or shrinks it in place.
 pub struct Moving {
     driver: Arc<Driver>,
     shrinks: bool,
 }
 
-/// A write in place, from before its growth is judged until it is stored.
+/// A guard held for a write in place, from before its growth is computed until it is stored.
 pub struct WritingInPlace {
     driver: Arc<Driver>,
     scan: LogIndex,
 }
 
 impl AccountHandle {
-    /// Call before something is renamed.
+    /// Returns the guard to hold during a rename.
     pub fn moving(&self) -> Moving {
         self.begin_move(false)
     }
 
-    /// Call before a file in place becomes shorter; it stays counted, so a scan is wanted.
+    /// Returns the guard to hold while a file shrinks in place. The old size stays counted, so the account needs a
+    /// scan.
     pub fn shrinking(&self) -> Moving {
         self.begin_move(true)
     }
 
-    /// Call before it is judged by how much a write in place makes its file grow.
+    /// Returns the guard to hold during a write in place. Take it before computing the growth.
     pub fn writing_in_place(&self) -> WritingInPlace {
         let mut turn = self.seat.driver.lock();
         turn.on(Event::BeginWrite);
         WritingInPlace { driver: Arc::clone(&self.seat.driver), scan: turn.book().last_scan() }
     }
 
-    /// The scan that this node confirmed last: for what a file in place is charged is not known any more from before it.
+    /// Returns the last scan that this node confirmed. The charged sizes of open files from before that scan are stale.
     pub(crate) fn last_scan(&self) -> LogIndex {
         self.seat.driver.lock().book().last_scan()
     }

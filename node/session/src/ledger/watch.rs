@@ -1,4 +1,4 @@
-//! Shows books the rows that changed, opens those that are missing and forgets those that are over.
+//! Reconciles quota engines with changed account rows, creates missing engines and removes finished ones.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use flotilla_model::{AccountId, Epoch, NodeId};
 use super::Inner;
 use super::driver::Driver;
 
-/// Runs until the ledger stops.
+/// Reconciles changed accounts until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     loop {
         let touched = std::mem::take(&mut *inner.touched.lock().expect("no panic while locked"));
@@ -30,18 +30,21 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Rows of this process without a book: their sessions have not entered yet, or never will, since their open was applied behind the
-    /// end of its lease. They answer recalls and scans too, and once their epoch is over somebody has to say that nothing of it runs.
+    /// Creates quota engines for this process's holder rows that have none.
+    ///
+    /// Their sessions have not entered yet, or never will because their open was applied after the lease ended. Such a
+    /// row must still answer recalls and scans, and be settled once its epoch is over.
     fn open_unknown_holders(self: &Arc<Self>, account: AccountId) {
         let Some(lease) = self.cluster.lease() else { return };
-        // Read behind the lease, it knows that this process has registered: what an earlier one spent is for a scan to tell.
+        // Read the state after the lease, so that it includes this process's registration. Only a scan can count an
+        // earlier process's usage.
         let state = self.cluster.state();
         let Some((row, own)) = state.account(account).zip(state.node(lease.node())) else { return };
         for ((_, epoch), holder) in row.holders.iter().filter(|((node, _), _)| *node == lease.node()) {
             let lease = match epoch.cmp(&lease.epoch()) {
                 Ordering::Less => Arc::new(ended(lease.node(), *epoch)),
                 Ordering::Equal => Arc::clone(&lease),
-                // Of a lease that has begun since: its sessions bring it.
+                // This epoch began after the lease was read. Its sessions will create the engine.
                 Ordering::Greater => continue,
             };
             if holder.start == own.start && !holder.settled {
@@ -52,14 +55,15 @@ impl Inner {
 
     fn forget_if_over(&self, book: &Arc<Driver>) {
         let mut books = self.books.lock().expect("no panic while locked");
-        // Behind the lock, under which sessions enter: an older state may not know the row of one that has come and gone since.
+        // Read the state under the lock that entering sessions take. An older state may lack the row of a session that
+        // has entered and left since.
         if book.lock().book().is_over(&self.cluster.state()) {
             books.remove(&book.key);
         }
     }
 }
 
-/// A lease that nobody holds any more.
+/// Returns a dead lease for an ended epoch.
 fn ended(node: NodeId, epoch: Epoch) -> Lease {
     let lease = Lease::new(node, epoch, Arc::new(SystemClock), Clocks::default());
     lease.kill();

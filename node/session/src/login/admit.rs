@@ -1,4 +1,4 @@
-//! Admits a session: its slot in the log, its account, its root (`docs/protocol.md` 2.1).
+//! Admits a session by taking its slot in the log, entering its account and opening its root (protocol rule 2.1).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,29 +18,29 @@ use crate::login::{Credential, PublicKey};
 use crate::session::{Lifecycle, Session};
 use crate::slot::{self, Asker, NoSlot};
 
-/// The longest wait for another lease where the one that was used is over.
+/// The maximum wait for a new lease after the current one has ended.
 const LEASE_WAIT: Duration = Duration::from_secs(8);
-/// Left of the deadline for the answer itself.
+/// The time reserved before the deadline for sending the reply.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
 
 pub(super) enum Admission {
     Admitted(Arc<Session>),
-    /// The user's record moved: verify again.
+    /// The user's record has changed, so the credential must be verified again.
     Moved,
     Rejected(Why),
     Refused(Why),
     Unavailable(String),
 }
 
-/// A login that has proposed its open. Dropped before it is kept, it gives the slot back.
+/// A login that has proposed its `OpenSession`. Dropping it releases the slot, unless `kept` is set.
 struct Pending {
     lifecycle: Arc<Lifecycle>,
     kept: bool,
-    /// Its client has to wait for the answer, and says nothing meanwhile: no rival takes it for a ghost.
+    /// Keeps competing logins from treating the client as dead while it silently waits for the reply.
     _job: Job,
 }
 
-/// A slot that was taken: the session's number, and the lease under which it is open.
+/// A slot that the log has granted, with the session's id and lease.
 struct Open {
     pending: Pending,
     lease: Arc<Lease>,
@@ -82,7 +82,7 @@ fn refused(refusal: Refusal) -> Admission {
     }
 }
 
-/// Proposes the open under the node's lease; under the next one if the log has ended that.
+/// Proposes `OpenSession` under the node's lease. Retries under the next lease if the log has ended that one.
 async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
     let until = (Instant::now() + LEASE_WAIT).min(login.deadline - ANSWER_TIME);
     let mut over = None;
@@ -107,7 +107,7 @@ async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
     }
 }
 
-/// The node's lease, of another epoch than the one that is over; waits for one as long as a login waits for an election.
+/// Returns a live lease of an epoch other than `over`. Waits for one as long as a login waits for an election.
 async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Lease>> {
     let mut changes = login.core.services.cluster.lease_changes();
     let lives = |lease: &Arc<Lease>| !lease.is_dead() && Some(lease.epoch()) != over;
@@ -115,7 +115,8 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
     tokio::time::timeout(login.election_wait(), wait).await.ok()?.ok()?.clone()
 }
 
-/// Hands the open to its owner, which outlives this login, and waits for its outcome as long as for an election.
+/// Hands the `OpenSession` to an owner task, which outlives this login. Waits for the outcome as long as for an
+/// election.
 async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(Pending, OpenReport), String> {
     let open = OpenSession {
         username: user.username.clone(),
@@ -136,7 +137,8 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
     }
 }
 
-/// By what the session is opened: then another credential may be taken away without ending it.
+/// Returns the login method to record. It identifies the key, so that revoking another credential does not end the
+/// session.
 fn method(login: &Login<'_>, user: &User) -> String {
     let state = login.core.services.cluster.state();
     let says_key = state.settings().is_some_and(|settings| settings.feature_level >= PRECISE_CUTS);
@@ -151,7 +153,8 @@ fn is_key(line: &str, key: &PublicKey) -> bool {
     PublicKey::parse_line(line).is_ok_and(|known| known == *key)
 }
 
-/// The slot is taken. The policy is the state at the open's index or later: what was taken away since then cuts the gate.
+/// Checks the login filters again after the slot is taken, and creates the session. The state is at least as new as the
+/// open, and any later revocation cuts the gate.
 async fn finish(login: &Login<'_>, user: &User, open: Open) -> Admission {
     let Open { mut pending, lease, id } = open;
     let current = login.core.services.cluster.state().user(&user.username).cloned();

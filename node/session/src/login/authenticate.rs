@@ -1,4 +1,4 @@
-//! A login from the credential to the answer.
+//! Runs a login, from the credential to the outcome.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use crate::door::{Cause, Visitor, Why};
 use crate::login::{Admitted, AuthOutcome, Credential};
 use crate::text::bounded_text;
 
-/// How often a credential is verified again because the record moved under the login.
+/// The maximum number of admission attempts while the user's record keeps changing.
 const MAX_ROUNDS: usize = 4;
 
-/// Told where nothing follows an offer that would do.
+/// The refusal reason for a client that offers a valid key and never signs with it.
 const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
 
-/// What was decided, with the reason for operators where the client hears less.
+/// An [`AuthOutcome`] with the detailed reasons that only operators see.
 enum Decision {
     Accepted(Admitted),
     KeyAcceptable,
@@ -40,8 +40,10 @@ impl From<Decision> for AuthOutcome {
 }
 
 impl Core {
-    /// Decides on a credential, and for a right one on a session. May wait: for an election (5 s), for ghosts (8 s), at most
-    /// until `deadline`. Dropping the future means that the client has gone: the slot is given back.
+    /// Verifies a credential, and opens a session if it is valid.
+    ///
+    /// It may wait 5 s for an election and 8 s for dead sessions to free their slots, but never past `deadline`. Drop
+    /// the future if the client leaves. That releases the slot.
     pub async fn authenticate(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
@@ -79,14 +81,14 @@ async fn decide(login: &Login<'_>) -> Decision {
             Admission::Rejected(why) => return Decision::Rejected(why),
             Admission::Refused(why) => return Decision::AcceptedButRefused(why),
             Admission::Unavailable(why) => return Decision::Unavailable(why),
-            // The state that refused is newer than the attempt, so this judgement is fresh.
+            // The state that refused the open is newer than the attempt, so no read barrier is needed.
             Admission::Moved => judged = login.judge_local().await.1,
         }
     }
     Decision::Unavailable("the user is being changed, try again later".into())
 }
 
-/// Tells the log, the node's door and the metrics.
+/// Reports the decision to the node's log, the login monitor and the metrics.
 fn record(login: &Login<'_>, decision: &Decision) {
     let offers = &login.connection.offers;
     let result = match decision {

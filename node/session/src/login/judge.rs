@@ -1,4 +1,5 @@
-//! Judges a credential against the local state, and against a fresh one before it is refused (`docs/protocol.md` 3.4).
+//! Verifies a credential against the local state, and against an up-to-date state before refusing it (protocol rule
+//! 3.4).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +18,14 @@ use crate::login::Credential;
 pub(super) const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) enum Judged {
-    /// The record against which the credential was right.
+    /// The credential is valid for this user record.
     Right(Arc<User>),
-    /// For operators; clients hear the same for all.
+    /// The login is rejected. Only operators see the reason.
     Wrong(Why),
     Unavailable(String),
 }
 
-/// Who tries to log in, how, and until when.
+/// The context of one login attempt.
 pub(super) struct Login<'a> {
     pub core: &'a Arc<Core>,
     pub connection: &'a Arc<Connection>,
@@ -43,12 +44,12 @@ impl Login<'_> {
         }
     }
 
-    /// What is left of the time for an election.
+    /// Returns the time to wait for an election, capped by the login's deadline.
     pub fn election_wait(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now()).min(ELECTION_WAIT)
     }
 
-    /// On local state first; a refusal only on a state that is as new as the attempt.
+    /// Verifies the credential against the local state. Rejects it only after a read barrier, because the node may lag.
     pub async fn judge_fresh(&self) -> Judged {
         let (seen, judged) = self.judge_local().await;
         let Judged::Wrong(why) = judged else { return judged };
@@ -66,7 +67,8 @@ impl Login<'_> {
         name::user_meant(&self.core.services.cluster.state(), self.username).cloned()
     }
 
-    /// Judges by the local state, and says which record it saw.
+    /// Verifies the credential against the local state. Also returns the incarnation and credential revision that it
+    /// used.
     pub async fn judge_local(&self) -> (Option<(LogIndex, LogIndex)>, Judged) {
         let record = self.record();
         let seen = record.as_deref().map(identity);
@@ -99,7 +101,7 @@ impl Login<'_> {
         match self.credential {
             Credential::Password(password) => self.verify_password(user, password).await,
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => verify_key(user, key),
-            // `Bob` and `bob` are two people to the system.
+            // System usernames are case-sensitive, so `Bob` must not log in as `bob`.
             Credential::System if user.is_some_and(|user| user.username.as_str() == self.username) => Verdict::Right,
             Credential::System => Verdict::Wrong,
         }
@@ -107,7 +109,7 @@ impl Login<'_> {
 
     async fn verify_password(&self, user: Option<&User>, password: &Secret) -> Verdict {
         let state = self.core.services.cluster.state();
-        // Drawn for every name, since drawing takes time too.
+        // Pick a decoy for existing users too, so that timing does not reveal which names exist.
         let decoy = self.core.decoys.pick(&state, self.username, state.hashes_of_users());
         drop(state);
         let verifier = &self.core.verifier;
@@ -131,7 +133,7 @@ fn identity(user: &User) -> (LogIndex, LogIndex) {
 fn verify_key(user: Option<&User>, presented: &PublicKey) -> Verdict {
     let lines = user.map_or(&[][..], |user| &user.public_keys);
     let known = lines.iter().filter_map(|line| PublicKey::parse_line(line).ok());
-    // No short cut: every key of the user is compared.
+    // Compare every key, without short-circuiting.
     let found = known.fold(false, |found, key| (key == *presented) | found);
     if found { Verdict::Right } else { Verdict::Wrong }
 }

@@ -1,5 +1,7 @@
-//! Clients that guess nothing. To offer one key after the other is how every client finds the right one, so none of them is a failed
-//! login; a client that leaves after nothing else was refused once, and the operator should hear why.
+//! Reports clients that leave without guessing a credential.
+//!
+//! Clients find the right key by offering one after another, so a rejected offer is not a failed login. A client that
+//! tries nothing else counts as one refusal, so that the operator sees the reason.
 
 use flotilla_auth::name;
 
@@ -8,19 +10,19 @@ use crate::core::Core;
 use crate::door::{Cause, Offer, Visitor};
 
 impl Core {
-    /// The client has named a user, and tried nothing yet.
+    /// Records that the client has sent a username but no credential yet.
     pub fn begin_login(&self, connection: &Connection, username: &str) {
         let why = Cause::NothingTried.because("the client tried neither a password nor a key");
         let offer = Offer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
         connection.offers.slot().get_or_insert(offer);
     }
 
-    /// The client offered a key of a kind that is not taken, whoever's it is; `text` says which.
+    /// Records the offer of a key whose type is not accepted for any user. `text` names the type.
     pub fn refuse_kind_of_key(&self, connection: &Connection, username: &str, text: String) {
         connection.offers.note(username, is_user(self, username), Cause::NoKeyTaken.because(text));
     }
 
-    /// The client has gone, or was sent away, without a login: if all that it did was to offer keys, or nothing, this tells of it.
+    /// Reports a connection that ended without a login, if its client only offered keys or tried nothing.
     pub fn left_without_login(&self, connection: &Connection) {
         let Some(offer) = connection.offers.slot().take() else { return };
         let why = match offer.why.cause {

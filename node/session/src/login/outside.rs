@@ -1,4 +1,6 @@
-//! A password that a store's own service checks. Its user gets a record, so that limits, kicks and bans hold.
+//! Logins whose password is verified by a store's own authentication service.
+//!
+//! Such a user gets a record, so that limits, kicks and bans apply.
 
 use flotilla_model::command::{CreateUser, FILESYSTEMS};
 use flotilla_model::{Command, CommandId};
@@ -10,7 +12,8 @@ use crate::login::Credential;
 use crate::own_storages::Vouched;
 
 impl Login<'_> {
-    /// Asks the service about a password that the cluster has found wrong. That of an ordinary user never goes there.
+    /// Falls back to the external service if the cluster has rejected a password. An ordinary user's password is never
+    /// sent there.
     pub async fn or_outside(&self, judged: Judged) -> Judged {
         let (record, opener) = (self.record(), self.core.services.storages.own.opener.as_ref());
         let opener = opener.filter(|opener| opener.checks_password(record.as_ref().map(|user| &user.home)));

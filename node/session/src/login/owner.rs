@@ -1,7 +1,9 @@
-//! The owner of one open session: proposes the open until its outcome is known, also after the client has gone, and owes the log
-//! its close (`docs/protocol.md` 2.4).
+//! The task that owns one session's slot (protocol rule 2.4).
 //!
-//! A client may leave without reading its last answers. The owner closes the gate when the requests on open files are
+//! It proposes `OpenSession` until the outcome is known, even after the client has left, and later proposes
+//! `CloseSession`.
+//!
+//! A client may leave without reading its last replies. The owner closes the gate when the requests on open files are
 //! done, or after 5 s. Any other cut, or a lost lease, stops them at once.
 
 use std::sync::Arc;
@@ -19,17 +21,17 @@ use crate::gate::EndReason;
 use crate::registry::Entry;
 use crate::session::Lifecycle;
 
-/// How long the last requests of a client that has gone may take: less than a login waits for the slot.
+/// The time allowed for the last requests of a client that has left. It is shorter than a login's wait for the slot.
 const LAST_REQUESTS: Duration = Duration::from_secs(5);
-/// The further wait for a CLOSE that has begun. It covers a hook's longest timeout. libssh2 reports an SCP upload as
-/// done without waiting for that.
+/// The additional wait for a CLOSE in progress, which covers a hook's longest timeout. libssh2 reports an SCP upload as
+/// done without waiting for the CLOSE.
 const LAST_CLOSE: Duration = Duration::from_secs(330);
 
 pub(super) enum OpenReport {
     Opened(SessionId),
     Refused(Refusal),
     LeaseOver,
-    /// Nothing happened and nothing will.
+    /// The open was not applied, and never will be.
     Unavailable(String),
 }
 
@@ -40,7 +42,7 @@ struct Owner {
     lifecycle: Arc<Lifecycle>,
 }
 
-/// Proposes the open in a task of its own. `patience`: how long the login can wait.
+/// Spawns the task that proposes the open. `patience` is the time that the login can wait.
 pub(super) fn start(
     core: &Arc<Core>,
     connection: &Arc<Connection>,
@@ -71,11 +73,12 @@ impl Owner {
         self.lifecycle.note_closed();
     }
 
-    /// A session is named by the number of its open. Its gate is in the table before that is proposed (3.3).
+    /// Proposes the open, whose command number identifies the session. The gate is registered first (protocol rule
+    /// 3.3).
     async fn open(&self, open: OpenSession, patience: Duration, entry: &mut Option<Arc<Entry>>) -> OpenReport {
         let (registry, username) = (&self.core.registry, open.username.clone());
         if registry.len() >= self.core.services.config.sessions {
-            return OpenReport::Unavailable("this node serves as many sessions as it may".into());
+            return OpenReport::Unavailable("this node has reached its maximum number of sessions".into());
         }
         let mut id = SessionId { node: self.lease.node(), epoch: self.lease.epoch(), number: 0 };
         let enter = |number| {
@@ -93,15 +96,15 @@ impl Owner {
         }
     }
 
-    /// From the open to the close: all slots of the connection are given back together (2.2).
+    /// Waits for the session to end, cleans up, and releases all slots of the connection together (protocol rule 2.2).
     async fn keep(&self, entry: &Entry) {
         let reason = self.lifecycle.ended().await;
         entry.closing.store(true, Ordering::Release);
         let gate = entry.connection.gate();
         let session = self.lifecycle.take_session();
-        // Without one nothing was served, and the client may still have to read why.
+        // Without a session nothing was served. The gate stays open, so that the client can read the refusal.
         if let Some(session) = &session {
-            // Who left by itself may not have waited for the answers to its last requests.
+            // A client that left by itself may not have waited for the replies to its last requests.
             let finished = async {
                 let _ = tokio::time::timeout(LAST_REQUESTS, session.channels_closed()).await;
                 let _ = tokio::time::timeout(LAST_CLOSE, session.publishing.write()).await;

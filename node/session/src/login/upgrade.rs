@@ -1,4 +1,4 @@
-//! Gives a password that came from another server an argon2id hash, beside the login that showed it.
+//! Rehashes an imported password with argon2id after a successful login.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use flotilla_model::{Command, CommandId, User};
 use super::Credential;
 use super::judge::{ELECTION_WAIT, Login};
 
-/// Nobody waits for it, and nothing is tried again: the next login does what is left.
+/// Starts the upgrade in the background. A failure is not retried until the next login.
 pub(super) fn begin(login: &Login<'_>, user: &User) {
     let (Credential::Password(password), Some(stored)) = (login.credential, user.password_hash.clone()) else { return };
     let (core, owner, password) =

@@ -1,4 +1,4 @@
-//! One node's time as a move's runner: from its adoption until it is done, fails or is recalled.
+//! One node's attempt to run a move, from its adoption until it finishes, fails or is recalled.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(super) struct Attempt {
     pub services: Arc<Services>,
     pub lease: Arc<Lease>,
-    /// As it was adopted. Whoever changes it recalls the runner.
+    /// The move's row at adoption. A command that changes the move recalls the runner.
     pub row: Arc<Move>,
     pub guard: GuardRef,
     pub has_advanced: AtomicBool,
@@ -30,11 +30,11 @@ pub(super) struct Attempt {
     stop: CancellationToken,
 }
 
-/// Why an attempt ends early.
+/// An error that ends an attempt.
 pub(super) enum Trouble {
-    /// It may be over by the next attempt.
+    /// A transient error. The next attempt may succeed.
     Passing(String),
-    /// Somebody has to do something.
+    /// An error that needs an operator.
     Lasting(String),
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn run(services: Arc<Services>, lease: Arc<Lease>, username: Us
     let guard = Arc::new(WhileRunner(Arc::clone(&lease), stop.clone()));
     let progress = Mutex::new(row.progress.clone());
     let attempt = Attempt { services, lease, row, guard, has_advanced: AtomicBool::new(false), progress, stop };
-    // A runner that never lets go would keep its user locked out.
+    // Catch panics, because a runner that never releases the move would keep its user locked out.
     let work = AssertUnwindSafe(attempt.work()).catch_unwind();
     let outcome = tokio::select! {
         outcome = work => outcome.unwrap_or_else(|_| Err(Trouble::Lasting("a bug in the program: see the node's log".into()))),
@@ -97,7 +97,7 @@ impl Attempt {
         submit(&self.services, &self.lease, &self.row.username, step).await
     }
 
-    /// The guard of work that a pause or a cancel does not stop.
+    /// Returns a guard for work that must continue after a pause or a cancel.
     pub fn lease_guard(&self) -> GuardRef {
         Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
@@ -113,7 +113,7 @@ impl Attempt {
         if is_known { Ok(()) } else { self.step(RunnerStep::Report(progress)).await }
     }
 
-    /// Tells the log how far the work is, and stops the work once this node is no longer its runner.
+    /// Reports progress to the log, and stops the work once this node is no longer the runner.
     async fn watch<Never>(&self) -> Never {
         loop {
             sleep(REPORT_EVERY).await;
@@ -135,7 +135,7 @@ impl Attempt {
         if let Some(MoveFailure { why: error, .. }) = &failure {
             tracing::warn!(sender = "move", username = %self.row.username, error, "an attempt to move files failed");
         }
-        // Without an answer, the end of the epoch lets go.
+        // Without an answer, the end of the epoch releases the move.
         let _ = self.step(RunnerStep::Release(failure)).await;
     }
 
@@ -143,7 +143,7 @@ impl Attempt {
         self.stop.run_until_cancelled(sleep_until(time)).await.ok_or(Stopped)
     }
 
-    /// Waits until it is so, or until the deadline, and says which.
+    /// Waits until the state satisfies the predicate or the deadline passes. Returns whether the predicate holds.
     pub async fn wait_for(
         &self,
         what: &str,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_vfs::{FileStat, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
 
-/// It replaces no file, and removes only the one that was seen. Any other gives `Exists`.
+/// A guard that allows no replacement, and allows removing only the `seen` file. Anything else fails with `Exists`.
 pub(super) struct Careful {
     inner: GuardRef,
     seen: Option<FileStat>,

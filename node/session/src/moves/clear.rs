@@ -1,4 +1,4 @@
-//! The last stage of a move: empties the home that is given up, and counts what must stay (`docs/protocol.md` 15.5).
+//! The last stage of a move. It empties the abandoned home, and counts the files that must stay (protocol rule 15.5).
 
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
@@ -23,7 +23,7 @@ impl Attempt {
             };
             let home = Home::open(self, given_up).await?;
             if row.owns_target {
-                // A deleted user's keys are gone. Then only the journal tells which files may go.
+                // A deleted user's keys are gone. Then the journal alone decides which files may be removed.
                 let (twin, journal) = (Home::open(self, kept).await.ok(), Journal::load(journal.clone(), &home).await?);
                 let spared = self.homes_within(&home).await;
                 Removal { home: &home, journal: &journal, twin: twin.as_ref(), spared: &spared }
@@ -39,7 +39,7 @@ impl Attempt {
         self.step(RunnerStep::Finish).await
     }
 
-    /// Returns the folders that may be the homes of other users, under another spelling of the storage.
+    /// Returns the folders in `home` that may be other users' homes, reached under another storage name.
     async fn homes_within(&self, home: &Home) -> Vec<VPath> {
         let (state, own) = (self.services.cluster.state(), home.storage.place_of(home.place.path()).await);
         let (mut tops, mut found) = (BTreeMap::new(), Vec::new());
@@ -58,7 +58,7 @@ impl Attempt {
         found
     }
 
-    /// A scan also counts the keys that no client can name.
+    /// Fails if files remain in `home`. It uses a scan, which also counts object keys that no client can name.
     async fn check_empty(&self, home: &Home) -> Result<(), Trouble> {
         let scan = || home.storage.scan(home.place.path(), self.row.number.0, &home.guard);
         let mut left = scan().await?;

@@ -1,4 +1,4 @@
-//! Copies one file to the new home, at the move's pace, and reads it back.
+//! Copies one file to the new home within the move's bandwidth limit, and verifies the copy.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,13 +20,13 @@ pub(super) struct Copier<'a> {
     pub attempt: &'a Attempt,
     pub old: &'a Home,
     pub new: &'a Home,
-    /// KB/s over all files; 0 = unlimited.
+    /// The limit for all files together in KiB/s, or 0 for none.
     bandwidth: u64,
-    /// When what was let through so far is paid for.
+    /// The time at which the bytes admitted so far are within the bandwidth limit.
     paid_at: Mutex<Instant>,
 }
 
-/// Mode and times. A store that keeps neither ignores them.
+/// Returns the mode and times to set on a copy. A store that does not support them ignores them.
 pub(super) fn attributes_of(original: &FileStat) -> SetStat {
     SetStat {
         mode: Some(original.mode & 0o777),
@@ -40,7 +40,7 @@ impl<'a> Copier<'a> {
         Copier { attempt, old, new, bandwidth, paid_at: Mutex::new(Instant::now()) }
     }
 
-    /// Copies to a free name, and returns the copy. `counted` hears of the bytes as they go.
+    /// Copies a file to a free name, and returns the copy's stat. Calls `counted` with the length of each chunk.
     pub async fn copy(
         &self,
         path: &VPath,
@@ -59,13 +59,14 @@ impl<'a> Copier<'a> {
             FileKind::Directory | FileKind::Other => return Err(VfsError::SpecialFile),
         }
         let (file, mut sent) = (old.root.open(path.as_bytes(), READ, &old.guard).await?, Sha256::new());
-        // While the user works, a link may have led the path elsewhere for a moment.
+        // The user is still active, so a symlink may have redirected the path for a moment.
         if file.inode() != original.inode {
             return Err(VfsError::NotFound);
         }
         let (file, digest, counted) = (&*file, &mut sent, &counted);
         let fill = |staged: Arc<dyn Staged>| async move {
-            // A store takes attributes before the first part, and a folder changes the time with each write.
+            // Set the attributes twice. A store needs them before the first part, and a file system changes the mtime
+            // at each write.
             staged.set_stat(attributes_of(original), &new.guard).await?;
             for offset in (0..original.size).step_by(CHUNK) {
                 let chunk = self.chunk(file, offset, original.size).await?;
@@ -82,14 +83,14 @@ impl<'a> Copier<'a> {
         self.read_back(path, original.size, sent).await.map(|()| copy)
     }
 
-    /// Lists a copy as the move's own, also if the move was paused a moment ago.
+    /// Records in the journal that the move created this copy, even if the move was just paused.
     async fn record(&self, path: &VPath, made: Option<InodeName>, journal: &Journal) -> VfsResult<FileStat> {
         let copy = Some(self.new.root.stat(path.as_bytes(), false, &self.attempt.lease_guard()).await?);
         let copy = copy.filter(|copy| made.is_none_or(|made| made == copy.inode)).ok_or(VfsError::Exists)?;
         journal.add(Entry::removable(path, &copy)).map(|()| copy)
     }
 
-    /// The original is removed in the end, so no store is simply believed.
+    /// Reads the copy back and compares its digest. No store is trusted, because the original will be removed.
     async fn read_back(&self, path: &VPath, size: u64, sent: Sha256) -> VfsResult<()> {
         let (file, mut stored) = (self.new.root.open(path.as_bytes(), READ, &self.new.guard).await?, Sha256::new());
         for offset in (0..size).step_by(CHUNK) {

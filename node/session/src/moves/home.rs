@@ -1,4 +1,4 @@
-//! One of a move's two homes, as its runner uses it.
+//! A move runner's access to the old or the new home.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,12 +13,13 @@ use super::careful::Careful;
 use crate::path::VPath;
 use crate::storages::StorageState;
 
-/// Files that are looked at, copied or removed together.
+/// The number of files that are checked, copied or removed concurrently.
 pub(super) const LANES: usize = 8;
-/// The journal has some 120 bytes in memory for each, and a listing holds all of one folder.
+/// The maximum number of files in a move. The journal takes about 120 bytes of memory for each, and a listing holds a
+/// whole folder.
 pub(super) const MOST_FILES: usize = 5_000_000;
 pub(super) const TOO_MANY: VfsError = VfsError::Unsupported("moving more than 5,000,000 files and folders");
-/// Folders of a grid may contain each other.
+/// The maximum path length. It bounds the walk, because folders in a Tahoe grid can form cycles.
 const LONGEST_PATH: usize = 4_096;
 
 pub(super) struct Home {
@@ -32,7 +33,7 @@ pub(super) struct Home {
 }
 
 impl Home {
-    /// Opens it, and destroys the drafts of earlier runners there (15.2).
+    /// Opens a home, and destroys the drafts that earlier runners left there (protocol rule 15.2).
     pub async fn open(attempt: &Attempt, place: &Root) -> Result<Home, Trouble> {
         Home::try_open(attempt, place).await.map_err(|error| Trouble::at(&place.to_string(), &error))
     }
@@ -59,7 +60,7 @@ impl Home {
         Ok(Home { storage, root, place: place.clone(), guard, state, number, epoch })
     }
 
-    /// Refuses if another folder has come into the storage's place: what was seen there says nothing.
+    /// Fails if another folder has replaced the storage's, because the results of a walk are then meaningless.
     pub fn check_storage(&self) -> Result<(), Trouble> {
         Ok(self.state.check()?)
     }
@@ -72,7 +73,7 @@ impl Home {
         unless_gone(self.root.stat(path.as_bytes(), false, &self.guard).await)
     }
 
-    /// Empty for a folder that has gone.
+    /// Lists a folder. The result is empty if a subfolder no longer exists.
     pub async fn list(&self, folder: &VPath) -> Result<BTreeMap<Vec<u8>, FileStat>, Trouble> {
         let listed = async {
             if folder.as_bytes().len() > LONGEST_PATH {
@@ -92,7 +93,7 @@ impl Home {
         listed.map(Option::unwrap_or_default).map_err(|error| self.trouble(folder, &error))
     }
 
-    /// Stores what `fill` writes, whole or not at all. Returns the new file's inode.
+    /// Atomically stores the content that `fill` writes. Returns the new file's inode.
     pub async fn store<Filled: Future<Output = VfsResult<()>>>(
         &self,
         path: &VPath,
@@ -111,12 +112,12 @@ impl Home {
         Ok(staged.inode())
     }
 
-    /// Reading a file changes only its `atime`.
+    /// Returns whether the file still matches `seen`. Ignores `atime`, which reading changes.
     pub async fn is_unchanged(&self, path: &VPath, seen: &FileStat) -> VfsResult<bool> {
         Ok(self.stat(path).await?.is_some_and(|now| FileStat { atime: seen.atime, ..now } == *seen))
     }
 
-    /// Removes a file that was just seen. `false`: another has taken its name.
+    /// Removes the file that `seen` describes. Returns `false` if another file has taken its name.
     pub async fn remove_seen(&self, path: &VPath, seen: &FileStat) -> VfsResult<bool> {
         match self.remove(path, &Careful::guard(&self.guard, Some(seen))).await {
             Err(VfsError::Exists) => Ok(false),
@@ -136,9 +137,10 @@ impl Home {
         }
     }
 
-    /// Removes what this move has staged here.
+    /// Removes this move's staged files from the home.
     pub async fn leave(&self) -> Result<(), Trouble> {
-        // The fence of a folder would refuse this epoch's next attempt. `forget` does without it.
+        // Fence only object stores. On a file system a fence would block this epoch's next attempt, and `forget` needs
+        // none.
         if self.root.objects().is_some() {
             self.storage.fence(self.place.path(), self.number, self.epoch, &self.guard).await?;
         }
@@ -146,7 +148,7 @@ impl Home {
     }
 }
 
-/// While the user works, a name may go, or a file may take a folder's.
+/// Maps a missing path to `None`. An active user may remove a name, or replace a folder with a file.
 pub(super) fn unless_gone<T>(found: VfsResult<T>) -> VfsResult<Option<T>> {
     match found {
         Err(VfsError::NotFound | VfsError::NotDirectory) => Ok(None),
@@ -154,7 +156,7 @@ pub(super) fn unless_gone<T>(found: VfsResult<T>) -> VfsResult<Option<T>> {
     }
 }
 
-/// Returns what a quota counts for a file or a symlink.
+/// Returns the quota usage of a file or a symlink.
 pub(super) fn size_of(stat: &FileStat) -> Amount {
     Amount::of(if stat.kind == FileKind::File { stat.size } else { 0 }, 1)
 }

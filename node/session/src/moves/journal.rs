@@ -1,4 +1,5 @@
-//! Which files are copied. It is kept in the new home, so that the next runner goes on from there (`docs/protocol.md` 15.3).
+//! The record of a move's copied files. It is stored in the new home, so that the next runner can resume (protocol rule
+//! 15.3).
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,16 +13,17 @@ use super::copy::CHUNK;
 use super::home::{Home, MOST_FILES, TOO_MANY, unless_gone};
 use crate::path::VPath;
 
-/// A second change within the same tick of the storage's clock would leave no trace.
+/// A file that changed within this time gets no entry. A second change in the same tick of the storage's clock would
+/// leave no trace.
 pub(super) const FRESH_SECONDS: u64 = 2;
 
-/// Says that a copy was made of an original, each as it was seen. So an entry that is out of date matches nothing.
+/// A digest of a path and the stats of its original and its copy. An outdated entry matches nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Entry([u8; 16]);
 
 impl Entry {
-    /// Says that the move may remove this file while it stays as it is: a copy that it made, or an original that it
-    /// has copied and read back.
+    /// Returns the entry that lets the move remove this file while it is unchanged. The file is either the move's own
+    /// copy, or an original with a verified copy.
     pub fn removable(path: &VPath, file: &FileStat) -> Entry {
         Entry::of(path, file, file)
     }
@@ -35,7 +37,8 @@ impl Entry {
     }
 }
 
-/// Whether any later change of the file will show in its `stat`. Tahoe's mutable files, which count two links, show none.
+/// Returns whether any later change to the file will show in its stat. That is never so for Tahoe's mutable files,
+/// which report two links.
 pub(super) fn shows_changes(original: &FileStat, home: &Home) -> bool {
     if home.root.objects().is_some() {
         return original.links == 1;
@@ -51,7 +54,7 @@ pub(super) struct Journal {
 
 #[derive(Default)]
 struct Entries {
-    /// With whether this pass has met it.
+    /// All entries, each with whether the current pass has visited it.
     all: HashMap<Entry, bool>,
     is_unsaved: bool,
 }
@@ -61,7 +64,8 @@ impl Journal {
         VPath::root().join(format!(".flotilla-move-{}", row.number).as_bytes())
     }
 
-    /// The path of a second journal, in the old home. It lists the originals of the last pass for their removal.
+    /// Returns the path of a second journal, in the old home. It lists the originals of the last pass for their
+    /// removal.
     pub fn originals_path(row: &Move) -> VPath {
         VPath::root().join(format!(".flotilla-moved-{}", row.number).as_bytes())
     }
@@ -70,7 +74,7 @@ impl Journal {
         Journal { path, entries: Mutex::default() }
     }
 
-    /// Stores it again after its removal.
+    /// Saves the journal again after its file was removed.
     pub async fn restore(&self, home: &Home, guard: &GuardRef) -> VfsResult<()> {
         self.entries().is_unsaved = true;
         self.save(home, guard).await
@@ -103,7 +107,7 @@ impl Journal {
         if entries.all.len() > 4 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
     }
 
-    /// Forgets what the pass has not met.
+    /// Drops the entries that the pass has not visited.
     pub fn end_pass(&self) {
         self.entries().all.retain(|_, is_met| std::mem::take(is_met));
     }

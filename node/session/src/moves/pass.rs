@@ -1,4 +1,4 @@
-//! One walk over both homes, which makes the new one like the old (`docs/protocol.md` 15.3).
+//! One walk over both homes, which makes the new one match the old (protocol rule 15.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -25,9 +25,10 @@ const NOT_OURS: VfsError = VfsError::Invalid(
 pub(super) struct Pass<'a> {
     copier: Copier<'a>,
     journal: &'a Journal,
-    /// Only the last pass has it, and lists each original there. No file may be left for later then.
+    /// The journal in which the last pass lists each original. That pass may not defer any file. `None` in earlier
+    /// passes.
     originals: Option<&'a Journal>,
-    /// From then on no file that the user has changed is too fresh for an entry.
+    /// The time after which all of the user's changes are old enough for a journal entry.
     settled_at: Instant,
     tally: Mutex<Tally>,
 }
@@ -35,10 +36,10 @@ pub(super) struct Pass<'a> {
 #[derive(Default)]
 struct Tally {
     copied: Amount,
-    /// Names that the new home cannot take, and why not the first.
+    /// The number of names that the new home cannot take. `first_refusal` is the reason for the first.
     refused: u64,
     first_refusal: String,
-    /// What ends the pass.
+    /// The transient error that ends the pass.
     passing: Option<String>,
 }
 
@@ -48,7 +49,8 @@ impl<'a> Pass<'a> {
         Pass { copier, journal, originals, settled_at, tally: Mutex::default() }
     }
 
-    /// Returns what the new home holds. It goes on behind a file that is refused, so that one message counts them all.
+    /// Runs the pass, and returns the usage of the new home. It continues after a refused file, so that one error
+    /// counts them all.
     pub async fn run(&self) -> Result<Amount, Trouble> {
         let mut folders = vec![(VPath::root(), None)];
         while let Some((folder, stat)) = folders.pop() {
@@ -84,7 +86,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// A later pass meets the same files again, so what is shown only grows.
+    /// Adds to the pass's total. The reported progress never falls, although each pass counts the same files again.
     fn count(&self, more: Amount) {
         let (mut tally, mut shown) = (self.tally(), self.copier.attempt.progress());
         tally.copied += more;
@@ -115,7 +117,7 @@ impl<'a> Pass<'a> {
                 Err(error) => self.note(Err(new.trouble(&path, &error))),
             }
         }
-        // No copy is dropped halfway: it would leave its draft behind.
+        // Let running copies finish after an error, because a dropped one would leave its draft behind.
         let files = futures::stream::iter(files).take_while(|_| std::future::ready(self.tally().passing.is_none()));
         let copies = &copies;
         let file = |(name, _): (Vec<u8>, _)| async move {
@@ -123,7 +125,7 @@ impl<'a> Pass<'a> {
         };
         files.for_each_concurrent(LANES, file).await;
         let Some(stat) = stat else { return Ok(()) };
-        // The next pass must be able to write here. A store's folders have no time.
+        // Keep the folder writable for the next pass. Folders in an object store have no times.
         let SetStat { mode, times, .. } = attributes_of(&stat);
         let wanted = SetStat {
             mode: mode.map(|mode| mode | 0o700),
@@ -166,7 +168,7 @@ impl<'a> Pass<'a> {
         Ok(left)
     }
 
-    /// Returns whether something stays.
+    /// Removes the move's own copies at `path`. Returns whether any file remains.
     async fn remove_copy(&self, path: &VPath, kind: FileKind) -> Result<bool, Trouble> {
         let left =
             Removal { home: self.copier.new, journal: self.journal, twin: None, spared: &[] }.run(path, kind).await?;
@@ -177,7 +179,7 @@ impl<'a> Pass<'a> {
     async fn file(&self, path: &VPath, has_copy: bool) -> Result<(), Trouble> {
         let (old, trouble) = (self.copier.old, |error| self.copier.old.trouble(path, &error));
         let Some(original) = old.stat(path).await.map_err(trouble)? else {
-            // A listing that lags names a file that has gone.
+            // A stale listing can name a removed file.
             return self.remove_copy(path, FileKind::File).await.map(drop);
         };
         if self.originals.is_some() && !shows_changes(&original, old) {
@@ -198,12 +200,13 @@ impl<'a> Pass<'a> {
         Ok(self.originals.map_or(Ok(()), |originals| originals.add(Entry::removable(path, &original)))?)
     }
 
-    /// Returns the copy that was made or compared. `None`: the journal knows that the copy is good.
+    /// Brings one file's copy up to date, and returns its stat. Returns `None` if the journal already lists it as
+    /// current.
     async fn bring(&self, path: &VPath, original: &FileStat, has_copy: bool) -> VfsResult<Option<FileStat>> {
         let Copier { old, new, .. } = self.copier;
         if has_copy && let Some(copy) = new.stat(path).await? {
             if !self.journal.meets(Entry::removable(path, &copy)) {
-                // A runner that dies has not saved its last entries.
+                // The copy may be from a runner that died before saving its last entries.
                 have_same_content(old, new, path).await?.then_some(()).ok_or(NOT_OURS)?;
                 self.count(size_of(original));
                 return self.journal.add(Entry::removable(path, &copy)).map(|()| Some(copy));

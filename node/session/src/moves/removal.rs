@@ -1,4 +1,4 @@
-//! Removes the files of a home that are known to stand elsewhere, and no others (`docs/protocol.md` 15.5).
+//! Removes only those files of a home that are known to exist elsewhere (protocol rule 15.5).
 
 use flotilla_model::Amount;
 use flotilla_vfs::{Durability, FileKind, FileStat, SetStat, VfsError, VfsResult};
@@ -12,16 +12,16 @@ use crate::VPath;
 
 pub(super) struct Removal<'a> {
     pub home: &'a Home,
-    /// A file may go if it is as this journal lists it.
+    /// A file may be removed if it matches an entry in this journal.
     pub journal: &'a Journal,
-    /// A file may also go if this home has the same content at its path.
+    /// A file may also be removed if this other home has the same content at its path.
     pub twin: Option<&'a Home>,
-    /// Folders that stay whole, because they may be other users' homes.
+    /// Folders to leave untouched, because they may be other users' homes.
     pub spared: &'a [VPath],
 }
 
 impl Removal<'_> {
-    /// Removes a file or a tree, and returns the sum of the files that stay. The home's own folder stays.
+    /// Removes a file or a tree, and returns the usage of the remaining files. The home's root folder is never removed.
     pub async fn run(&self, path: &VPath, kind: FileKind) -> Result<Amount, Trouble> {
         match self.home.root.objects().filter(|objects| objects.links_folders()) {
             _ if kind != FileKind::Directory => self.file(path, true).await,
@@ -44,9 +44,9 @@ impl Removal<'_> {
         }
     }
 
-    /// Without `removes`, it only counts the files that would stay.
+    /// Removes a tree, and returns the usage of the remaining files. If `removes` is false, it is a dry run.
     async fn tree(&self, top: &VPath, removes: bool) -> Result<Amount, Trouble> {
-        // Each folder comes twice: before its contents, and to be removed after them.
+        // Each folder is visited twice, first to list it and later to remove it.
         let (home, mut folders, mut left) = (self.home, vec![(top.clone(), false)], Amount::ZERO);
         while let Some((folder, is_emptied)) = folders.pop() {
             if self.spared.contains(&folder) {

@@ -1,4 +1,4 @@
-//! A move from its first look to its end (`docs/protocol.md` 15).
+//! The stages of a move: claim, catch up, lock, last pass and switch (protocol section 15).
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use super::journal::Journal;
 use super::pass::Pass;
 use crate::path::VPath;
 
-/// After a pass of this length, few changes are left for the last one.
+/// A pass no longer than this leaves few changes for the last pass.
 const SHORT: Duration = Duration::from_secs(10);
-/// For cut sessions to end, or for the lease of their node.
+/// The maximum wait for cut sessions to end, or for their node's lease to expire.
 const LEAVING: Duration = Duration::from_secs(30);
-/// The pause between two saves of the journal: at least this, and twenty times what a save takes.
+/// The minimum pause between saves of the journal. The pause is also at least twenty times the duration of a save.
 const SAVE_EVERY: Duration = Duration::from_secs(2);
 
 struct Homes {
@@ -69,7 +69,10 @@ impl Attempt {
         self.step(RunnerStep::Switch(found)).await
     }
 
-    /// One place can have two names. So the journal is laid into the new home, and looked for in the old one (15.1).
+    /// Claims the new home, after checking that it is empty and separate from the old one (protocol rule 15.1).
+    ///
+    /// One location can have two names. So this creates the journal in the new home, and searches for it in the old
+    /// one.
     async fn claim(&self, old: &Home, new: &Home) -> Result<(), Trouble> {
         let journal = Journal::path_of(&self.row);
         let check_empty = async || match new.list(&VPath::root()).await?.keys().all(|name| name == journal.name()) {
@@ -82,7 +85,7 @@ impl Attempt {
         let (mut folders, mut total, mut seen) = (vec![VPath::root()], Amount::ZERO, 0);
         while let Some(folder) = folders.pop() {
             let entries = old.list(&folder).await?;
-            // By its name, since a listing may lag.
+            // Stat the name, since a listing may be stale.
             if old.stat(&folder.join(journal.name())).await?.is_some() {
                 return Err(Trouble::Lasting("the new home is the old one under another name, or lies in it".into()));
             }
@@ -95,7 +98,8 @@ impl Attempt {
             }
         }
         if seen == 0 {
-            // An empty home in a store has no key, so the new one would look empty although it contains it.
+            // An empty home in an object store has no key. Without a probe, a new home that contains it would look
+            // empty.
             let probe = VPath::root().join(&[journal.name(), b"-probe"].concat());
             old.root.make_dir(probe.as_bytes(), 0o700, Durability::Close, &old.guard).await?;
             let is_apart = check_empty().await;
@@ -106,7 +110,8 @@ impl Attempt {
         self.step(RunnerStep::Claim).await
     }
 
-    /// Copies while the user works, until little is left and the user is away or has had the grace.
+    /// Runs passes while the user is active. Returns when few changes are left, and the user has logged out or the
+    /// grace period is over.
     async fn catch_up(&self, homes: &Homes) -> Result<(), Trouble> {
         let (mut began, mut before) = (Instant::now(), Duration::MAX);
         self.pass(homes, None).await?;
@@ -126,7 +131,7 @@ impl Attempt {
         }
     }
 
-    /// Returns when nothing can change the old home any more (15.4).
+    /// Locks the user out, and waits until nothing can change the old home (protocol rule 15.4).
     async fn lock(&self, homes: &Homes) -> Result<(), Trouble> {
         let obstacle = |state: &State| state.scan_obstacle(state.account_by_root(&self.row.from)?, false);
         let check = || match obstacle(&self.services.cluster.state()) {
@@ -151,7 +156,8 @@ impl Attempt {
         self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
     }
 
-    /// The last one is not throttled, since the user waits for it. The journal is saved also when a pass is stopped.
+    /// Runs one pass, and saves the journal even if the pass is stopped. The last pass is not throttled, since the user
+    /// waits for it.
     async fn pass(&self, Homes { old, new, journal }: &Homes, originals: Option<&Journal>) -> Result<Amount, Trouble> {
         let copier = Copier::new(self, old, new, if originals.is_some() { 0 } else { self.row.options.bandwidth });
         let (over, lease) = (CancellationToken::new(), &self.lease_guard());
@@ -164,7 +170,7 @@ impl Attempt {
             let mut pause = SAVE_EVERY;
             while over.run_until_cancelled(sleep(pause)).await.is_some() {
                 let began = Instant::now();
-                // A save that fails costs only a successor's time. The last one tells why.
+                // A failed save only costs the next runner time. The final save reports the error.
                 let _ = journal.save(new, lease).await;
                 pause = SAVE_EVERY.max(began.elapsed() * 20);
             }

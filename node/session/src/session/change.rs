@@ -1,4 +1,4 @@
-//! Changes of the storage: none compiles without the fence before it (`docs/protocol.md` 8.5).
+//! Types that make the compiler enforce a fence before every change to the storage (protocol rule 8.5).
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::{Session, Work};
 use crate::files::Failure;
 use crate::ledger::AccountHandle;
 
-/// An operation that may change the storage: the account's dead epochs are fenced.
+/// Proof that the account's dead epochs are fenced, so that an operation may change the storage.
 pub(crate) struct Change<'a> {
     work: &'a Work,
     pub account: Arc<AccountHandle>,
@@ -34,14 +34,14 @@ impl Session {
         Ok(Change { work, account })
     }
 
-    /// Behind each change, before its client is answered. An epoch may have ended while something was synced: nothing late of it may undo
-    /// what the client is told.
+    /// Fences again after a change, before the reply. An epoch may have ended during a sync, and its late publish must
+    /// not undo an acknowledged change.
     pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), Failure> {
         self.begin_change(work).await.map(drop)
     }
 }
 
-/// A root or a file as a session holds it. Whatever changes stored names, bytes or attributes is behind `writable`.
+/// A read-only view of a root or a file. Changing names, bytes or attributes requires [`Self::writable`].
 pub(crate) struct ReadOnly<T: ?Sized>(Arc<T>);
 
 impl<T: ?Sized> Clone for ReadOnly<T> {
@@ -134,7 +134,7 @@ impl<T: File + ?Sized> ReadOnly<T> {
     }
 }
 
-/// Nobody else sees a staged file, so its target and its removal need no fence.
+/// No other session sees a staged file, so retargeting and removing it need no fence.
 impl ReadOnly<dyn Staged> {
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.0.target()
@@ -152,7 +152,7 @@ impl ReadOnly<dyn Staged> {
         self.0.in_the_way(guard).await
     }
 
-    /// Leaves this many bytes, synced.
+    /// Truncates the file to `length` bytes, and syncs it.
     pub async fn cut(&self, length: u64, guard: &GuardRef) -> VfsResult<()> {
         self.0.set_stat(SetStat { size: Some(length), ..SetStat::default() }, guard).await?;
         self.0.sync(guard).await

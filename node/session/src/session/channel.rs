@@ -1,4 +1,4 @@
-//! File-transfer channels of one connection and the slots they need (`docs/protocol.md` 2.2).
+//! The file-transfer channels of a connection, and their slots (protocol rule 2.2).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::door::{Cause, Visitor};
 use crate::slot::{self, Asker, GHOST_WAIT, NoSlot};
 use crate::text::bounded_text;
 
-/// How long a further channel waits for a quorum, as a login does.
+/// The time that an additional channel waits for a quorum, as a login does.
 const SLOT_WAIT: Duration = Duration::from_secs(5);
-/// Left of the wait for the answer itself.
+/// The time reserved before the deadline for sending the reply.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
 
-/// Why a file-transfer channel was refused; the text is for the client.
+/// The reason for refusing a file-transfer channel. The text goes to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ChannelRefused(pub String);
@@ -28,16 +28,16 @@ pub struct ChannelRefused(pub String);
 #[derive(Clone, Copy)]
 struct Counts {
     open: u32,
-    /// Of the open ones: their clients have left them, and their last requests are carried out.
+    /// The number of open channels that the client has left, and that are finishing their last requests.
     ending: u32,
     slots: u32,
 }
 
 pub(super) struct Channels {
     counts: Mutex<Counts>,
-    /// One ended.
+    /// Notified when a channel closes.
     left: Notify,
-    /// One ask for a slot at a time: the next may find a free one.
+    /// Serializes slot requests, since the next channel may find a free slot.
     asking: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -63,7 +63,7 @@ impl Channels {
         free
     }
 
-    /// As `take_free`; where a channel is ending, its slot is waited for.
+    /// Like [`Self::take_free`], but waits for the slot of a channel that is ending.
     async fn take_left(&self, until: Instant) -> bool {
         loop {
             let left = self.left.notified();
@@ -80,8 +80,10 @@ impl Channels {
 }
 
 impl Session {
-    /// A file-transfer channel begins: the first one uses the session's slot, further ones open at the same time take one each (2.2).
-    /// Asked at the `subsystem` or `exec` request; may wait, so call it from a task.
+    /// Takes a slot for a file-transfer channel. The first channel uses the session's slot, and each concurrent one
+    /// needs another (protocol rule 2.2).
+    ///
+    /// Call it at the `subsystem` or `exec` request, from a separate task, because it may wait.
     pub async fn open_channel(&self) -> Result<(), ChannelRefused> {
         self.connection.gate().check().map_err(|reason| ChannelRefused(reason.to_string()))?;
         let until = Instant::now() + SLOT_WAIT + GHOST_WAIT;
@@ -94,8 +96,8 @@ impl Session {
         let asker = CancellationToken::new();
         let (session, gone) = (self.arc(), asker.clone());
         let _says_that_it_is_gone = asker.drop_guard();
-        // In a task of its own: the number that is taken here is owed an outcome, also when the asker has gone. A slot that comes
-        // after that is the next channel's, which asks for none before.
+        // Spawn a task, because a numbered command must reach an outcome even if the caller is gone. A late slot goes
+        // to the next channel, which requests none until then.
         let asked = tokio::spawn(async move { (session.ask_for_slot(until - ANSWER_TIME, gone).await, one_at_a_time) });
         let _one_at_a_time = match timeout_at(until, asked).await {
             Ok(Ok((outcome, one_at_a_time))) => outcome.map(|()| one_at_a_time)?,
@@ -104,7 +106,7 @@ impl Session {
         if self.channels.take_free() { Ok(()) } else { Err(ChannelRefused("no slot was left".into())) }
     }
 
-    /// Asks until there is a slot, the way is blocked, the time is over or the asker has gone.
+    /// Requests a slot. Gives up if live sessions hold all slots, `latest` passes or `gone` is cancelled.
     async fn ask_for_slot(&self, latest: Instant, gone: CancellationToken) -> Result<(), ChannelRefused> {
         let asker = Asker {
             cluster: &*self.services.cluster,
@@ -125,7 +127,8 @@ impl Session {
         slot::take(&asker, || self.add_slot()).await.map_err(refused)
     }
 
-    /// Clients that open a channel for each transfer fail here and not at their login.
+    /// Reports a refused channel to the login monitor. Clients that open a channel per transfer hit the limit here, not
+    /// at login.
     fn tell_of_limit(&self, text: &str) {
         let visitor = Visitor {
             address: self.connection.remote().ip(),
@@ -148,17 +151,18 @@ impl Session {
         Ok(())
     }
 
-    /// File-transfer channels that have a slot, also those that are ending.
+    /// Returns the number of file-transfer channels that hold a slot, including those that are ending.
     pub fn open_channels(&self) -> usize {
         self.channels.counts().open as usize
     }
 
-    /// The client has left a file-transfer channel; `close_channel` follows once its last requests are carried out.
+    /// Records that the client has left a file-transfer channel. Call [`Self::close_channel`] once its last requests
+    /// are done.
     pub fn end_channel(&self) {
         self.channels.counts().ending += 1;
     }
 
-    /// A file-transfer channel ended; its slot is left to the next one of this connection.
+    /// Closes a file-transfer channel. The connection keeps the slot for its next channel.
     pub fn close_channel(&self) {
         let mut counts = self.channels.counts();
         counts.open = counts.open.saturating_sub(1);
@@ -167,7 +171,7 @@ impl Session {
         self.channels.left.notify_waiters();
     }
 
-    /// Returns when no file-transfer channel is served.
+    /// Waits until no file-transfer channel is open.
     pub(crate) async fn channels_closed(&self) {
         loop {
             let left = self.channels.left.notified();

@@ -1,4 +1,4 @@
-//! One line in the node's log for each command that has succeeded, with SFTPGo's senders and fields.
+//! Logs one line for each successful command, with SFTPGo's senders and fields.
 
 use chrono::DateTime;
 use flotilla_vfs::SetStat;
@@ -6,7 +6,7 @@ use flotilla_vfs::SetStat;
 use super::{Session, Via};
 use crate::path::VPath;
 
-/// What a line says beside who did it. What does not apply is left out.
+/// The command-specific fields of a log line. Fields that are `None` are omitted.
 #[derive(Default)]
 pub(super) struct Line<'a> {
     pub path: Option<&'a VPath>,
@@ -16,7 +16,7 @@ pub(super) struct Line<'a> {
 }
 
 impl Session {
-    /// A line for each kind of attribute.
+    /// Logs one line for each kind of attribute that was set.
     pub(crate) fn log_attributes(&self, path: &VPath, SetStat { size, mode, owner, times }: SetStat) {
         let none = SetStat::default();
         let kinds = [

@@ -1,4 +1,5 @@
-//! The end of a session: uploads abandoned, the account left. Then its owner gives the slots back (`docs/protocol.md` 2.2).
+//! Ends a session by abandoning its uploads and leaving its account. Its owner task then releases the slots (protocol
+//! rule 2.2).
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -6,19 +7,21 @@ use std::sync::{Arc, PoisonError};
 use super::Session;
 
 impl Session {
-    /// The stream is dead: ends the session in the background. Jobs are waited for, uploads abandoned, the ledger settled, then all
-    /// slots are given back together. The first reason stands; later calls do nothing.
+    /// Ends the session in the background, once its stream is dead. Later calls do nothing.
+    ///
+    /// The owner task waits for jobs, abandons uploads, settles the ledger and then releases all slots together.
     pub fn finish(&self, reason: &str) {
         self.lifecycle.end(reason);
     }
 
-    /// Returns when the slots have been given back, or the epoch is over.
+    /// Waits until the slots are released or the epoch is over.
     pub async fn closed(&self) {
         self.lifecycle.closed().await;
     }
 
-    /// After all jobs have returned and no new one can begin. The end is logged as soon as nothing can move any more: leaving the
-    /// account may have to wait for a quorum.
+    /// Abandons open files and leaves the account. Call it after all jobs have returned and no new one can begin.
+    ///
+    /// The end is logged before the account is left, because leaving may wait for a quorum.
     pub(crate) async fn clear_away(&self, reason: &str) {
         let open: Vec<_> = {
             let mut files = self.open_files.lock().unwrap_or_else(PoisonError::into_inner);
@@ -30,18 +33,18 @@ impl Session {
         for upload in self.all_uploads() {
             upload.abandon(self).await;
         }
-        // A caught file may still be measured: its credit belongs to this session.
+        // Wait for captured files that are still being measured. Their credits belong to this session.
         self.connection.jobs_done().await;
         self.log_end(reason);
         let account = self.account.lock().unwrap_or_else(PoisonError::into_inner).take();
-        // Nobody else holds it: jobs have returned. If somebody does, it leaves when dropped.
+        // The jobs have returned, so this should be the last reference. Otherwise the handle leaves when it is dropped.
         if let Some(account) = account.and_then(Arc::into_inner) {
             account.leave().await;
         }
         metrics::gauge!("flotilla_sessions").decrement(1.0);
     }
 
-    /// Uploaded, downloaded.
+    /// Returns the bytes uploaded and the bytes downloaded.
     pub(crate) fn bytes_moved(&self) -> (u64, u64) {
         (self.bytes_uploaded.load(Ordering::Relaxed), self.bytes_downloaded.load(Ordering::Relaxed))
     }

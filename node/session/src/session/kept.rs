@@ -1,4 +1,4 @@
-//! Shows a user's interrupted uploads at their names, and decides how an OPEN resumes them (`docs/protocol.md` 11).
+//! Shows a user's interrupted uploads at their names, and decides how an OPEN resumes them (protocol section 11).
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use super::{Session, Work, named};
 use crate::{Failure, VPath};
 
-/// A client that resumes asks for the length just before.
+/// The time for which a shown size is remembered. A client requests the size just before it resumes.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
-/// As many as an account has notes.
+/// The maximum number of remembered sizes. It equals the limit on an account's notes.
 const MAX_SHOWN: usize = 1_024;
 const BARRIER_WITHIN: Duration = Duration::from_secs(5);
 
@@ -64,11 +64,11 @@ pub(crate) enum Resume {
     Part(NotedUpload),
     /// The client was shown an empty file, and sends all of it again.
     FromStart,
-    /// The client may take the old file, of this size, for its own upload.
+    /// The client may mistake the old file, of this size, for its own upload. So it must write the whole file.
     OnlyWhole(u64),
 }
 
-/// The error for a client that wants to read or rename an interrupted upload.
+/// Returns the error for a client that tries to read or rename an interrupted upload.
 fn interrupted(length: u64) -> Failure {
     Failure::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
 }
@@ -94,7 +94,8 @@ impl Session {
         self.state().living_writer(noted).is_none() && !noted.has_failed() && stored.map_or(noted.length > 0, hides)
     }
 
-    /// Returns the entry of an interrupted upload, or `None` if the client sees the `stored` one. Remembers which.
+    /// Returns the stat of an interrupted upload, or `None` if the client sees the `stored` file. Records the size
+    /// shown.
     async fn show(
         &self,
         work: &Work,
@@ -122,7 +123,7 @@ impl Session {
         Ok(Some(FileStat { kind, size, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..owner }))
     }
 
-    /// As `noted_target`, through a symlink at the path's end, as an upload goes.
+    /// Like [`Self::noted_target`], but follows a final symlink, as an upload does.
     async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
         if self.state().noted_uploads(self.account_id).is_empty() && !self.shown.any(|_| true) {
             return Ok(None);
@@ -156,7 +157,7 @@ impl Session {
         }
     }
 
-    /// Names the interrupted upload at a path where a failure says that nothing is there.
+    /// Replaces a `NotFound` with a clearer error if an interrupted upload has that path.
     pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: Failure) -> Failure {
         self.or_kept(work, path, async { Err(failure) })
             .await
@@ -193,7 +194,8 @@ impl Session {
         Ok(entries)
     }
 
-    /// Fails if the size that the client was shown no longer holds, since its bytes would not fit.
+    /// Decides how an OPEN without TRUNC resumes. Fails if the size shown to the client is outdated, since it would
+    /// write at the wrong offset.
     pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, Failure> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(Resume::No) };
         let noted = self.current_notes(|at| at.covers(&target)).await.pop();

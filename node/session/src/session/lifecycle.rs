@@ -1,4 +1,4 @@
-//! A session's end, as the session and its owner in `login/owner.rs` share it.
+//! The shutdown state that a session shares with its owner task in `login/owner.rs`.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -10,14 +10,14 @@ use super::Session;
 #[derive(Default)]
 pub(crate) struct Lifecycle {
     ended: OnceLock<String>,
-    /// Taken by the owner at the end, so that nothing keeps itself alive.
+    /// The owner task takes this at the end, which breaks the reference cycle.
     session: Mutex<Option<Arc<Session>>>,
     closed: OnceLock<()>,
     changed: Notify,
 }
 
 impl Lifecycle {
-    /// The first reason stands.
+    /// Starts the session's shutdown. Later calls do nothing.
     pub fn end(&self, reason: &str) {
         if self.ended.set(reason.to_owned()).is_ok() {
             self.changed.notify_waiters();
@@ -28,7 +28,7 @@ impl Lifecycle {
         *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
     }
 
-    /// What the session reads and writes now; nothing before it has begun and after its end.
+    /// Returns the session's active transfers. There are none before its start or after its end.
     pub fn transfers(&self) -> Vec<ActiveTransfer> {
         let session = self.session.lock().unwrap_or_else(PoisonError::into_inner).clone();
         session.map(|session| session.transfers()).unwrap_or_default()
@@ -42,7 +42,7 @@ impl Lifecycle {
         self.when(|| self.ended.get()).await
     }
 
-    /// Returns when the slots have been given back, or the epoch is over.
+    /// Waits until the slots are released or the epoch is over.
     pub async fn closed(&self) {
         self.when(|| self.closed.get()).await;
     }

@@ -1,4 +1,4 @@
-//! What a session tells the log about its uploads, and what it waits for there (`docs/protocol.md` 10, 11).
+//! Submits a session's upload commands to the Raft log, and waits for state changes (protocol sections 10 and 11).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,12 +31,12 @@ impl Session {
         self.state().feature_level() >= REPLACEMENTS
     }
 
-    /// For what a session does to clear up, also after a cut.
+    /// Returns a guard for cleanup work, which continues after a cut.
     pub(crate) fn lease_guard(&self) -> GuardRef {
         Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
 
-    /// An error: the lease is over, and the outcome is unknown.
+    /// Submits a command until it is answered. An error means that the lease is over and the outcome is unknown.
     pub(crate) async fn submit(&self, command: Command) -> Result<Submitted, Failure> {
         let lease_ends = async {
             while !self.lease.is_dead() {
@@ -56,12 +56,13 @@ impl Session {
         self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
     }
 
-    /// Whether the log takes the step.
+    /// Submits a change to an upload's note, and returns whether the log accepted it.
     pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, Failure> {
         Ok(self.submit_upload(UploadCommand::Note { file: file.to_owned(), step }).await?.reply.is_ok())
     }
 
-    /// Waits as long as the lease of a dead node may last.
+    /// Waits for the state to satisfy the predicate, and returns whether it does. Gives up at a cut, or after the time
+    /// that a dead node's lease can last.
     pub(super) async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
         let mut applied = self.services.cluster.applied();
         let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
@@ -73,13 +74,15 @@ impl Session {
 
     /// Waits until every node that uses the account has answered the latest recall.
     pub(crate) async fn await_answers(&self) -> bool {
-        // Not the index of the command that caused it: a repeated command is answered from a later entry.
+        // Do not use the index of the command that caused the recall. A repeated command is answered from a later
+        // entry.
         let recall = self.state().account(self.account_id).map_or(0, |row| row.recall);
         self.await_state(|state| state.account(self.account_id).is_some_and(|row| state.all_answered(row, recall)))
             .await
     }
 
-    /// A client that lost its line is back before its old session is found dead. This waits for those that `hold` something, unless they live.
+    /// Probes the other sessions that `hold` returns, and waits for the dead ones to end. A client that lost its
+    /// connection can be back before its old session is found dead.
     pub(crate) async fn outwait_ghosts(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
         let mut others = hold(&self.state());
         others.retain(|other| *other != self.id);

@@ -1,4 +1,4 @@
-//! Finds and ends the notes of a user's uploads, and removes their parts (`docs/protocol.md` 11).
+//! Finds and ends the notes of a user's uploads, and removes their parts (protocol section 11).
 
 use flotilla_model::command::NoteStep;
 use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
@@ -7,7 +7,7 @@ use flotilla_vfs::{InodeName, Parts, VfsError};
 use super::{Session, Work, named};
 use crate::{Failure, VPath};
 
-/// Kept uploads of one account. The oldest makes way for the next.
+/// The maximum number of kept uploads per account. The oldest is evicted first.
 const MAX_KEPT: usize = 16;
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
@@ -24,7 +24,7 @@ impl Session {
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
 
-    /// Returns the target that a path names. `None`: no upload of that name is known, so the storage is not asked.
+    /// Returns the upload target at `path`. Returns `None` without a storage call if no known upload has that name.
     pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
         let is_named = |target: &UploadTarget| target.name == path.name();
         if !self.shown.any(is_named) && self.own_notes(&self.state(), |noted| is_named(&noted.target)).is_empty() {
@@ -37,8 +37,8 @@ impl Session {
         }
     }
 
-    /// Ends the user's earlier uploads to a name that gets a new file. Else one could be resumed with other content.
-    /// Returns whether a kept one was among them.
+    /// Ends the user's earlier uploads to a name that gets a new file, so that none is resumed with other content.
+    /// Returns whether one of them was a kept upload.
     pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, Failure> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
         self.end_notes(|at| at.covers(&target), None).await
@@ -62,15 +62,15 @@ impl Session {
         Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
     }
 
-    /// The account's kept uploads that can be removed now, oldest first.
+    /// Returns the account's kept uploads that can be removed now, oldest first.
     pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
         let state = self.state();
         let notes = state.noted_uploads(self.account_id).iter();
         notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
     }
 
-    /// Removes the oldest kept uploads until this much is freed and few enough are left. None goes for room that all
-    /// would not free.
+    /// Removes the oldest kept uploads until `room` is freed and at most [`MAX_KEPT`] remain. It ignores `room` if all
+    /// of them together would not free that much.
     pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), Failure> {
         let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
         let helps = room.fits(kept.iter().map(size).sum());
@@ -83,14 +83,15 @@ impl Session {
         Ok(())
     }
 
-    /// Removes a note's part. The note stays, because the upload may have been a replacement (11.7).
+    /// Removes a note's part. The note stays, because the upload may have been a replacement (protocol rule 11.7).
     pub(crate) async fn remove_part(&self, file: &str) -> Result<(), Failure> {
         let step =
             if self.log_knows_replacements() { NoteStep::DropPart { has_failed: false } } else { NoteStep::Forget };
         if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
     }
 
-    /// Deletes and credits a part that the log no longer offers. Its writer or a fence deletes a file in staging.
+    /// Deletes and credits a part that the log no longer offers. A file still in staging is left to its writer or a
+    /// fence.
     pub(crate) async fn delete_part(&self, file: &str) -> Result<(), Failure> {
         let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
         let measuring = account.measuring();

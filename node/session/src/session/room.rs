@@ -1,4 +1,7 @@
-//! How a session's operations get room of the account: locally if they can, else after what is being freed here has been measured.
+//! Reserves quota for a session's operations.
+//!
+//! An operation uses the node's grant if it can. Otherwise it waits for this node's captured files to be measured, and
+//! requests more.
 
 use flotilla_model::Amount;
 use flotilla_model::command::RecountCause;
@@ -8,7 +11,7 @@ use crate::files::Failure;
 use crate::ledger::{Charge, Room};
 
 impl Session {
-    /// Charges up to this total.
+    /// Raises `charge` to this total, and waits for quota if needed.
     pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
         if charge.try_raise_to(bytes, files) {
             return Ok(());
@@ -21,7 +24,7 @@ impl Session {
         self.progress.wait()
     }
 
-    /// Asks the log for a total. Kept uploads make way before anybody is refused.
+    /// Raises `charge` to this total with quota from the log. Evicts kept uploads before it refuses.
     pub(crate) async fn make_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
         self.services.captures.measured(self.account_id).await;
         // A `pre-delete` hook may have moved files out of the home.
@@ -44,13 +47,14 @@ impl Session {
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
 
-    /// Has a scan free the room of a file that is gone and cannot be credited (7.4).
+    /// Requests a scan to free the quota of a removed file that cannot be credited (protocol rule 7.4).
     pub(crate) fn note_uncredited(&self) {
         self.account().iter().for_each(|account| account.mark());
         self.services.ledger.request_recount(self.account_id, RecountCause::UncreditedRemoval);
     }
 
-    /// A charge of its own for something that is made or grows at its name: end it with `settle`. A refusal leaves nothing.
+    /// Returns a new charge for a file that is created or grows in place. End it with [`settle`]. A refusal leaves
+    /// nothing charged.
     pub(crate) async fn charge_now(&self, work: &Work, bytes: u64, files: u64) -> Result<Charge, Failure> {
         work.note_made(files);
         let charge = self.account()?.charge();
@@ -64,7 +68,7 @@ impl Session {
     }
 }
 
-/// What was charged is stored, or may be.
+/// Counts a charge as stored, and ends it. Use it also when the outcome is uncertain.
 pub(crate) fn settle(charge: Option<Charge>) {
     if let Some(charge) = charge {
         charge.publish();

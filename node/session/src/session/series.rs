@@ -1,4 +1,4 @@
-//! Spares requests to a store while a session moves one file after another (`docs/protocol.md` 13.8 to 13.10).
+//! Saves object store requests while a session transfers one file after another (protocol rules 13.8 to 13.10).
 
 mod downloads;
 mod uploads;
@@ -25,12 +25,12 @@ impl Session {
         self.root.has_objects() && !self.services.config.series_gap.is_zero()
     }
 
-    /// Whether an OPEN now continues the series of an OPEN at that time.
+    /// Returns whether an OPEN now continues a series whose previous OPEN was at `last`.
     fn follows(&self, last: Instant) -> bool {
         last.elapsed() <= self.services.config.series_gap
     }
 
-    /// The account's activity, which each login changes. `None`: another session may change its files.
+    /// Returns the account's activity index, which each login changes, or `None` if the account has another session.
     fn activity_if_alone(&self) -> Option<LogIndex> {
         let state = self.services.cluster.state();
         let account = state.account(self.account_id)?;

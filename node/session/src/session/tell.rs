@@ -1,4 +1,4 @@
-//! Tells what a session does with files: to the node's log, to the history and to the operator's hook (`docs/protocol.md` 12).
+//! Reports a session's file operations to the node's log, the history and the operator's hook (protocol section 12).
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ use crate::files::{Failure, OpenFlags};
 use crate::path::VPath;
 use crate::rights;
 
-/// What a request came by. One connection carries all three.
+/// The kind of channel that a request came through. One connection can carry all three.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Via {
     Sftp,
@@ -25,7 +25,7 @@ pub enum Via {
 tokio::task_local!(static VIA: Via);
 
 impl Via {
-    /// For all requests that `work` makes.
+    /// Attributes all requests that `work` makes to this kind of channel.
     pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         VIA.scope(self, work)
     }
@@ -63,8 +63,9 @@ impl Session {
         }
     }
 
-    /// The pre-action, for a user who has one of these rights. Without them the verb is refused anyway.
-    /// Returns the size of the file that the hook was asked about, if there was one.
+    /// Calls the verb's `pre-` hook. Returns the file's size if the hook was called for an existing file.
+    ///
+    /// Skips the hook if the user has none of the `any` permissions, because the verb is refused anyway.
     pub(crate) async fn ask_hook(
         &self,
         verb: FileVerb,
@@ -87,7 +88,8 @@ impl Session {
         }
     }
 
-    /// Before the client is answered: then its action has run, or the log owes it.
+    /// Reports an event to the hook and the history. Call it before the reply, so that the action has by then run or is
+    /// pending in the log.
     pub(crate) async fn tell(&self, mut event: FileEvent) -> Result<(), Failure> {
         let (config, action) = (&self.services.config, event.verb.name());
         let mut outcome = Ok(());
@@ -118,7 +120,7 @@ impl Session {
         }
     }
 
-    /// Returns whether the hook judges uploads before they are published. Otherwise it judges them afterwards.
+    /// Returns whether the hook reviews uploads before they are published, rather than afterwards.
     pub(crate) fn reviews_uploads(&self) -> bool {
         let config = &self.services.config;
         let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
@@ -130,9 +132,10 @@ impl Session {
         self.tell(FileEvent { size, ..self.event(FileVerb::Delete, Via::current(), Some(path)) }).await
     }
 
-    /// Removes an upload that the hook has refused, whatever the user may do, unless another file has its name by now.
+    /// Removes an upload that the hook has refused, regardless of the user's permissions. Does nothing if another file
+    /// has taken its name.
     pub(crate) async fn take_back(&self, path: &VPath, file: InodeName) -> Result<(), Failure> {
-        // Also for a client that has not waited for the verdict.
+        // This must also run if the client left before the hook's verdict.
         let work = self.begin_clearing_up().await?;
         let (change, path) = (self.begin_change(&work).await?, self.real_path(&work, path).await?);
         if self.root.stat(path.as_bytes(), false, &work.guard).await?.inode != file {
@@ -143,7 +146,7 @@ impl Session {
         self.credit_taken(change.account, measuring, removed.map(Some)).await
     }
 
-    /// A command that has changed names.
+    /// Logs and reports a command that created, renamed or removed a name.
     pub(crate) async fn tell_command(
         &self,
         verb: FileVerb,
@@ -163,11 +166,11 @@ impl Session {
             self.log_command("SSHCommand", Via::Command, Line { path, ssh_command: Some(command), ..Line::default() });
         }
         let event = self.event(FileVerb::SshCommand, Via::Command, path);
-        // A session that is over sends nothing more.
+        // The error is ignored, because a session that is over sends nothing more.
         let _ = self.tell(FileEvent { command: command.to_owned(), status, ..event }).await;
     }
 
-    /// SFTPGo's `sender` of a log line.
+    /// Returns SFTPGo's `sender` field for a verb's log line.
     pub(crate) fn sender(&self, verb: FileVerb) -> String {
         let prefix = self.services.config.sender_prefix;
         if verb == FileVerb::Delete { format!("{prefix}Remove") } else { format!("{prefix}{verb:?}") }

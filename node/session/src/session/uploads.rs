@@ -1,4 +1,4 @@
-//! A session's own unpublished uploads, found by (parent inode, name) (`docs/protocol.md` 8.2), and the caught files whose credit is on the way.
+//! Finds a session's unpublished uploads by parent inode and name (protocol rule 8.2), and credits captured files.
 
 use std::sync::{Arc, PoisonError};
 
@@ -28,7 +28,7 @@ impl Session {
         self.uploads.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The session's own unpublished upload of that name, also through symlinks.
+    /// Returns the session's unpublished upload at `path`, following symlinks.
     pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, Failure> {
         if path.is_root() || self.all_uploads().is_empty() {
             return Ok(None);
@@ -62,8 +62,8 @@ impl Session {
         Ok(self.all_uploads().into_iter().find(found))
     }
 
-    /// All of these rights in the folder that the path names and in the one in which this upload of its own was found. Returns the
-    /// latter where rights differ by folder.
+    /// Requires the `needed` permissions in the parent of `path`, and in the resolved folder of the session's own
+    /// `upload`. Returns that folder if permissions differ by folder.
     pub(crate) async fn authorize_own(
         &self,
         work: &Work,
@@ -77,7 +77,7 @@ impl Session {
             return Ok(None);
         }
         let (holding, _) = upload.target();
-        // As `find_upload` looked: at the name itself, then where a link at the name leads.
+        // Like `find_upload`, try the name itself first, and then the target of a symlink at the name.
         for at_the_name in [true, false] {
             let folder = if at_the_name {
                 self.real_path(work, &path.parent()).await?
@@ -90,7 +90,7 @@ impl Session {
                 return Ok(Some(folder));
             }
         }
-        // The path has come to lead elsewhere.
+        // The path no longer leads to the upload.
         Err(Failure::NotFound)
     }
 
@@ -99,8 +99,8 @@ impl Session {
         Ok(VPath::from_storage(real))
     }
 
-    /// Credits what a remove or a rename took from its name, also if it failed after that: a cut may come while folders
-    /// are synced.
+    /// Credits the file that an operation captured, even if the operation failed afterwards. A cut can come while
+    /// folders are being synced.
     pub(crate) async fn credit_taken(
         &self,
         account: Arc<AccountHandle>,
@@ -118,13 +118,16 @@ impl Session {
         done.map_err(|error| self.failure(error))
     }
 
-    /// Measures and credits a caught file (6.1), at once if nobody here has it open. The client's answer need not wait for it, unless many are on the way already.
+    /// Measures and credits a captured file (protocol rule 6.1). The credit waits while the file is open on this node.
+    ///
+    /// This runs in the background, unless too many measurements are in flight.
     pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
         if caught.is_foreign() && self.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
             return self.note_uncredited();
         }
         if !caught.is_stored() {
-            // It counts as measured before it went: a scan since then may have left it out already (13.3).
+            // An object counts as measured before its removal, because a scan since then may already have missed it
+            // (protocol rule 13.3).
             return measure(account, caught).await.map_or((), |claim| measuring.credit(claim));
         }
         let job = self.connection.job();
@@ -132,7 +135,7 @@ impl Session {
         let account_id = self.account_id();
         let capture = services.captures.begin(account_id);
         let measured = async move {
-            // Dropped last: the session leaves its account only after this.
+            // Dropped last, because the session must not leave its account before the credit.
             let _job = job;
             measuring.measure_now();
             if let Some(claim) = measure(account, caught).await {
@@ -153,7 +156,7 @@ impl Session {
 }
 
 async fn measure(account: Arc<AccountHandle>, caught: Box<dyn Caught>) -> Option<CreditClaim> {
-    // Cleaning up is right also for a session that was cut meanwhile.
+    // No guard, because the cleanup must also run after a cut.
     match caught.measure_and_unlink(&NoGuard::shared()).await {
         Ok(Some(claim)) => return Some(claim),
         Ok(None) => account.mark(),

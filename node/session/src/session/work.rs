@@ -1,4 +1,4 @@
-//! One operation of a session: the checks before it, its place among the session's jobs, and who the user is now.
+//! The checks, job permit and bookkeeping that a session's operations share.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -17,36 +17,37 @@ use crate::open_inodes::OpenHere;
 use crate::path::VPath;
 use crate::rights::{self, Member, Rights};
 
-/// An operation that runs. The session's slots are not given back before it is dropped.
+/// A running operation. The session keeps its slots until this is dropped.
 pub(crate) struct Work {
     pub guard: GuardRef,
-    /// It is about to make a file at its name (EXCL), or has.
+    /// Whether the operation creates a file in place, as an OPEN with EXCL does.
     makes_a_file: AtomicBool,
     _permit: OwnedSemaphorePermit,
     _job: Job,
 }
 
 impl Work {
-    /// So many files are charged by themselves, right before they are made.
+    /// Records that the operation charges this many files, which it is about to create.
     pub fn note_made(&self, files: u64) {
         self.makes_a_file.fetch_or(files > 0, Ordering::Relaxed);
     }
 }
 
 impl Session {
-    /// Begins an operation: lease, cut and storage are checked, a job's place is taken.
+    /// Begins an operation. Checks the gate and the storage, and takes a job permit.
     pub(crate) async fn begin(&self) -> Result<Work, Failure> {
         self.check()?;
         let job = self.connection.job();
         let permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.over())?;
-        // After the job counts and after the wait: the session's end waits for what passes here.
+        // Check again now that the job is counted and the wait is over. The session's end waits for every operation
+        // that passes here.
         self.check()?;
         self.storage.check()?;
         let makes_a_file = AtomicBool::new(false);
         Ok(Work { guard: Arc::clone(&self.guard), makes_a_file, _permit: permit, _job: job })
     }
 
-    /// Within a job of the session: work that a cut does not stop.
+    /// Begins cleanup work that a cut does not stop. Call it from within a job of the session.
     pub(crate) async fn begin_clearing_up(&self) -> Result<Work, Failure> {
         let _permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.over())?;
         Ok(Work {
@@ -57,7 +58,8 @@ impl Session {
         })
     }
 
-    /// The first check (`docs/protocol.md` 2.3), which every request passes; for what is answered without a job the only one.
+    /// Records a request and checks the gate (protocol rule 2.3). Every request passes here, including those that are
+    /// answered without a job.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.connection.note_request();
         self.connection.gate().check().map_err(|reason| Failure::SessionOver(reason.to_string()))
@@ -70,7 +72,8 @@ impl Session {
         }
     }
 
-    /// The user's record as this node knows it: what was added to it holds at once, what was taken away has cut the session.
+    /// Returns the user's record from the local state. Added permissions apply at once, and revoked ones have already
+    /// cut the session.
     pub(crate) fn user(&self) -> Result<Member, Failure> {
         let user = self.services.cluster.state().user(&self.username).cloned();
         let user = user.filter(|user| user.incarnation == self.incarnation).ok_or_else(|| self.over())?;
@@ -105,7 +108,7 @@ impl Session {
         }
     }
 
-    /// Says also that removed files take room because they are open.
+    /// Appends the size of removed files that are still open to a quota error.
     fn with_held(&self, text: String) -> String {
         match self.account().map_or(0, |account| account.held_bytes()) {
             0 => text,
@@ -115,14 +118,16 @@ impl Session {
         }
     }
 
-    /// All of these rights in the folder that the client named, or a refusal; and the guard that demands them wherever the path leads.
+    /// Requires the `needed` permissions in the folder that the client named. Returns the guard that requires them in
+    /// the resolved folder too.
     pub(crate) fn authorize(&self, work: &Work, folder: &VPath, needed: &[Permission]) -> Result<Arc<Rights>, Failure> {
         let user = self.user()?;
         rights::demand(&user, folder, needed)?;
         Ok(Rights::new(&work.guard, user, needed))
     }
 
-    /// As `authorize`, for what the storage does not resolve itself: the folder that the path leads to now must grant them too.
+    /// Like [`Self::authorize`], for operations whose path the storage does not resolve. It resolves `folder` now, and
+    /// checks the result too.
     pub(crate) async fn authorize_led_to(
         &self,
         work: &Work,
@@ -137,13 +142,13 @@ impl Session {
         rights::demand(&user, &self.real_path(work, folder).await?, needed)
     }
 
-    /// A place among the session's open files and folders.
+    /// Takes a permit for one open file or directory.
     pub(crate) fn take_handle(&self) -> Result<OwnedSemaphorePermit, Failure> {
         Arc::clone(&self.handles).try_acquire_owned().map_err(|_| Failure::TooManyHandles)
     }
 
-    /// Notes which inode a file that was just opened is: while it is open its room is not free. One that was removed meanwhile was
-    /// credited already, perhaps, and is not opened.
+    /// Registers the inode of a newly opened file, so that its quota is not freed while it is open. Fails with
+    /// `NotFound` if the file was removed meanwhile, because it may already be credited.
     pub(crate) async fn note_inode(
         &self,
         work: &Work,
@@ -165,7 +170,7 @@ impl Session {
         self.next_handle.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Notes an open file, so that the session's end can end it.
+    /// Registers an open file, so that the session's end can abandon it.
     pub(crate) fn note_open(&self, number: u64, file: Arc<dyn OpenFile>) {
         self.open_files.lock().unwrap_or_else(PoisonError::into_inner).insert(number, file);
     }
@@ -174,12 +179,12 @@ impl Session {
         self.open_files.lock().unwrap_or_else(PoisonError::into_inner).remove(&number);
     }
 
-    /// Files that its client has open.
+    /// Returns the number of files that the client has open.
     pub fn open_files(&self) -> usize {
         self.open_files.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    /// What is read and written in it now.
+    /// Returns the session's active transfers.
     pub(crate) fn transfers(&self) -> Vec<ActiveTransfer> {
         let open = self.open_files.lock().unwrap_or_else(PoisonError::into_inner);
         open.values().filter_map(|file| file.active()).collect()

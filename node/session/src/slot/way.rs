@@ -1,4 +1,4 @@
-//! Sessions in the way of a login: no ghost keeps a user out (`docs/protocol.md` 2.5).
+//! Probes the sessions that hold a user's slots, so that dead ones cannot lock the user out (protocol rule 2.5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,22 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::text::utc;
 
-/// A silent client has 2 s to answer; a node that says nothing in this time counts as not answering.
+/// The time in which a node must answer a probe. It covers the 2 s that a silent client has.
 const PROBE_DEADLINE: Duration = Duration::from_millis(2_500);
-/// Sessions of one question: a node answers for no more.
+/// The maximum number of sessions per probe. A node answers for no more.
 const ASKED_AT_ONCE: usize = 64;
-/// Questions to one node that wait for their answers.
+/// The maximum number of probes in flight to one node.
 const QUESTIONS: usize = 8;
-/// A node out of reach is asked again this often: it may have come back.
+/// The interval between probes of an unreachable node, which may come back.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// A node whose last renewal is this old may be dying, whatever it answers.
 const MISSED_RENEWAL_MS: u64 = TTL_MS / 2;
-/// Sessions that a refusal names.
+/// The maximum number of sessions that a refusal names.
 const DESCRIBED: usize = 3;
 
-/// Asks the nodes of all sessions in the way, but for the asker's own, and waits for those that are ending or whose node may be dead as
-/// long as their slots would do. Whether there is room then.
+/// Probes the user's sessions except `own`, and returns whether a slot becomes free before `until`.
+///
+/// It waits for sessions that are ending or whose node may be dead, as long as their slots would be enough.
 pub(super) async fn clear(cluster: &dyn Cluster, username: &Username, own: Option<SessionId>, until: Instant) -> bool {
     loop {
         let sessions = in_the_way(&cluster.state(), username, own);
@@ -51,7 +52,7 @@ fn in_the_way(state: &State, username: &Username, own: Option<SessionId>) -> Vec
     state.user_sessions(username).map(|row| row.id).filter(|id| Some(*id) != own).collect()
 }
 
-/// Returns when a slot is free, as far as this node knows.
+/// Waits until the local state shows a free slot.
 async fn room(cluster: &dyn Cluster, username: &Username) {
     let mut applied = cluster.applied();
     loop {
@@ -62,7 +63,8 @@ async fn room(cluster: &dyn Cluster, username: &Username) {
     }
 }
 
-/// Whether there is a free slot once so many more have come back. Without a user, or a limit, the next attempt tells.
+/// Returns whether a slot is free once `more` are released. Returns `true` if the user is missing or unlimited, so the
+/// next attempt decides.
 fn has_room(state: &State, username: &Username, more: u32) -> bool {
     let limit = state.user(username).map_or(0, |user| user.max_sessions);
     limit == 0 || state.slots_in_use(username).saturating_sub(more) < limit
@@ -73,7 +75,7 @@ fn would_do(state: &State, username: &Username, ending: &[SessionId]) -> bool {
     has_room(state, username, slots)
 }
 
-/// The sessions that are not known to live: closing, found dead, or on a node that does not answer.
+/// Returns the sessions that are closing, found dead, or on a node that does not answer.
 pub(crate) async fn ending(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let mut by_node: BTreeMap<NodeId, Vec<SessionId>> = BTreeMap::new();
     for id in sessions {
@@ -83,7 +85,7 @@ pub(crate) async fn ending(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> V
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// All of them if the node leaves one question unanswered.
+/// Returns one node's sessions that are not known to be alive. That is all of them if any probe goes unanswered.
 async fn ask_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let questions = futures::stream::iter(sessions.chunks(ASKED_AT_ONCE).map(<[SessionId]>::to_vec));
     let answers = questions.map(|part| async move { not_alive(cluster, node, part).await.ok_or(()) });
@@ -91,7 +93,8 @@ async fn ask_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>)
     ending.map_or(sessions, |parts| parts.concat())
 }
 
-/// `None`: the node does not answer, or may be dying.
+/// Sends one probe, and returns the sessions that are not alive. Returns `None` if the node does not answer or may be
+/// dying.
 async fn not_alive(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<SessionId>> {
     let answers = timeout(PROBE_DEADLINE, cluster.probe(node, sessions.clone())).await.ok().flatten();
     let answers = answers.filter(|_| node == cluster.node() || !missed_renewal(&cluster.state(), node))?;
@@ -110,11 +113,11 @@ fn missed_renewal(state: &State, node: NodeId) -> bool {
     state.node(node).is_none_or(|row| state.time().0.saturating_sub(row.renewed_at.0) > MISSED_RENEWAL_MS)
 }
 
-/// Node, address and start of the sessions in the way, as many as a client is shown.
+/// Formats the node, address and start time of the first [`DESCRIBED`] slot holders.
 pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
     let Refusal::SessionLimitReached { username, holders, .. } = refusal else { return String::new() };
     let state = cluster.state();
-    // While the asker waited, others may have taken the slots of those whom the refusal names.
+    // During the wait, other sessions may have replaced the holders that the refusal names.
     let holders = if has_room(&state, username, 0) { holders.clone() } else { state.slot_holders(username) };
     let one = |holder: &SlotHolder| {
         let node = holder.session.node;

@@ -1,16 +1,18 @@
-//! Writes a lost marker again, at an operator's command (`docs/protocol.md` 8.1).
+//! Restores a lost marker at an operator's command (protocol rule 8.1).
 
 use flotilla_model::StorageName;
 use flotilla_vfs::{Marker, VfsError, sample};
 
 use super::Storages;
 
-/// Homes that are looked for.
+/// The maximum number of homes to check.
 const MAX_HOMES: usize = 100;
 
 impl Storages {
-    /// Unless it is forced, it needs a home that is not empty, which a bare mount point lacks. On a store the node
-    /// must also be able to read a file there.
+    /// Writes the storage's marker if it is missing.
+    ///
+    /// Without `force`, it requires a non-empty home, which a bare mount point lacks. On an object store, the node must
+    /// also be able to read a file there.
     pub(crate) async fn restore_marker(&self, name: &StorageName, force: bool) -> Result<(), String> {
         let (state, place) = (self.cluster.state(), self.by_name.get(name));
         let Some(((place, row), settings)) = place.zip(state.storage(name)).zip(state.settings()) else {
@@ -31,7 +33,7 @@ impl Storages {
             }
             if !is_proven {
                 return Err(VfsError::StorageRefused(
-                    "no home in it has a readable file. If it is mounted and the right one, say --force".into(),
+                    "no home in it has a readable file. If it is mounted and the right one, use --force".into(),
                 ));
             }
             tracing::warn!(sender = "storage", storage = %name, "a lost marker is written again");

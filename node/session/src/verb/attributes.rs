@@ -1,4 +1,5 @@
-//! What a change of attributes needs: a right per attribute, in the folder of what is changed. Sizes have limits of their own.
+//! Authorizes attribute changes. Each attribute needs its own permission in the file's folder. Sizes have separate
+//! limits.
 
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
@@ -8,7 +9,8 @@ use crate::files::Failure;
 use crate::rights;
 use crate::session::Session;
 
-/// The rights for mode, owner and times. A size needs the right to write, which an open handle has shown already.
+/// Returns the permissions needed to set the mode, owner and times. A size needs write permission, which was checked at
+/// OPEN.
 pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
     let rights = [
         (wanted.mode.is_some(), Permission::Chmod),
@@ -19,7 +21,7 @@ pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
 }
 
 impl Session {
-    /// What this node makes of the attributes that a client wants.
+    /// Returns the requested attributes that this node applies. With `ignore_attributes`, that is only the size.
     pub(crate) fn heeded(&self, wanted: SetStat) -> SetStat {
         if self.services.config.ignore_attributes {
             SetStat { size: wanted.size, ..SetStat::default() }
@@ -28,20 +30,20 @@ impl Session {
         }
     }
 
-    /// Whether the user may read files in every folder.
+    /// Returns whether the user may read files in every folder.
     pub fn downloads_everywhere(&self) -> bool {
         let downloads = |held: &Vec<Permission>| held.iter().any(|held| rights::covers(*held, Permission::Download));
         self.user().is_ok_and(|user| user.permissions.values().all(downloads))
     }
 
-    /// For an open file: in the folder that its path named, and in the one in which it was found.
+    /// Authorizes an attribute change on an open file, in both the named and the resolved folder.
     pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), Failure> {
         let (user, needed) = (self.user()?, needed(wanted));
         rights::demand(&user, &transfer.path().parent(), &needed)?;
         transfer.folder().map_or(Ok(()), |folder| rights::demand(&user, folder, &needed))
     }
 
-    /// `max_upload_file_size`, by the largest size that a file would get.
+    /// Fails if `size` exceeds the user's `max_upload_file_size`.
     pub(crate) fn check_size(&self, size: u64) -> Result<(), Failure> {
         let limit = self.user()?.filters.max_upload_file_size;
         if limit != 0 && size > limit { Err(Failure::FileTooLarge { limit }) } else { Ok(()) }

@@ -1,4 +1,5 @@
-//! A hard link. It is charged like a copy until a scan, since the first name may be removed and credited at the same moment.
+//! Creates a hard link. It is charged like a copy until a scan, since the first name may be removed and credited
+//! concurrently.
 
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::FileKind;
@@ -41,7 +42,8 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     session.tell_command(FileVerb::Hardlink, &from, Some(&to)).await
 }
 
-/// Both names are one file. So whatever the user may do to a file anywhere, both folders must allow.
+/// Returns the permissions that both folders must grant. Both names lead to one file, so these include each file
+/// permission that the user has anywhere.
 fn needed(session: &Session) -> Result<Vec<Permission>, Failure> {
     use Permission::*;
     let user = session.user()?;

@@ -1,4 +1,4 @@
-//! MKDIR. Folders are not counted.
+//! Handles MKDIR. Folders do not count against the quota.
 
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::SetStat;
@@ -7,7 +7,7 @@ use crate::files::Failure;
 use crate::path::VPath;
 use crate::session::Session;
 
-/// Permission bits of a new folder when the client names none; the backend's umask applies.
+/// The default mode of a new folder. The backend's umask applies.
 const NEW_FOLDER_MODE: u32 = 0o777;
 
 pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), Failure> {
@@ -27,7 +27,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     session.tell_command(FileVerb::Mkdir, &path, None).await
 }
 
-/// Makes those folders of a path that are missing, each as MKDIR would.
+/// Creates `folder` and its missing ancestors, each as MKDIR would.
 pub(super) async fn with_parents(session: &Session, mut folder: VPath) -> Result<(), Failure> {
     let (mut missing, work) = (Vec::new(), session.begin().await?);
     while !folder.is_root() && session.root.stat(folder.as_bytes(), true, &work.guard).await.is_err() {

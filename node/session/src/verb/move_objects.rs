@@ -1,4 +1,4 @@
-//! A rename of objects is a charged copy and a credited removal (`docs/protocol.md` 13.5).
+//! Renames in an object store, as a charged copy and a credited removal (protocol rule 13.5).
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ impl Move<'_> {
     }
 
     async fn walk(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
-        // Each folder comes twice: before its contents, and to be removed behind them.
+        // Each folder is visited twice, first to move its contents and later to remove it.
         let mut folders: Vec<_> =
             self.step(from, to, guard).await?.then(|| (from.clone(), Some(to.clone()))).into_iter().collect();
         let (root, guard) = (self.session.root.writable(self.change), &self.change.guard);
@@ -53,7 +53,7 @@ impl Move<'_> {
         self.session.failure(error)
     }
 
-    /// `true`: it is a folder whose contents are still to be moved.
+    /// Moves one entry. Returns `true` for a folder whose contents must still be moved.
     async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, Failure> {
         let source = self.objects.judge_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
         let source = source.map_err(|error| self.failure(error))?;
@@ -69,7 +69,10 @@ impl Move<'_> {
         moved.map(|()| false)
     }
 
-    /// An upload is bound to its path here, so the file that it has borrowed from must stay there (10.2).
+    /// Moves a folder, and returns whether its contents moved with it.
+    ///
+    /// Fails while the account has a live loan. An upload to a store is bound to its path, so the file that it borrows
+    /// from must stay there (protocol rule 10.2).
     async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, Failure> {
         let (_moving, state) = (self.change.account.moving(), self.session.state());
         let mut borrowers = state.loans(self.session.account_id()).iter().map(|loan| loan.borrower);

@@ -1,4 +1,4 @@
-//! The guard of what gives a file another name. A file whose room is lent keeps the one that it has (`docs/protocol.md` 10.2).
+//! The guard for renames and hard links. It refuses a file whose quota is lent to an upload (protocol rule 10.2).
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ pub(super) struct Mover {
 }
 
 impl Mover {
-    /// The book knows of the move before the state is read. So a claim is either seen here, or its answer waits for this guard's end.
+    /// Creates the guard. It notifies the quota engine before it reads the state. So either the guard sees a claim, or
+    /// the answer to that claim waits until the guard is dropped.
     pub fn guard(session: &Session, change: &Change<'_>, rights: &Arc<Rights>) -> GuardRef {
         let _moving = change.account.moving();
         Arc::new(Mover { rights: Arc::clone(rights), account: session.account_id(), state: session.state(), _moving })

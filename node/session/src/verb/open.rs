@@ -1,17 +1,17 @@
-//! OPEN: decides what kind of open the flags ask for (`docs/protocol.md` 8.2).
+//! Handles OPEN, and selects the kind of open from the flags (protocol rule 8.2).
 //!
-//! | flags | the file is there | it is missing |
+//! | flags | the file exists | the file is missing |
 //! |---|---|---|
 //! | read | in place | not found |
-//! | read, create | in place | made at its name, in place |
-//! | read, create, exclusive | exists | made at its name, in place |
+//! | read, create | in place | created in place |
+//! | read, create, exclusive | exists | created in place |
 //! | write | in place | not found |
 //! | write, create | in place | upload |
 //! | write, truncate | upload | not found |
 //! | write, create, truncate | upload | upload |
-//! | write, create, exclusive | exists | made at its name, in place |
+//! | write, create, exclusive | exists | created in place |
 //!
-//! Truncate needs write: POSIX leaves open what it does without.
+//! Truncate without write is refused, because POSIX leaves it undefined.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! OPENDIR. The right `list` is checked on the folder itself.
+//! Handles OPENDIR. The `list` permission is checked on the folder itself.
 
 use flotilla_model::Permission;
 

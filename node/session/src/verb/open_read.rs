@@ -1,4 +1,4 @@
-//! OPEN for reading: the file in place, or the session's own unpublished upload. With CREATE a missing file is made.
+//! Opens a stored file or the session's unpublished upload for reading. With CREATE, a missing file is created.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::path::VPath;
 use crate::session::{Session, Work};
 
-/// Others may make and remove the name in between.
+/// The maximum number of attempts to open or create. Other sessions may create and remove the name in between.
 const TRIES: usize = 3;
 
 pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<Arc<dyn OpenFile>, Failure> {
@@ -34,7 +34,10 @@ pub(super) async fn run(session: &Session, work: &Work, path: VPath) -> Result<A
     Ok(InPlace::open(session.arc(), file, Transfer::new(path, rights.reached()), true, None, handle))
 }
 
-/// As OpenSSH's server: flock(1) opens its lock files so. The file is seen by others at once, and charged and synced as any that is made.
+/// Opens a file for reading, and creates it if it is missing, as OpenSSH's server does. flock(1) opens its lock files
+/// this way.
+///
+/// The new file is visible at once, and is charged and synced like any other.
 pub(super) async fn run_or_make(
     session: &Session,
     work: &Work,
@@ -57,6 +60,6 @@ pub(super) async fn run_or_make(
             made => return made,
         }
     }
-    // A link that leads nowhere: what it names is not made.
+    // The name is a dangling symlink. Its target is not created.
     Err(Failure::NotFound)
 }

@@ -1,4 +1,4 @@
-//! OPEN that begins an upload, or joins one that this session has begun (`docs/protocol.md` 8.2).
+//! Handles an OPEN that begins an upload, or joins one that this session has begun (protocol rule 8.2).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,7 +17,7 @@ use crate::session::{Change, Resume, Session};
 /// The state of an upload's name at its OPEN.
 pub(super) struct Start {
     pub resume: Resume,
-    /// A stored file has the name.
+    /// Whether a stored file has the name.
     pub replaces: bool,
 }
 
@@ -36,7 +36,7 @@ pub(super) async fn begin(
     let replaces = replaces && session.log_knows_replacements();
     let (upload, least_size) = match &resume {
         Resume::Part(kept) => (resume::run(session, change, rights, &path, kept, replaces).await?, kept.length + 1),
-        // An append ignores offsets, so a missing beginning would not show.
+        // An append ignores offsets, so a missing prefix could not be detected.
         Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(Failure::CannotResume),
         other => {
             if !replaces {
@@ -67,7 +67,8 @@ pub(super) async fn begin(
     Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }
 
-/// A further handle on the session's own upload; one that truncates starts it anew. `None`: it was published or discarded meanwhile.
+/// Opens another handle on the session's own upload, and empties the upload on TRUNC. Returns `None` if it was
+/// published or discarded meanwhile.
 pub(super) async fn join(
     session: &Session,
     change: &Change<'_>,

@@ -1,4 +1,6 @@
-//! OPEN for writing, or to make a file for reading: chooses between the session's own upload, a new upload, EXCL and in place.
+//! Handles an OPEN that writes or creates a file.
+//!
+//! It joins the session's own upload, begins a new one, creates the file exclusively or opens it in place.
 
 use std::sync::Arc;
 
@@ -45,7 +47,7 @@ pub(super) async fn run(
         None if !flags.create && !is_resumed => Err(Failure::NotFound),
         None => {
             let mut wanted = vec![Permission::Upload];
-            // Another session has written what is kept.
+            // Reading needs `download`, because another session wrote the kept bytes.
             wanted.extend((is_resumed && flags.read).then_some(Permission::Download));
             let rights = session.authorize(work, &path.parent(), &wanted)?;
             open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
@@ -67,15 +69,16 @@ pub(super) async fn run(
 enum Existing {
     File,
     Link,
-    /// A symlink to a name that is missing: an upload makes it.
+    /// A symlink whose target is missing. An upload creates the target.
     DanglingLink,
 }
 
-/// What is there. Who may neither make files in its folder nor change them is refused alike, whatever it is.
+/// Returns the kind of file at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal
+/// whether or not it exists.
 async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
     let rights = Rights::to_look(&work.guard, session.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
-    // Such an upload may take a file for missing, since publishing judges what it replaces.
+    // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
     let is_whole = flags.create && flags.truncate && allows(&session.user()?, &path.parent(), Permission::Upload);
     if is_whole && session.is_known_free(path, &guard).await {
         return Ok(None);
@@ -99,7 +102,8 @@ async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags
     }
 }
 
-/// Writing to a file that is there needs `overwrite`; to one behind a symlink `upload` too, there and where it leads.
+/// Authorizes writing to an existing name. A file needs `overwrite`. A symlink needs `upload` too, in its own folder
+/// and in its target's.
 fn authorize_existing(
     session: &Session,
     work: &Work,
@@ -121,7 +125,7 @@ fn authorize_existing(
     if existing == Existing::DanglingLink && !flags.create { Err(Failure::NotFound) } else { Ok(rights) }
 }
 
-/// Makes the file at its name, charged before it is there (`docs/protocol.md` 8.4).
+/// Charges one file and then creates it in place, for an OPEN with EXCL (protocol rule 8.4).
 async fn exclusive(
     session: &Session,
     change: &Change<'_>,
@@ -158,7 +162,7 @@ async fn exclusive(
     settle(Some(charge));
     let is_written_in_place = flags.write && !session.root.has_versions() && !session.reviews_uploads();
     if !is_written_in_place && session.services.config.durability == Durability::Close {
-        // Nothing is written to it, so its CLOSE syncs nothing.
+        // Sync now, because nothing is written to this file and its CLOSE syncs nothing.
         file.sync(&change.guard).await.map_err(|error| session.failure(error))?;
     }
     if flags.write && !is_written_in_place {
@@ -171,7 +175,8 @@ async fn exclusive(
     Ok(InPlace::open(session.arc(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
 
-/// Whether an error left the name made is not always known: then it stays counted.
+/// Ends the charge of a failed creation. If the name may exist despite the error, it stays counted and the account is
+/// marked.
 pub(super) fn end_uncertain(session: &Session, charge: Charge, error: &VfsError) -> Result<(), Failure> {
     if matches!(error, VfsError::Io(_) | VfsError::Made(_)) {
         session.account()?.mark();

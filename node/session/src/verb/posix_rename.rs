@@ -1,4 +1,4 @@
-//! posix-rename: replaces a file at the target; what it replaced is caught and credited (`docs/protocol.md` 8.3).
+//! Handles posix-rename, which replaces a file at the target. That file is captured and credited (protocol rule 8.3).
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
         session.authorize_led_to(&work, &from.parent(), &[Permission::RenameFiles]).await?;
         authorize_replace(session, &work, &rights, &to).await?;
         let replaced = session.find_upload(&work, &to).await?;
-        // rename(2): two names of one file stay as they are.
+        // As in rename(2), nothing happens if both names lead to the same file.
         if replaced.as_ref().is_some_and(|replaced| Arc::ptr_eq(replaced, &upload)) {
             return Ok(());
         }
@@ -68,15 +68,16 @@ async fn replace(
     session.credit_taken(Arc::clone(&change.account), measuring, renamed).await
 }
 
-/// The session's own unpublished upload of the target's name is what is replaced.
+/// Fails the session's own unpublished upload at the target, if there is one.
 async fn replace_own(session: &Session, replaced: Option<Arc<Upload>>) {
     if let Some(replaced) = replaced {
         replaced.fail(session, "its own session renamed another file over it before CLOSE").await;
     }
 }
 
-/// Onto a file: `overwrite`; onto a symlink: `upload`, since what was there is no file's content. Judged by the client's path here,
-/// and by the folder itself when it is replaced.
+/// Authorizes replacing the target. A file needs `overwrite`. A symlink needs `upload`, since no content is lost.
+///
+/// This checks the client's path. The guard checks the resolved folder during the replacement.
 async fn authorize_replace(session: &Session, work: &Work, rights: &Arc<Rights>, to: &VPath) -> Result<(), Failure> {
     let right = match session.root.stat(to.as_bytes(), false, &rights.guard()).await {
         Ok(found) if found.kind == FileKind::Symlink => Permission::Upload,

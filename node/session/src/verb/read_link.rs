@@ -1,4 +1,4 @@
-//! READLINK: the text of a symlink as it is stored.
+//! Handles READLINK, which returns a symlink's target as it is stored.
 
 use flotilla_model::Permission;
 

@@ -1,4 +1,4 @@
-//! REALPATH: absolute and canonical. Symlinks are followed where the user may see them; else the text alone decides.
+//! Handles REALPATH. Symlinks are resolved where the user may list. Other paths are only normalized lexically.
 
 use flotilla_model::Permission;
 
@@ -17,7 +17,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Vec<u8>, Failu
     match session.root.real_path(path.as_bytes(), &work.guard).await {
         Ok(real) => {
             let real = VPath::from_storage(real);
-            // A link at the name may lead to where the user sees nothing: then it does not tell what is there.
+            // Do not reveal a symlink's target in a folder that the user may not list.
             let is_shown = rights::allows(&session.user()?, &real.parent(), Permission::List);
             Ok(if is_shown { real.absolute() } else { path.absolute() })
         }

@@ -1,4 +1,5 @@
-//! REMOVE: the file is caught before it is credited (`docs/protocol.md` 6.1). The answer does not wait for the credit.
+//! Handles REMOVE. The file is captured before it is credited (protocol rule 6.1). The reply does not wait for the
+//! credit.
 
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;
@@ -29,12 +30,12 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let removed =
         session.root.writable(&change).remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
     if matches!(removed, Err(VfsError::IsDirectory)) {
-        // It may have been caught and put back.
+        // The folder may have been captured and put back, which disturbs a scan.
         drop(change.account.moving());
     }
     match session.credit_taken(change.account, measuring, removed.map(Some)).await {
         Ok(()) => _ = session.end_notes_at(&work, &path).await?,
-        // The hook has moved the file, perhaps within the home. Only a scan can tell whether room is free.
+        // The hook has moved the file, perhaps within the home. Only a scan can determine whether quota was freed.
         Err(Failure::NotFound) if hook_saw.is_some() => {
             session.end_notes_at(&work, &path).await?;
             session.note_uncredited();

@@ -1,4 +1,4 @@
-//! RMDIR of an empty folder.
+//! Handles RMDIR, which removes an empty folder.
 
 use flotilla_model::{FileVerb, Permission};
 

@@ -1,4 +1,4 @@
-//! RENAME: fails if the target exists (draft-02 6.5).
+//! Handles RENAME, which fails if the target exists (SFTP draft-02, section 6.5).
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ async fn exists(session: &Session, rights: &Arc<Rights>, path: &VPath) -> Result
     }
 }
 
-/// The session's own upload is a file, whatever stands at its name. The right is needed on both sides.
+/// Authorizes renaming the session's own upload. An upload is always a file, so both folders must grant `rename_files`.
 pub(super) fn authorize_upload(
     session: &Session,
     work: &Work,

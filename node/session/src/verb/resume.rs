@@ -1,4 +1,4 @@
-//! OPEN that goes on in an interrupted upload (`docs/protocol.md` 11.5).
+//! Handles an OPEN that resumes an interrupted upload (protocol rule 11.5).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +23,7 @@ pub(super) async fn run(
     replaces: bool,
 ) -> Result<Arc<Upload>, Failure> {
     let is_at_rest = session.state().is_at_rest(session.account_id(), kept);
-    // A dead writer's file becomes a part with its fence, and the writer may have died a moment ago.
+    // The fence turns a dead writer's file into a part, and the writer may have died a moment ago.
     session.account()?.fence_now(&work.guard).await.map_err(|error| session.failure(error))?;
     let change = &session.begin_change(work).await?;
     let resumed = match is_at_rest {
@@ -51,7 +51,7 @@ async fn take(
         match session.root.writable(change).resume(path.as_bytes(), file, session.epoch(), &rights.guard()).await {
             Ok(staged) => ReadOnly::new(staged),
             Err(error) => {
-                // It may have been moved before the error.
+                // The part may have been moved into staging before the error.
                 let _ = session.parts()?.set_aside(file, session.epoch(), &session.lease_guard()).await;
                 session.note_length(file, *length, true).await?;
                 return Err(session.failure(error));
@@ -62,7 +62,7 @@ async fn take(
     let room = UploadRoom::new(change.account.charge(), Some(size.min(*length)));
     let upload = session.add_upload(Upload::new(staged, room, 0));
     upload.replaces.store(replaces, Ordering::Release);
-    // A killed node leaves more than it had noted, and all of it is counted. The rest of the upload needs that room.
+    // A killed node leaves more bytes than it noted, and all are counted. The rest of the upload needs that quota.
     let _shrinks = (size != *length).then(|| change.account.shrinking());
     let mut measuring = change.account.measuring();
     measuring.measure_now();
@@ -73,7 +73,8 @@ async fn take(
     upload.unless_failed(session, cut.map_err(|error| session.failure(error))).await.map(|()| upload)
 }
 
-/// The writer's node may only be frozen, and write once more when it thaws. So its file is never published.
+/// Resumes from a copy of the part. The writer's node may only be frozen and write once more, so its file is never
+/// published.
 async fn copy(
     session: &Session,
     change: &Change<'_>,

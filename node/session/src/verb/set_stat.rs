@@ -1,4 +1,4 @@
-//! SETSTAT by path. A size is changed through an open file, so that growth is charged like a write.
+//! Handles SETSTAT by path. A size is changed through an open file, so that growth is charged like a write.
 
 use flotilla_model::Permission;
 use flotilla_vfs::{OpenHow, SetStat};

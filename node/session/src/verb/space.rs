@@ -1,4 +1,4 @@
-//! statvfs with the quota folded in: what remains is the less of the disk and the quota.
+//! Handles statvfs. Each value is the smaller of the disk's and the quota's.
 
 use flotilla_model::Permission;
 use flotilla_vfs::Space;
@@ -49,7 +49,7 @@ mod tests {
         let room = RoomLeft { bytes: Some(Room { limit: 500, left: 450 }), files: None };
         let shown = fold(disk, room);
         assert_eq!((shown.total_bytes, shown.free_bytes, shown.available_bytes), (500, 450, 400));
-        // What other nodes hold is not free; the quota is what it was.
+        // Other nodes' grants reduce the free space, but not the total.
         let shown = fold(disk, RoomLeft { bytes: Some(Room { limit: 500, left: 100 }), files: None });
         assert_eq!((shown.total_bytes, shown.free_bytes, shown.available_bytes), (500, 100, 100));
         assert_eq!((shown.total_files, shown.free_files), (10, 5));

@@ -1,4 +1,4 @@
-//! Makes the staged file of an upload.
+//! Creates the staged file of an upload.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Change, ReadOnly, Session};
 
-/// Permission bits of a new file when the client names none; the backend's umask applies.
+/// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
-/// Charges the file before anything is made.
+/// Charges a new upload, and then creates its staged file.
 pub(super) async fn stage(
     session: &Session,
     change: &Change<'_>,
@@ -22,7 +22,7 @@ pub(super) async fn stage(
     attributes: SetStat,
     begin: Option<Begin<'_>>,
 ) -> Result<Arc<Upload>, Failure> {
-    // A client may say at OPEN how large the file will be: then a lack of room is known now.
+    // A client may announce the size at OPEN, so that a lack of quota shows at once.
     let announced = attributes.size.unwrap_or(0);
     session.check_size(announced)?;
     let room = UploadRoom::new(change.account.charge(), None);
@@ -39,7 +39,7 @@ pub(super) async fn stage(
             return Ok(staged);
         }
         staged.discard().await.inspect_err(|_| room.write_off(session))?;
-        Err(Failure::QuotaExceeded("quota exceeded: the file whose room this upload needs has just changed".into()))
+        Err(Failure::QuotaExceeded("quota exceeded: the file that this upload replaces has just changed".into()))
     };
     match staged.await {
         Ok(staged) => Ok(session.add_upload(Upload::new(staged, room, announced))),

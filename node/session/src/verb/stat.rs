@@ -1,4 +1,4 @@
-//! STAT and LSTAT: also of the session's own unpublished uploads, and of the user's kept ones.
+//! Handles STAT and LSTAT. Both also see the session's unpublished uploads and the user's kept ones.
 
 use flotilla_model::Permission;
 use flotilla_vfs::FileStat;
@@ -22,7 +22,8 @@ pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<
 }
 
 impl Session {
-    /// Whether the path is a folder in which the user may put something. That needs no right to list.
+    /// Returns whether `path` is a folder that the user may write to or list. Unlike a stat, it does not require
+    /// `list`.
     pub async fn takes_files(&self, path: &[u8]) -> bool {
         use Permission::*;
         let (Ok(path), Ok(work), Ok(user)) = (VPath::parse(path), self.begin().await, self.user()) else {

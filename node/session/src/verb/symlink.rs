@@ -1,4 +1,5 @@
-//! SYMLINK: the right is needed where the link is made and where it leads. A symlink counts as one file.
+//! Handles SYMLINK. The permission is needed in the folders of both the link and its target. A symlink counts as one
+//! file.
 
 use flotilla_model::{FileVerb, Permission};
 
@@ -14,7 +15,7 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
     let rights = session.authorize(&work, &path.parent(), &[Permission::CreateSymlinks])?;
     session.authorize_led_to(&work, &leads_to.parent(), &[Permission::CreateSymlinks]).await.or_else(|failure| {
         match failure {
-            // A folder that is not there has no contents to lead to.
+            // A missing folder has no contents for the link to expose.
             Failure::NotFound => Ok(()),
             other => Err(other),
         }

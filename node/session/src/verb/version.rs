@@ -1,5 +1,7 @@
-//! A change of an object or of an encrypted file is an upload that begins with its content (`docs/protocol.md` 13.6).
-//! So is any change that a hook must review first (12.4).
+//! Changes a file by uploading a new version, which begins with the file's content.
+//!
+//! This applies to objects and encrypted files (protocol rule 13.6), and to changes that a hook must review first
+//! (protocol rule 12.4).
 
 use std::sync::Arc;
 
@@ -13,7 +15,7 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Change, Session, Work};
 
-/// A path, with the rights that were demanded for it.
+/// A path, with the guard that authorizes its change.
 struct Target<'a> {
     session: &'a Session,
     change: &'a Change<'a>,
@@ -21,7 +23,8 @@ struct Target<'a> {
     path: &'a VPath,
 }
 
-/// OPEN without TRUNC. EXCL first stores an empty file, which others see at once (8.4). In a folder the caller has `made` it.
+/// Handles an OPEN without TRUNC. EXCL first stores an empty file, which is visible at once (protocol rule 8.4). On a
+/// file system the caller creates that file and passes it as `made`.
 pub(super) async fn open(
     session: &Session,
     change: &Change<'_>,
@@ -64,7 +67,7 @@ pub(super) async fn set_stat(
     }
     let target = Target { session, change, rights, path };
     let base = target.stored().await?;
-    // Clients take an error here for a failed upload, so attributes that a store does not keep are ignored.
+    // Attributes that a store does not support are ignored, because clients treat an error here as a failed upload.
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
         return Ok(());
     }
@@ -72,7 +75,8 @@ pub(super) async fn set_stat(
 }
 
 impl Session {
-    /// A store takes attributes before a file's first part, and clients send them after its last.
+    /// Stores attributes that arrived too late, as a new version. A store needs them before a file's first part, but
+    /// clients send them after its last.
     pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
         let Some(wanted) = upload.staged().unstored().await else { return };
         let stored = async {
@@ -103,14 +107,14 @@ impl Target<'_> {
         Ok(upload)
     }
 
-    /// A plain folder has no versions of its own.
+    /// Copies the base file into the upload, because a plain file system has no versions.
     async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), Failure> {
         let opened = self.session.root.open(self.path.as_bytes(), &self.rights.guard()).await;
         let file = Some(opened.map_err(|error| self.session.failure(error))?).filter(|file| file.inode() == base.inode);
         upload.copy_from(self.session, self.change, &*file.ok_or(Failure::NotFound)?, base.size).await
     }
 
-    /// Ends an upload that no client has a handle on.
+    /// Sets attributes on an upload that has no client handle, and publishes it.
     async fn publish(&self, upload: &Upload, wanted: SetStat) -> Result<(), Failure> {
         let done = match upload.set_stat(self.session, self.change, wanted).await {
             Ok(()) => upload.close(self.session, self.change).await,

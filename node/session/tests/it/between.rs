@@ -1,4 +1,5 @@
-//! A cluster that lags, loses answers, or has no quorum, as a test tells it. The decisions are the real state's.
+//! A cluster wrapper that a test can make lag, lose replies or lack a quorum. The real state machine decides all
+//! commands.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,28 +12,28 @@ use flotilla_model::reply::AccountRefusal;
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, Refusal, SessionId, State};
 use tokio::sync::{Semaphore, watch};
 
-/// Comes before and behind each command.
+/// A callback that runs before and after each `AddSlot`.
 pub type Rival = Box<dyn FnMut(Moment) + Send>;
 
 pub struct Between {
     pub inner: Arc<LocalCluster>,
-    /// What the node sees until it applies or reads something newer.
+    /// The state that the node sees until it applies or reads a newer one.
     stale: Mutex<Option<Arc<State>>>,
     pub no_quorum: AtomicBool,
-    /// Settlements have no answer, and how many came.
+    /// Whether settlements go unanswered. `turned_away` counts them.
     pub no_settling: AtomicBool,
     pub turned_away: AtomicU32,
-    /// What happens right behind the next look at the state, before anything is done with it.
+    /// Runs directly after the next read of the state, before the reader can use it.
     pub ambush: Mutex<Option<Box<dyn FnOnce() + Send>>>,
-    /// Commands that are applied but whose answer is lost.
+    /// The number of commands to apply without delivering their reply.
     pub lose_answers: AtomicU32,
-    /// Answers of opens are held back until a permit is there.
+    /// Holds back the reply to each open until a permit is available.
     pub hold: Mutex<Option<Arc<Semaphore>>>,
-    /// So many asks for room are not taken: their numbers are too far ahead of those that are answered.
+    /// The number of grant requests to reject as numbered too far ahead of the answered commands.
     pub far_grants: AtomicU32,
-    /// So many confirmations of a new limit are refused.
+    /// The number of limit confirmations to refuse.
     pub refused_confirmations: AtomicU32,
-    /// What another does right before each ask for a further slot is applied, and right behind it. With it an ask takes a while.
+    /// A competitor that acts directly before and after each `AddSlot` is applied. It also delays that command.
     pub rival: Mutex<Option<Rival>>,
 }
 
@@ -59,7 +60,7 @@ impl Between {
         })
     }
 
-    /// From now on the node sees the state as it is now, until it must see a newer one.
+    /// Freezes the node's view of the state until it must see a newer one.
     pub fn lag(&self) {
         *self.stale.lock().unwrap() = Some(self.inner.state());
     }
@@ -162,7 +163,7 @@ impl Cluster for Between {
     async fn cuts_effective(&self, nodes: &[NodeId], index: LogIndex, deadline: Duration) -> Vec<NodeId> {
         self.inner.cuts_effective(nodes, index, deadline).await
     }
-    /// Other nodes are out of reach.
+    /// Probes this node only. Other nodes are unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
         if node == self.node() { self.inner.probe(node, sessions).await } else { None }
     }

@@ -1,4 +1,5 @@
-//! What ends a session, and that nothing of it passes afterwards (`docs/protocol.md` 1.5, 2.3, 3; P1, P3).
+//! Tests the events that end a session, and that it can do nothing afterwards (protocol rules 1.5 and 2.3, section 3,
+//! promises P1 and P3).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,7 +21,7 @@ fn passes(session: &Session) -> bool {
     session.connection().gate().write(|| Ok(1)).is_ok()
 }
 
-/// Whether nothing of the session passes any more, at neither check.
+/// Returns whether the gate refuses both socket writes and file operations.
 async fn is_over(session: &Session) -> bool {
     !passes(session) && matches!(session.stat(b"/").await, Err(Failure::SessionOver(_)))
 }
@@ -237,7 +238,7 @@ fn the_slot_is_not_back_before_the_staged_file_of_a_refused_close_is_unlinked() 
 
 type Taken = tokio::task::JoinHandle<Result<(), std::sync::mpsc::RecvError>>;
 
-/// Holds the runtime's only thread for blocking work until it is freed. Returns when nobody else has it any more.
+/// Occupies the runtime's only blocking thread until it is freed. Returns once it has the thread.
 async fn take_the_thread() -> (std::sync::mpsc::Sender<()>, Taken) {
     let (free, wait) = std::sync::mpsc::channel();
     let (begun, has_begun) = tokio::sync::oneshot::channel();
@@ -270,7 +271,7 @@ fn slot_waits_for_unlink(end: impl FnOnce(Arc<dyn OpenFile>) -> tokio::task::Joi
                 house.staged("demo")
             }
         });
-        // Whatever can happen without the unlink happens.
+        // Let everything run that does not depend on the unlink.
         for _ in 0..10_000 {
             tokio::task::yield_now().await;
         }
@@ -283,7 +284,7 @@ fn slot_waits_for_unlink(end: impl FnOnce(Arc<dyn OpenFile>) -> tokio::task::Joi
     });
 }
 
-/// What a test does on the session: on its own, or through a file that it has open in place.
+/// An operation on the session, or on a file that it has open in place.
 type Late = fn(Arc<Session>, Arc<dyn OpenFile>) -> BoxFuture<'static, Result<(), Failure>>;
 
 const LATE: [(&str, Late); 12] = [
@@ -303,7 +304,7 @@ const LATE: [(&str, Late); 12] = [
     ("list", |session, _| async move { list(&session, "/").await.map(|_| ()) }.boxed()),
 ];
 
-/// Everything below a folder: mode and content.
+/// Returns the mode and content of each entry in a folder.
 fn tree(folder: &std::path::Path) -> BTreeMap<String, (u32, Vec<u8>)> {
     let entries = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
     let mut all = BTreeMap::new();
@@ -315,8 +316,8 @@ fn tree(folder: &std::path::Path) -> BTreeMap<String, (u32, Vec<u8>)> {
     all
 }
 
-/// The lease is looked at before the system call, not only when a request is begun: what waited for a thread until the lease was over does
-/// nothing. A frozen node's requests are such.
+/// The lease is checked before each system call, not only when a request begins. So a request that waits for a thread
+/// until the lease is over has no effect. A frozen node's requests behave like that.
 #[test]
 fn what_waits_past_the_lease_does_nothing() {
     #[cfg(feature = "planted-bugs")]
@@ -356,7 +357,7 @@ fn what_waits_past_the_lease_does_nothing() {
     });
 }
 
-/// A bug is planted once per process, so that this is another.
+/// Runs in a child process, because a bug can be planted only once per process.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_planted_check_at_dispatch_is_caught() {

@@ -1,4 +1,4 @@
-//! Rows of the evasion table that no other test tells (`TESTING.md` lists all of them).
+//! Tests the ways around a quota that no other test covers. `TESTING.md` lists all of them.
 
 use std::future::poll_fn;
 use std::sync::atomic::Ordering;
@@ -79,7 +79,7 @@ async fn a_user_made_anew_over_the_same_folder_begins_with_what_lies_there() {
     assert_eq!(house.used("demo"), Amount::new(QUOTA as i64, 2));
 }
 
-/// As under a process that may not give files away.
+/// Simulates a process that may not change file owners.
 #[tokio::test]
 async fn a_size_that_was_set_is_charged_although_the_owner_beside_it_was_refused() {
     let (house, troubles) = House::troubled().await;
@@ -106,7 +106,7 @@ async fn a_size_that_was_set_is_charged_although_the_owner_beside_it_was_refused
     assert_eq!(house.used("demo"), Amount::new(QUOTA as i64, 2));
 }
 
-/// The other's credit has no word of what it grew by.
+/// The other node's credit does not include the growth.
 #[tokio::test]
 async fn a_size_set_by_path_on_a_file_that_another_node_removes_meanwhile_is_not_charged_for_good() {
     let (house, troubles) = House::troubled().await;
@@ -125,7 +125,7 @@ async fn a_size_set_by_path_on_a_file_that_another_node_removes_meanwhile_is_not
 const WRITE_IN_PLACE: OpenFlags =
     OpenFlags { read: false, write: true, append: false, create: false, truncate: false, exclusive: false };
 
-/// A second put of 700 bytes does not fit as long as the first, removed, takes them.
+/// Returns whether an upload of 700 bytes is refused because a removed file is still open.
 async fn is_held(session: &Session) -> bool {
     match put(session, "/next", &[b'n'; 700]).await {
         Err(Failure::QuotaExceeded(text)) => {
@@ -151,7 +151,7 @@ async fn a_file_removed_while_it_is_open_is_never_counted_short() {
         let again = opener.open(b"/f", READ, SetStat::default()).await.unwrap();
         session.remove(b"/f").await.unwrap();
         if flags.write {
-            // What it grows by after it was removed is charged, and comes back too.
+            // Growth after the removal is charged, and later credited too.
             open.write(400, vec![b'g'; 300].into()).await.unwrap();
         } else {
             put(session, "/g", &[b'g'; 300]).await.unwrap();
@@ -252,7 +252,7 @@ async fn a_held_credit_keeps_no_names_in_the_log_and_comes_all_the_same() {
 
 #[test]
 fn what_was_removed_and_credited_between_an_open_and_its_first_look_is_not_opened() {
-    // One thread for blocking work: what is queued on it later runs later.
+    // With one blocking thread, tasks run in the order in which they are queued.
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_all().max_blocking_threads(1).build().unwrap().block_on(async {
         let (house, admitted) = limited().await;
@@ -260,7 +260,7 @@ fn what_was_removed_and_credited_between_an_open_and_its_first_look_is_not_opene
         put(session, "/f", &[b'f'; 700]).await.unwrap();
         for flags in [READ, WRITE_IN_PLACE] {
             let mut opening = session.open(b"/f", flags, SetStat::default());
-            // As far as the storage's open, before which an open for writing looks at the name: it is done then, and not looked at.
+            // Poll until the storage's open is done but its result is unread. An open for writing stats the name first.
             for _ in 0..if flags.write { 2 } else { 1 } {
                 let (free, wait) = std::sync::mpsc::channel::<()>();
                 let taken = tokio::task::spawn_blocking(move || wait.recv());

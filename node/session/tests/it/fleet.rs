@@ -1,4 +1,5 @@
-//! Several nodes over one real state, in one process and in virtual time: each sees the log later than it was applied, answers get lost.
+//! Simulates several nodes over one real state, in one process and in virtual time. Nodes lag behind the log, and
+//! replies get lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -41,7 +42,7 @@ impl Clock for StoppedClock {
     }
 }
 
-/// What is on the shared storage, by the truth of the tests.
+/// The simulated contents of the shared storage.
 #[derive(Default)]
 pub struct Disk {
     pub stored: Mutex<BTreeMap<u64, Usage>>,
@@ -50,7 +51,7 @@ pub struct Disk {
     /// How long a walk takes.
     pub walk: Mutex<Duration>,
     pub marker: Mutex<Option<Marker>>,
-    /// An ended epoch in whose folder something lies again.
+    /// An ended epoch in whose staging folder a file has reappeared.
     pub left: Mutex<Option<u64>>,
 }
 
@@ -113,13 +114,13 @@ impl Storage for DiskStorage {
     }
 }
 
-/// The log: one state, applied entry by entry, handed to all nodes.
+/// The simulated cluster. It applies each entry to one state, and passes the result to all nodes.
 pub struct Fleet {
     pub dice: Arc<Dice>,
     log: Mutex<(Arc<State>, LogIndex)>,
     pub nodes: Vec<Arc<FleetNode>>,
     pub disk: Arc<Disk>,
-    /// What a limit is held against must never exceed this.
+    /// The peak of the amount that counts against the limit.
     pub most_taken: Mutex<Amount>,
     pub commands: Mutex<BTreeMap<&'static str, u64>>,
 }
@@ -197,7 +198,7 @@ impl Fleet {
         *self.disk.marker.lock().unwrap() = Some(Marker { storage_id, cluster_id: "test".into() });
     }
 
-    /// Nodes that are registered and have nobody who acts for them.
+    /// Creates registered nodes without ledgers or callbacks.
     pub fn bare(seed: u64, nodes: u64) -> Arc<Self> {
         let dice = Dice::new(seed);
         let nodes: Vec<Arc<FleetNode>> = (1..=nodes).map(|id| FleetNode::new(NodeId(id), Arc::clone(&dice))).collect();
@@ -288,7 +289,7 @@ impl Fleet {
         Arc::clone(state.account(user.account).unwrap())
     }
 
-    /// The limit was held at every index, and what is settled is what is stored.
+    /// Asserts that the limit held at every log index.
     pub fn assert_taken_within(&self, limit: Amount) {
         let most = *self.most_taken.lock().unwrap();
         assert!(most.fits(limit), "{most:?} was taken of {limit:?}");

@@ -1,4 +1,5 @@
-//! No ghost keeps a user out, and no living session is taken for one (`docs/protocol.md` 2.5).
+//! Tests that dead sessions (ghosts) never lock a user out, and that live ones are never cut as dead (protocol rule
+//! 2.5).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,7 +20,7 @@ async fn house_of_one() -> House {
     house
 }
 
-/// The front end ends a session whose connection was cut.
+/// Ends the session when its connection is cut, as a front end does.
 fn ends_when_cut(admitted: Admitted) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         admitted.session().connection().gate().closed().await;
@@ -61,7 +62,7 @@ async fn a_silent_client_that_answers_the_probe_stays() {
     assert!(connection.gate().is_open());
 }
 
-/// As libssh2 and phpseclib, which read their socket only inside calls.
+/// Simulates libssh2 and phpseclib, which read their socket only inside calls.
 #[tokio::test(start_paused = true)]
 async fn a_session_whose_clients_machine_answers_stays_however_long_its_program_says_nothing() {
     let house = house_of_one().await;
@@ -87,7 +88,7 @@ async fn a_client_that_sent_something_lately_is_not_asked() {
     assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::AcceptedButRefused(_)));
 }
 
-/// What `last_activity` of a connection is made of.
+/// A connection's `last_activity` is computed from this idle time.
 #[tokio::test(start_paused = true)]
 async fn a_session_rests_from_its_last_request_on_whatever_its_client_sends_to_stay() {
     let house = house_of_one().await;
@@ -140,7 +141,7 @@ async fn a_ghost_makes_way_for_a_second_channel_too() {
     ghost.await.unwrap();
 }
 
-/// Its client closed it and opens the next one at once.
+/// The client closes a channel and opens the next one at once.
 #[tokio::test(start_paused = true)]
 async fn the_next_channel_waits_for_the_slot_of_one_whose_last_requests_are_carried_out() {
     let house = house_of_one().await;
@@ -174,7 +175,7 @@ async fn a_second_channel_is_refused_while_the_sessions_in_the_way_live() {
     session.open_channel().await.expect("the first channel's slot is free again");
 }
 
-/// Another node, whose session of the user comes before each ask and goes behind it.
+/// Simulates another node that opens a session of the user before each slot request, and closes it afterwards.
 fn rival(cluster: Arc<LocalCluster>, asks: Arc<AtomicU32>) -> impl FnMut(Moment) {
     let put = PutNode {
         public_key: Vec::new(),

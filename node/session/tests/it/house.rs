@@ -1,4 +1,4 @@
-//! One node with real state, real files and no network: a core over a cluster of one and a local storage.
+//! A one-node fixture with a real state, a local storage and no network.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ type Action = Box<dyn FnOnce() + Send>;
 #[derive(Default)]
 pub struct HandClock {
     passed: AtomicU64,
-    /// What happens at a later look at the clocks, and how many come before it.
+    /// The number of clock reads to skip, and the action to run at the next one.
     alarm: Mutex<Option<(u32, Action)>>,
 }
 
@@ -31,12 +31,12 @@ impl HandClock {
         self.passed.fetch_add(time.as_nanos() as u64, Ordering::SeqCst);
     }
 
-    /// Lets something happen behind the n-th check of a lease from now on (from 0), and before what was checked for.
+    /// Runs `action` at the n-th lease check from now, counted from 0, before the operation that the check guards.
     pub fn at_check(&self, checks: u32, action: impl FnOnce() + Send + 'static) {
         *self.alarm.lock().unwrap() = Some((checks, Box::new(action)));
     }
 
-    /// Whether it has happened; it does not any more.
+    /// Returns whether the action has run, and cancels it if not.
     pub fn has_rung(&self) -> bool {
         self.alarm.lock().unwrap().take().is_none()
     }
@@ -78,12 +78,12 @@ impl House {
         Self::build_with(|cluster| cluster).await
     }
 
-    /// With something between the core and the cluster.
+    /// Builds the fixture with a wrapper between the core and the cluster.
     pub async fn build_with<C: Cluster>(between: impl FnOnce(Arc<LocalCluster>) -> Arc<C>) -> House {
         Self::build_on(between, |storage| storage).await
     }
 
-    /// With files that do as the test tells them.
+    /// Builds the fixture with a storage that injects faults.
     pub async fn troubled() -> (House, Arc<Troubles>) {
         let troubles = Arc::default();
         let house = Self::build_on(|cluster| cluster, |storage| Troubled::new(storage, &troubles)).await;
@@ -129,7 +129,7 @@ impl House {
         self.login_on(&self.connection(), user, password).await
     }
 
-    /// A session that must be admitted.
+    /// Logs in, and panics if the session is not admitted.
     pub async fn session(&self, user: &str) -> Admitted {
         match self.login(user, PASSWORD).await {
             AuthOutcome::Accepted(admitted) => admitted,

@@ -1,4 +1,5 @@
-//! The ledger of one node and of few: commands per upload, crashes, late settlements, fences, scans, new limits.
+//! Tests the ledger on one or a few nodes: commands per upload, crashes, late settlements, fences, scans and new
+//! limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -136,7 +137,7 @@ async fn what_a_crashed_node_may_have_spent_stays_charged_until_a_scan_gives_it_
     fleet.register(&fleet.nodes[1], 2);
     eventually("scanned", || fleet.account("demo").used == Amount::new(5, 1)).await;
     assert!(fleet.account("demo").holders.is_empty());
-    // The old process thaws and settles after the scan: no number changes, the account is marked and scanned again.
+    // The old process thaws and settles after the scan. No number changes, but the account is marked and scanned again.
     let scans = *fleet.disk.scans.lock().unwrap();
     charge.publish();
     charge.give_back();
@@ -176,20 +177,21 @@ async fn a_lease_that_ends_between_the_last_settlement_and_the_close_is_settled_
     charge.give_back();
     account.leave().await;
     eventually("all is back", || fleet.account("demo").outstanding().is_zero()).await;
-    // Time for the ledger to forget what has nothing to say.
+    // Give the ledger time to drop idle quota engines.
     tokio::time::sleep(Duration::from_secs(5)).await;
     fleet.expire(&fleet.nodes[0]);
     eventually("settled", || fleet.account("demo").holders.values().all(|holder| holder.settled)).await;
     assert_eq!(fleet.account("demo").used, Amount::new(3 * MIB as i64, 1));
 }
 
-/// The outcome of a login's open is not known while a new leader is elected; then it is applied together with what ends its epoch.
+/// A login's open has no known outcome during an election. It is then applied together with the entry that ends its
+/// epoch.
 #[tokio::test(start_paused = true)]
 async fn an_epoch_whose_only_session_never_entered_is_settled_too() {
     let fleet = Fleet::start(3, 1);
     fleet.create("demo", 10 * MIB, 0);
     let node = &fleet.nodes[0];
-    // Before the account was looked into nothing is granted.
+    // Nothing is granted before the account is inspected.
     let (session, account) = node.open("demo").await;
     account.leave().await;
     node.close(session).await;
@@ -204,7 +206,7 @@ async fn an_epoch_whose_only_session_never_entered_is_settled_too() {
     assert!(fleet.account("demo").outstanding().is_zero());
 }
 
-/// The next session goes on in the row of the one before, whose total it has not seen grow.
+/// The second session reuses the first one's holder row, whose total grew before it entered.
 #[tokio::test(start_paused = true)]
 async fn what_the_row_had_settled_before_a_session_came_is_in_its_last_settlement() {
     let fleet = Fleet::start(4, 2);
@@ -359,7 +361,7 @@ async fn the_first_small_upload_after_a_login_asks_for_nothing() {
     let fleet = Fleet::start(13, 2);
     fleet.create("demo", 10 * MIB, 100);
     let (session, account) = fleet.nodes[0].open("demo").await;
-    // The first session of a root finds it unlooked at; from then on room comes with the open.
+    // The first session of a root must inspect it. Later sessions get a grant with their open.
     account.leave().await;
     fleet.nodes[0].close(session).await;
     let before = commands(&fleet);
@@ -444,7 +446,7 @@ async fn a_login_does_not_wait_until_a_large_folder_is_counted() {
     let id = fleet.account("demo").id;
     fleet.disk.stored.lock().unwrap().insert(id.0, Usage { bytes: 8 * MIB, files: 4 });
     *fleet.disk.walk.lock().unwrap() = Duration::from_secs(20);
-    // What `node/ssh` gives a login.
+    // The timeout that `node/ssh` gives a login.
     let opened = tokio::time::timeout(Duration::from_secs(8), fleet.nodes[0].open("demo")).await;
     let (_session, account) = opened.expect("a login has an end");
     let charge = account.charge();

@@ -1,4 +1,4 @@
-//! Who is let in, who is refused, and how fresh a refusal is (`docs/protocol.md` 2.1, 2.4, 3.4, 9).
+//! Tests which logins are admitted, and that refusals use a current state (protocol rules 2.1, 2.4 and 3.4, section 9).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -328,7 +328,7 @@ async fn a_storage_that_comes_late_or_is_mounted_anew_serves_without_a_restart()
     let AuthOutcome::Accepted(first) = outcome else { panic!("{}", told(&outcome)) };
     put(first.session(), "/f", b"one").await.unwrap();
 
-    // What a share looks like that was unmounted and mounted again: the same files under another folder.
+    // Simulate a remounted share, which has the same files under another folder.
     std::fs::rename(&path, &before).unwrap();
     std::fs::create_dir(&path).unwrap();
     for name in [".flotilla", "demo"] {

@@ -1,4 +1,4 @@
-//! Tests of the session core through its public face.
+//! Tests of the session core through its public API.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

@@ -1,4 +1,4 @@
-//! Ways around the quota, each closed (`TESTING.md`; P2).
+//! Tests that the ways around a quota are closed (see `TESTING.md` and promise P2).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -293,7 +293,7 @@ async fn a_new_quota_is_not_forgotten_over_an_older_look_at_the_account() {
     eventually("it is settled", || between.turned_away.load(Ordering::SeqCst) > 0).await;
     let account = house.cluster.state().user(&name("demo")).unwrap().account;
     house.cluster.apply(Command::Account(AccountCommand::WantScan { account, force: false })).reply.unwrap();
-    // The limit comes while the account is looked at for that.
+    // The limit arrives while the account is being reconciled for that scan.
     let (cluster, patch) = (Arc::clone(&house.cluster), UserPatch { quota_size: Some(QUOTA), ..UserPatch::default() });
     let update = UpdateUser { username: name("demo"), expected_revision: None, patch };
     *between.ambush.lock().unwrap() = Some(Box::new(move || _ = cluster.apply(Command::UpdateUser(update))));
@@ -303,7 +303,7 @@ async fn a_new_quota_is_not_forgotten_over_an_older_look_at_the_account() {
     house.leave(admitted).await;
 }
 
-/// What an upload held before there was a limit must be known to the log before it is settled as granted.
+/// The log must learn of quota that an upload held before the limit existed, before that quota is settled as granted.
 #[tokio::test]
 async fn a_new_quota_counts_what_an_upload_holds_also_if_its_confirmation_was_refused_first() {
     for is_published_meanwhile in [false, true] {
@@ -333,7 +333,7 @@ async fn a_new_quota_counts_what_an_upload_holds_also_if_its_confirmation_was_re
     }
 }
 
-/// Cut before each system call in turn.
+/// Cuts the session before each system call in turn.
 #[tokio::test]
 async fn what_a_cut_remove_rename_or_upload_has_taken_away_is_not_counted_for_ever() {
     let house = House::build().await;
@@ -354,7 +354,7 @@ enum Taker {
     Upload,
 }
 
-/// `false`: the operation has fewer calls.
+/// Cuts the operation at one system call, and checks the count. Returns `false` if the operation has fewer calls.
 async fn is_counted_when_cut_at(house: &House, taken_by: Taker, calls: u32) -> bool {
     let admitted = house.session("demo").await;
     let session = admitted.session();

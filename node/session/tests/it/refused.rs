@@ -1,4 +1,4 @@
-//! What operators are told of refused logins, where clients hear the same for all.
+//! Tests the reasons that operators see for refused logins. Clients get the same reply for all of them.
 
 use flotilla_auth::PublicKey;
 use flotilla_cluster::Cluster;

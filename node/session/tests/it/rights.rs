@@ -1,4 +1,4 @@
-//! Permissions: which right each verb needs, on which folder.
+//! Tests which permission each verb needs, and in which folder.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -131,7 +131,7 @@ async fn a_symlink_does_not_carry_rights_from_one_folder_into_another() {
     assert_eq!(house.read("demo/shut/file"), "s");
 }
 
-/// An attacker who owns a folder exchanges it with a link into one that is shut, as fast as the kernel does it.
+/// An attacker keeps swapping an own folder with a symlink to a forbidden one, as fast as the kernel allows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_racing_symlink_steps_around_no_right() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/shut", &[])]).await;
@@ -183,7 +183,7 @@ async fn a_racing_symlink_steps_around_no_right() {
     assert_eq!((after.permissions(), after.modified().unwrap()), (before.permissions(), before.modified().unwrap()));
 }
 
-/// Every verb once, with names that also exist in the folder that is shut. Panics when one shows what lies there.
+/// Runs every verb once, with names that also exist in the forbidden folder. Panics if one reveals its contents.
 async fn everything_through_d(session: &Session, round: u64) -> Vec<Result<(), Failure>> {
     let attributes = SetStat::default();
     let mut outcomes = Vec::new();
@@ -276,7 +276,7 @@ async fn a_folder_is_not_moved_away_from_the_rules_inside_it() {
     session.rename(b"/shut", b"/x").await.unwrap();
 }
 
-/// Whatever is there: what is a file when it is looked at may be a folder when it is moved.
+/// This holds for files too, because a folder can replace a file between the stat and the rename.
 #[tokio::test]
 async fn nothing_is_moved_from_or_to_a_name_with_rules_below() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/open/file/deep", &[List]), ("/to/deep", &[List])]).await;
@@ -299,7 +299,8 @@ async fn a_rename_needs_the_right_for_its_kind_also_in_the_folder_that_was_named
     session.rename(b"/way/file", b"/x").await.unwrap();
 }
 
-/// A link is turned from a folder with a file to one with a folder of the same name, as fast as the kernel does it.
+/// A symlink keeps switching between two folders, as fast as the kernel allows. The same name is a file in one and a
+/// folder in the other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_racing_symlink_does_not_let_a_folder_be_renamed_as_a_file() {
     for entries in [

@@ -1,4 +1,5 @@
-//! Entries are for paths: what has one is neither moved away from it, nor replaced, nor stood in for; and paths may hold patterns.
+//! Tests that a path with its own permission entry cannot be renamed, replaced or turned into a symlink. Entries may be
+//! patterns.
 
 use flotilla_model::Permission;
 use flotilla_session::*;
@@ -11,7 +12,7 @@ use Permission::*;
 
 const READ_ONLY: &[Permission] = &[List, Download];
 
-/// By both renames.
+/// Asserts that both RENAME and posix-rename are denied.
 async fn is_kept(session: &Session, from: &str, to: &str, right: &str) {
     assert!(denied(session.rename(from.as_bytes(), to.as_bytes()).await, right), "{from} {to}");
     assert!(denied(session.posix_rename(from.as_bytes(), to.as_bytes()).await, right), "{from} {to}");
@@ -44,7 +45,7 @@ async fn nothing_is_renamed_to_a_name_whose_entry_allows_more() {
     assert!(denied(get(session, "/x/file").await, "download"));
 }
 
-/// What is removed may be made again, under the same entry; but no link to another folder takes its place.
+/// A removed folder may be created again under the same entry, but not as a symlink to another folder.
 #[tokio::test]
 async fn no_symlink_stands_in_for_a_folder_with_an_entry() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/reports", READ_ONLY), ("/a/b", READ_ONLY)]).await;
@@ -104,7 +105,7 @@ async fn names_that_look_like_patterns_are_names_first() {
     }
 }
 
-/// On such a storage both names lead to one folder; here they are two, and both are shut.
+/// On a case-insensitive storage both names lead to one folder. Here they are two folders, and both are protected.
 #[tokio::test]
 async fn where_case_does_not_tell_names_apart_it_does_not_tell_entries_apart() {
     let (house, troubles) = House::troubled().await;

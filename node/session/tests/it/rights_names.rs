@@ -1,4 +1,5 @@
-//! Who has no right in a folder is not told what is there: one answer, whatever the name is, however it is reached, whatever is asked.
+//! Tests that a user without permissions in a folder learns nothing about its contents. The reply is the same for every
+//! name, route and request.
 
 use std::os::unix::fs::symlink;
 
@@ -10,7 +11,7 @@ use crate::rights::with_rights;
 
 use Permission::*;
 
-/// What may stand at a name.
+/// The possible states of a name.
 const KINDS: [&str; 3] = ["file", "folder", "missing"];
 
 fn told<T>(result: Result<T, Failure>) -> String {
@@ -68,7 +69,7 @@ async fn of_the_name(session: &Session, path: &str) -> Vec<String> {
     ]
 }
 
-/// An upload of its own that is not published yet is moved there.
+/// Renames the session's own unpublished upload to `path`.
 async fn of_an_upload(session: &Session, path: &str) -> Vec<String> {
     let upload = session.open(b"/open/new", WRITE, SetStat::default()).await.unwrap();
     let answers = vec![

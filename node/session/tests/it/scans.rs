@@ -1,4 +1,4 @@
-//! Scans of accounts in use (`docs/protocol.md` 7.3): one node with real files, several nodes with real files, and nodes that do not answer.
+//! Tests scans of accounts in use, with real files and with nodes that do not answer (protocol rule 7.3).
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ async fn a_scan_does_not_wait_for_sessions_to_end_and_counts_to_the_byte() {
     std::fs::write(house.path("demo/by-hand"), [0; 4_000]).unwrap();
     let row = house.scan().await;
     assert_eq!((row.used, row.marked, row.holders.len()), (Amount::new(4_300, 2), false, 1));
-    // What is granted stays granted, and removed files are credited as ever.
+    // Grants survive the scan, and removed files are credited as usual.
     put(session, "/b", &[b'b'; 1_000]).await.unwrap();
     session.remove(b"/by-hand").await.unwrap();
     house.leave(admitted).await;
@@ -88,7 +88,7 @@ async fn a_file_made_shorter_before_a_scan_is_charged_again_when_it_grows_after_
     assert_eq!(house.account().used, Amount::new(10_000, 1), "a shrink in place earns nothing");
     let mut row = house.scan().await;
     if row.marked {
-        // Its mark came behind the scan's begin.
+        // The mark arrived after the scan began.
         row = house.scan().await;
     }
     assert_eq!((row.used, row.marked), (Amount::new(100, 1), false));
@@ -173,7 +173,8 @@ impl House {
         self.path(&format!(".flotilla/{}/{}", self.account().id.0, epoch.0))
     }
 
-    /// One session uploads and leaves in order; its epoch ends, and the storage loses power: what was unlinked, and not synced, is back.
+    /// Simulates a power cut that brings back an unlinked file in an epoch that ended cleanly. Returns its staging
+    /// folder.
     async fn left_in_an_ended_epoch(&self) -> std::path::PathBuf {
         let admitted = self.session("demo").await;
         put(admitted.session(), "/a", &[b'a'; 300]).await.unwrap();

@@ -1,4 +1,5 @@
-//! Scans of a folder that several nodes use, with real files: what is stored is never more than what is counted, and at rest the same.
+//! Tests scans of a folder that several nodes use, with real files. Stored usage never exceeds the count, and equals it
+//! when idle.
 
 mod growth;
 mod late;
@@ -26,7 +27,7 @@ const NAMES: u64 = 8;
 const ANEW: OpenFlags =
     OpenFlags { read: false, write: true, append: false, create: true, truncate: true, exclusive: false };
 
-/// An upload that is not closed.
+/// Starts an upload and leaves it open.
 async fn begin(session: &Session, path: &str, content: &[u8]) -> Arc<dyn OpenFile> {
     let file = session.open(path.as_bytes(), ANEW, SetStat::default()).await.unwrap();
     file.write(0, content.to_vec().into()).await.unwrap();
@@ -44,12 +45,12 @@ impl Town {
         Town::troubled(seed, nodes, &Arc::default()).await
     }
 
-    /// With files that do as the test tells them.
+    /// Builds the fixture with a storage that injects faults.
     async fn troubled(seed: u64, nodes: u64, troubles: &Arc<Troubles>) -> Town {
         Town::with(seed, nodes, CoreConfig::default(), |storage| Troubled::<dyn Storage>::new(storage, troubles)).await
     }
 
-    /// Two nodes that lend room, and that note an upload at once.
+    /// Builds two nodes that support loans and note an upload at once.
     async fn of_today() -> Town {
         let town =
             Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
@@ -75,7 +76,7 @@ impl Town {
         // The fleet's barrier answers at once.
         let knows = |node: &Arc<crate::fleet::FleetNode>| node.state().user(&name("demo")).is_some();
         eventually("every node knows the user", || fleet.nodes.iter().all(knows)).await;
-        // Who comes second to the marker looks again later.
+        // A node that loses the race for the marker checks again later.
         let is_usable = |core: &Arc<Core>| core.storages().iter().all(|storage| storage.refused.is_none());
         eventually("every node has its storage", || cores.iter().all(is_usable)).await;
         Town { fleet, cores, folder }
@@ -108,7 +109,7 @@ impl Town {
         std::fs::read(self.folder.path().join("demo").join(name)).ok()
     }
 
-    /// Without a scan the log comes to count just this, which is what is stored.
+    /// Asserts that the counted and the stored usage both reach this amount without a scan.
     async fn assert_counts(&self, bytes: usize, files: i64) {
         let wanted = Amount::new(bytes as i64, files);
         eventually("it is counted", || (self.account().used, self.stored()) == (wanted, wanted)).await;
@@ -120,7 +121,7 @@ impl Town {
         self.fleet.admin(Command::Account(want)).unwrap();
     }
 
-    /// Everything of the account on the disk, staging included. Nothing is added meanwhile.
+    /// Returns the account's usage on disk, including staging. Nothing may be added meanwhile.
     fn stored(&self) -> Amount {
         let staging = self.folder.path().join(".flotilla").join(self.account().id.to_string());
         let mut found = Amount::ZERO;
@@ -129,14 +130,14 @@ impl Town {
         found
     }
 
-    /// All operations have returned: what was counted just before is at least what is stored.
+    /// Asserts that the count covers the stored usage. All operations must have returned.
     fn assert_nothing_is_uncounted(&self, round: u64) {
         let row = self.account();
         let stored = self.stored();
         assert!(stored.fits(row.taken()), "round {round}: {stored:?} stored, {:?} counted: {row:#?}", row.taken());
     }
 
-    /// Nothing happens, and sessions may be open: scans until one is exact.
+    /// Scans until a scan is exact, and compares it with the disk. Sessions may be open, but must be idle.
     async fn assert_scanned_to_the_byte(&self) {
         let deadline = Instant::now() + Duration::from_secs(120);
         loop {
@@ -166,7 +167,7 @@ fn add_files(folder: &Path, found: &mut Amount) {
     }
 }
 
-/// What a client does that must not make the count wrong. Names are shared, so most of it meets what others do with them.
+/// Runs random operations, which must keep the count correct. Clients share names, so most operations conflict.
 async fn work(session: Arc<Session>, dice: Arc<Dice>, steps: u64) -> u64 {
     let mut done = 0;
     for _ in 0..steps {
@@ -231,7 +232,7 @@ async fn make_folders(session: &Session) {
 const IN_PLACE: OpenFlags =
     OpenFlags { read: false, write: true, append: false, create: false, truncate: false, exclusive: false };
 
-/// Ends all sessions. What is over-counted then was marked, so that a scan comes by itself.
+/// Ends all sessions, and waits for an exact count. Any over-count must have marked the account, which triggers a scan.
 async fn assert_counted_right_at_rest(town: &Town, sessions: [Admitted; 2]) {
     for session in sessions {
         let over = Arc::clone(session.session());
@@ -321,7 +322,7 @@ async fn nodes_that_lose_their_leases_under_a_scan_leave_nothing_uncounted() {
     }
     make_folders(sessions[0].session()).await;
     let mut under_a_scan = 0;
-    // Which scans are met under way is the scheduler's: as many rounds as it takes, within a bound.
+    // The scheduler decides whether an expiry hits a running scan, so repeat up to a bound.
     for round in 0..30 {
         if round >= 6 && under_a_scan >= 2 {
             break;
@@ -331,7 +332,7 @@ async fn nodes_that_lose_their_leases_under_a_scan_leave_nothing_uncounted() {
         let clients: Vec<_> = clients.map(tokio::spawn).collect();
         town.want_scan();
         let asked = town.fleet.state().applied_index();
-        // In the middle of a scan, if one can begin: what the last round left may still be in its way.
+        // Expire a node during a scan, if one can begin. Leftovers of the last round may still block it.
         let begun = || town.account().scan.is_some() || town.account().scan_committed > asked;
         let _ = tokio::time::timeout(Duration::from_secs(3), until(begun)).await;
         let lost = &town.fleet.nodes[round as usize % 3];

@@ -1,4 +1,5 @@
-//! Uploads that do not fit together, on one, two and three nodes: exactly as many succeed as the protocol promises (`docs/protocol.md` 5).
+//! Tests uploads that do not fit together, on one to three nodes. Exactly as many succeed as promised (protocol section
+//! 5).
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ const MIB: u64 = 1 << 20;
 const CHUNK: u64 = 256 << 10;
 const SEEDS: u64 = 200;
 
-/// More schedules by hand: `FLOTILLA_SEEDS=5000 cargo test -p flotilla-session shortage`.
+/// Returns the number of schedules. To run more, use `FLOTILLA_SEEDS=5000 cargo test -p flotilla-session shortage`.
 fn seeds() -> u64 {
     std::env::var("FLOTILLA_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS)
 }
@@ -42,7 +43,7 @@ async fn upload(fleet: &Fleet, account: &AccountHandle, size: u64) -> Result<(),
     Ok(())
 }
 
-/// Each upload in a session of its own. Returns how many were answered OK.
+/// Runs each upload in its own session, and returns how many succeeded.
 async fn run(seed: u64, nodes: u64, quota: (u64, u64), uploads: &[(usize, u64)]) -> usize {
     let fleet = Fleet::start(seed, nodes);
     fleet.create("demo", quota.0, quota.1);
@@ -146,7 +147,7 @@ fn what_fits_to_the_last_byte_is_never_refused() {
     always(3, 3, (10 * MIB, 3), &[(0, 4 * MIB), (1, 3 * MIB), (2, 3 * MIB)]);
 }
 
-/// Cases of shortage, a unit being a mebibyte.
+/// The sizes are in MiB.
 #[test]
 fn the_cases_of_the_protocols_own_search_have_the_numbers_it_found() {
     let mib = |uploads: &[(usize, u64)]| -> Vec<(usize, u64)> {
@@ -165,7 +166,8 @@ fn the_cases_of_the_protocols_own_search_have_the_numbers_it_found() {
     at_least_and_most(1, 2, 2, (5 * MIB, 0), &mib(&[(0, 4), (1, 2), (1, 2)]));
 }
 
-/// Two uploads of 6 and 4 MiB take all of 10; the older asks for more, then the younger. Returns who is refused.
+/// Two uploads of 6 and 4 MiB fill a quota of 10 MiB. The older requests more, then the younger. Returns whether each
+/// is refused.
 async fn refused_of_two(older_is_stuck: bool) -> (bool, bool) {
     let fleet = Fleet::start(21, 2);
     fleet.create("demo", 10 << 20, 0);
@@ -175,7 +177,7 @@ async fn refused_of_two(older_is_stuck: bool) -> (bool, bool) {
     let guard = NoGuard::shared();
     let older = older_account.charge();
     older.raise(6 << 20, 1, &guard).await.unwrap();
-    // Opened now: what comes with the open is a younger grant.
+    // Open it only now, so that its first grant is the younger one.
     let (_two, younger_account) = fleet.nodes[1].open("demo").await;
     let younger = younger_account.charge();
     younger.raise(4 << 20, 1, &guard).await.unwrap();
@@ -188,7 +190,7 @@ async fn refused_of_two(older_is_stuck: bool) -> (bool, bool) {
         refused
     };
     let then_the_younger = async {
-        // First the older one waits, and the log has heard whether its session can go on.
+        // Wait until the log lists the older upload as waiting, and knows whether its session is stuck.
         let waits = |row: &Account| row.waiters.values().any(|waiter| waiter.order.is_none() == older_is_stuck);
         while !waits(&fleet.account("demo")) {
             fleet.dice.pause(1_000).await;

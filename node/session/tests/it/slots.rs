@@ -1,4 +1,4 @@
-//! Who is in the way of a slot: all sessions of the user are asked about, however many there are (`docs/protocol.md` 2.5).
+//! Tests that a login at the limit probes all of the user's sessions, however many there are (protocol rule 2.5).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::house::*;
 
 const OTHER: NodeId = NodeId(2);
 
-/// Sessions of the user on a node that does not answer.
+/// Opens sessions of the user on a node that does not answer.
 fn open_elsewhere(house: &House, count: u64) {
     let put = PutNode {
         public_key: Vec::new(),
@@ -50,7 +50,7 @@ fn expire_elsewhere(house: &House) {
     house.cluster.apply(Command::Expire(expire)).reply.unwrap();
 }
 
-/// Sessions that work, so that nobody takes them for ghosts.
+/// Opens sessions with a running job, so that they count as alive.
 async fn busy(house: &House, count: usize) -> Vec<(Admitted, impl Drop + use<>)> {
     let mut sessions = Vec::new();
     for _ in 0..count {
@@ -101,7 +101,7 @@ async fn a_further_channel_waits_for_them_as_a_login_does() {
     assert_eq!(house.slots("demo"), 17);
 }
 
-/// More than one question to a node.
+/// This many sessions need more than one probe.
 #[tokio::test(start_paused = true)]
 async fn the_newest_of_very_many_sessions_makes_way_if_it_is_a_ghost() {
     let house = house_with_limit(70).await;
@@ -125,7 +125,7 @@ async fn a_login_does_not_wait_for_what_would_not_make_room() {
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
-/// Its client says nothing while it waits for the answer.
+/// The client is silent while it waits for the reply.
 #[tokio::test(start_paused = true)]
 async fn a_login_that_takes_long_is_no_ghost_to_a_rival() {
     let mut between = None;

@@ -1,4 +1,4 @@
-//! The adoption of a storage.
+//! Tests the adoption of a storage.
 
 use std::sync::Arc;
 

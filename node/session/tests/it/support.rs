@@ -1,4 +1,4 @@
-//! A user and the patience that tests of this crate and of `node/ssh` share.
+//! A test user and a polling helper, shared with the tests of `node/ssh`.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub fn name(text: &str) -> Username {
     Username::parse(text).unwrap()
 }
 
-/// Polls what no event tells of, for 15 s at most.
+/// Polls a condition for up to 15 s. Use it where there is no event to wait for.
 pub async fn eventually(what: &str, condition: impl Fn() -> bool) {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(15);
     while !condition() {

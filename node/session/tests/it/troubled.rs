@@ -1,4 +1,4 @@
-//! A local storage with files that fail or wait as a test tells them. Everything else is the real one's.
+//! A wrapper around a real local storage that injects failures and delays.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -10,17 +10,17 @@ use tokio::sync::{Notify, Semaphore};
 
 #[derive(Default)]
 pub struct Troubles {
-    /// The next sync fails, and only that one, as the kernel tells of lost pages.
+    /// Makes only the next sync fail, as the kernel does when it reports lost pages.
     pub lose_pages: AtomicBool,
-    /// Owners cannot be changed; what comes before them is done.
+    /// Makes changes of owner fail, after the preceding attributes are set.
     pub keep_owners: AtomicBool,
-    /// What the storage says that it can do, if not what it can.
+    /// Overrides the capabilities that the storage reports.
     pub capability: OnceLock<Capability>,
     hold: Mutex<Option<Arc<Semaphore>>>,
     publishing: Notify,
-    /// What another node does right before the next change of a file's size.
+    /// Another node's action, run directly before the next change of a file's size.
     rival: Mutex<Option<Act>>,
-    /// What another node does right after the next reading of the marker.
+    /// Another node's action, run directly after the next read of the marker.
     pub behind_marker: Mutex<Option<Act>>,
 }
 

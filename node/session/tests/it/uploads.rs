@@ -1,4 +1,4 @@
-//! What a client's files look like while, and after, it writes them (`docs/protocol.md` 8.2 to 8.4, P5).
+//! Tests how files appear during and after an upload (protocol rules 8.2 to 8.4, promise P5).
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -11,7 +11,7 @@ use flotilla_vfs::FileKind;
 use crate::house::*;
 use crate::troubled::Troubles;
 
-/// Writes into the file that is there.
+/// The flags for writing into an existing file.
 const WRITE_ON: OpenFlags = OpenFlags { create: false, truncate: false, ..WRITE };
 
 #[tokio::test]
@@ -242,13 +242,13 @@ async fn close_after_a_failed_sync_in_place_fails() {
     assert!(matches!(third.close().await, Err(Failure::UploadFailed(_))));
 }
 
-/// One thread for blocking work: what is queued on it later runs later.
+/// Runs a test with one blocking thread, so that blocking tasks run in the order in which they are queued.
 fn in_steps(test: impl Future<Output = ()>) {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_all().max_blocking_threads(1).build().unwrap().block_on(test);
 }
 
-/// What comes by another channel while a CLOSE is being carried out finds the file that it published.
+/// Runs `other` during a CLOSE, as from another channel. It must wait, and then find the published file.
 async fn meanwhile<T>(
     session: &Session,
     troubles: &Troubles,
@@ -260,7 +260,7 @@ async fn meanwhile<T>(
     let behind = async {
         troubles.publishing().await;
         let mut other = pin!(other);
-        // As far as it comes without the CLOSE: more steps than it has calls of the storage.
+        // Poll it as far as it gets without the CLOSE. It makes fewer storage calls than this.
         for _ in 0..20 {
             if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(other.as_mut().poll(cx))).await {
                 panic!("it did not wait for the CLOSE: {:?}", done.err());
@@ -405,7 +405,7 @@ async fn rename_does_not_replace_and_posix_rename_does() {
     assert_eq!(house.used("demo"), flotilla_model::Amount::new(3, 1), "what was replaced is credited");
 }
 
-/// As root; another process may not give files away, and stores them all the same.
+/// Owners change only under root. Any other process may not change them, but still stores the files.
 #[tokio::test]
 async fn what_a_session_makes_belongs_to_its_users_uid_and_gid() {
     use std::os::unix::fs::MetadataExt;

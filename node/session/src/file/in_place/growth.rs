@@ -1,7 +1,10 @@
-//! What a file in place is charged for as it grows: by what it has now, since another node may have made it longer and paid for that.
+//! Charges the growth of a file that is written in place.
 //!
-//! Look, charge what exceeds, look again if that took a while, write. Until it is written the file's other growth on this node waits. So
-//! what is stored is always counted. Two nodes that look at the same moment both pay: that marks the account, and a scan puts it right.
+//! The charge starts from the file's current size, because another node may have extended the file and paid for that. A
+//! writer stats the file, charges the excess, stats again if it had to wait for quota, and writes. Other growth of the
+//! file on this node waits until then, so stored bytes are always counted.
+//!
+//! Two nodes that stat at the same moment both pay. That marks the account, and a scan corrects the count.
 
 use flotilla_vfs::File;
 
@@ -10,17 +13,17 @@ use crate::ledger::Charge;
 use crate::open_inodes::{Growing, OpenInode};
 use crate::session::{Session, Work, settle};
 
-/// A file in place that grows, charged for it.
+/// The lock and the charge for one extension of a file in place.
 pub(in crate::file) struct Growth<'a> {
     growing: Growing<'a>,
     charge: Option<Charge>,
-    /// What the file is charged for once this is stored.
+    /// The file's charged size once this growth is stored.
     size: u64,
     is_shared: bool,
 }
 
 impl<'a> Growth<'a> {
-    /// Of a write up to this end. `None`: the file was that large once, and is charged for it.
+    /// Charges a write that ends at offset `end`. Returns `None` if the file is already charged for that size.
     pub async fn of_write(
         session: &Session,
         work: &Work,
@@ -34,7 +37,8 @@ impl<'a> Growth<'a> {
         Growth::up_to(session, work, file, inode, end).await.map(Some)
     }
 
-    /// Charges the file up to a size. From before this until it is stored somebody holds `AccountHandle::writing_in_place`.
+    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::writing_in_place` from before
+    /// this call until the growth is stored.
     pub async fn up_to(
         session: &Session,
         work: &Work,
@@ -60,7 +64,7 @@ impl<'a> Growth<'a> {
         Ok(growth)
     }
 
-    /// An append grows the file by its length, wherever its end is by now: nobody else pays for that.
+    /// Charges the full length of an append. It extends the file wherever its end is, so no other writer pays for it.
     pub async fn of_append(
         session: &Session,
         work: &Work,
@@ -80,7 +84,7 @@ impl<'a> Growth<'a> {
         self.size.saturating_sub(self.growing.charged())
     }
 
-    /// What another node made and paid for meanwhile goes back.
+    /// Waits for quota, and then releases the part that another node has written and paid for meanwhile.
     async fn wait_for_room(
         &mut self,
         session: &Session,
@@ -100,7 +104,7 @@ impl<'a> Growth<'a> {
         looked
     }
 
-    /// Takes up what the file has now, unless nobody but this node can have changed it.
+    /// Updates the charged size from a stat. Skips the stat if no other node and no scan can have outdated that size.
     async fn look(&mut self, session: &Session, work: &Work, file: &dyn File) -> Result<(), Failure> {
         let account = session.account()?;
         let (scan, alone_since) = (account.last_scan(), account.alone_since());
@@ -119,12 +123,12 @@ impl<'a> Growth<'a> {
         Ok(())
     }
 
-    /// Whether to set this size may make the file shorter: another node may just have made it longer.
+    /// Returns whether setting this size may shrink the file. Another node may just have extended it.
     pub fn may_shrink(&self) -> bool {
         self.size < self.growing.charged() || (self.is_shared && !self.growing.is_own())
     }
 
-    /// It is stored, or may be: a write that failed may have stored a part.
+    /// Counts the growth as stored. Call it after a failed write too, which may have stored some bytes.
     pub fn stored(self) {
         self.growing.set(self.size);
         settle(self.charge);

@@ -1,4 +1,4 @@
-//! How an upload leaves staging: published, discarded or kept (`docs/protocol.md` 8.3, 11).
+//! Publishes, discards or keeps a staged upload (protocol rule 8.3 and section 11).
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -15,18 +15,18 @@ use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work};
 
-/// The end of an upload that is not published.
+/// The outcome of an upload that is not published.
 #[derive(Clone, Copy, PartialEq)]
 enum End {
-    /// Its client is answered with an error.
+    /// The client gets an error.
     Failed,
     Interrupted,
-    /// It is interrupted, and becomes a part.
+    /// The upload was interrupted, and becomes a part that can be resumed.
     Kept,
 }
 
 impl Upload {
-    /// Fails the upload if a step of it has failed.
+    /// Returns `step`, and ends the upload first if `step` is an error.
     pub async fn unless_failed(&self, session: &Session, step: Result<(), Failure>) -> Result<(), Failure> {
         match &step {
             Ok(()) => {}
@@ -35,8 +35,9 @@ impl Upload {
         }
         step
     }
-    /// The upload failed: the staged file goes at once and its room is given back, since others may wait for it. `false`: it was
-    /// published or discarded before.
+    /// Fails the upload. Removes the staged file and releases its quota at once, since others may be waiting for it.
+    ///
+    /// Returns `false` if the upload was already published or discarded.
     pub async fn fail(&self, session: &Session, text: &str) -> bool {
         self.room.charge.fail();
         let mut phase = self.phase.write().await;
@@ -47,7 +48,7 @@ impl Upload {
         is_staged
     }
 
-    /// The session ended before CLOSE.
+    /// Ends an upload whose session ended before CLOSE. Keeps it as a part if possible.
     pub async fn abandon(&self, session: &Session) {
         self.room.charge.fail();
         let mut phase = self.phase.write().await;
@@ -63,7 +64,7 @@ impl Upload {
         session.remove_upload(self);
         match if end == End::Kept { self.keep(session).await } else { self.discard(session).await } {
             Ok(()) => {}
-            // The lease is over, and the fence keeps what the log knows of.
+            // The lease is over. The fence will keep the file if the log has a note of it.
             Err(Failure::SessionOver(_) | Failure::Storage(VfsError::Stopped(_))) => self.room.write_off(session),
             Err(error) => {
                 tracing::error!(sender = "upload", %error, "staged file could not be removed");
@@ -83,12 +84,12 @@ impl Upload {
     async fn discard(&self, session: &Session) -> Result<(), Failure> {
         self.give_up_part(session).await?;
         let Some(stored) = self.room.resumed() else { return Ok(self.staged.discard().await?) };
-        // What counts as stored is credited as any removed file is.
+        // The resumed bytes already count as stored, so they are credited like any removed file.
         self.make_part(session, if self.is_reviewed() { self.size.load(Ordering::Acquire) } else { stored }).await?;
         session.delete_part(self.staged.name()).await
     }
 
-    /// A CLOSE: the first one publishes. OK means stored (P5).
+    /// Handles a CLOSE. The first one publishes the file. `Ok` means that the file is stored (promise P5).
     pub async fn close(&self, session: &Session, work: &Work) -> Result<(), Failure> {
         let change = session.begin_change(work).await?;
         let durability = session.services.config.durability;
@@ -106,9 +107,9 @@ impl Upload {
         self.check_whole()?;
         let target = self.noted_target();
         session.end_notes(|at| at.covers(&target), Some(self.staged.name())).await?;
-        // What was announced at OPEN and not written is not stored.
+        // Release the quota for bytes that were announced at OPEN but never written.
         self.room.lower_to(self.size.load(Ordering::Acquire)).await;
-        // A file that came to the name since OPEN is replaced only by who may overwrite.
+        // Replacing a file that has appeared at the name since OPEN needs the `overwrite` permission.
         let rights = if self.has_base() {
             Arc::clone(&work.guard)
         } else {
@@ -121,7 +122,7 @@ impl Upload {
             *phase = self.unstage(session, "the hook has taken the file", End::Failed).await;
             return session.before_answer(work).await;
         }
-        // Before anybody can find and remove it.
+        // Register the inode before another session can find and remove the file.
         let here = session.services.open_inodes.enter(session.account_id(), session.epoch(), self.staged.inode());
         let measuring = change.account.measuring();
         let published = self.staged.writable(&change).publish(durability, &guard).await;
@@ -129,7 +130,7 @@ impl Upload {
         let published = match published {
             Err(error) if !self.staged.is_published() => {
                 if matches!(error, VfsError::IsDirectory) {
-                    // A folder may have been caught and put back.
+                    // A folder may have been captured and put back, which disturbs a scan.
                     drop(change.account.moving());
                 }
                 let failure = session.failure(error);

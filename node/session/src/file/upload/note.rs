@@ -1,4 +1,5 @@
-//! An upload's note in the log, by which it is kept when it is cut (`docs/protocol.md` 11).
+//! Maintains an upload's note in the log, so that the upload can be resumed after an interruption (protocol section
+//! 11).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,9 +13,9 @@ use super::Upload;
 use crate::files::Failure;
 use crate::session::Session;
 
-/// The pause between two synced lengths doubles up to this.
+/// The upper bound of the interval between checkpoints, which doubles each time.
 const LONGEST_PAUSE: Duration = Duration::from_secs(16);
-/// The life of a replacement's note where no upload is kept.
+/// The lifetime of a replacement's note if keeping uploads is disabled.
 const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// A running replacement without a part renews its note this often.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
@@ -22,7 +23,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Note {
     NotYet,
-    /// The log may have it. Its client may have left before that, and begun the file anew elsewhere.
+    /// The log may have the note. But the client may have left before it was logged, and restarted the file elsewhere.
     Unconfirmed,
     Confirmed,
     /// No part will be kept. Only a replacement still has a note.
@@ -30,7 +31,8 @@ pub(super) enum Note {
 }
 
 impl Upload {
-    /// Notes the upload once it has lasted for `after`, and then its length again and again. Short uploads cost the log nothing.
+    /// Spawns a task that notes the upload once it has lasted for `after`, and then logs its length periodically.
+    /// Shorter uploads cost no log entry.
     pub fn keep_track(self: &Arc<Self>, session: &Session, after: Duration) {
         if !session.log_knows_uploads() {
             return;
@@ -57,7 +59,7 @@ impl Upload {
         }
     }
 
-    /// The length that the log has now. `None`: the upload will not be kept.
+    /// Syncs the file and logs its length. Returns the length now in the log, or `None` if the upload will not be kept.
     async fn checkpoint(&self, session: &Session, noted: u64) -> Result<Option<u64>, Failure> {
         match self.begin_note(session).await? {
             Note::Never => return Ok(None),
@@ -78,7 +80,7 @@ impl Upload {
         Ok((stands && session.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
-    /// A replacement has had its note since before its OPEN was answered.
+    /// Creates the note on the first call, if the upload can be kept. A replacement already has a note from its OPEN.
     async fn begin_note(&self, session: &Session) -> Result<Note, Failure> {
         let mut note = self.note.lock().await;
         if *note == Note::NotYet {
@@ -95,7 +97,8 @@ impl Upload {
         Ok(*note)
     }
 
-    /// Without the last byte. A client that is shown its file's full size takes the upload for done, and nothing would publish it.
+    /// Returns the gapless length without the last byte written. A client that saw the full size would consider the
+    /// upload complete, and it would never be published.
     fn length_to_keep(&self) -> u64 {
         let whole = self.written().whole;
         if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
@@ -105,8 +108,8 @@ impl Upload {
         matches!(self.staged.in_the_way(&session.lease_guard()).await, Ok(None))
     }
 
-    /// Takes the length out of the log before the file is published, renamed, shortened or unlinked. After an error
-    /// a fence may still keep the file.
+    /// Withdraws the length from the log before the file is published, renamed, shortened or unlinked. If this fails, a
+    /// fence may still keep the file.
     pub(super) async fn give_up_part(&self, session: &Session) -> Result<(), Failure> {
         let mut note = self.note.lock().await;
         if matches!(*note, Note::Unconfirmed | Note::Confirmed) {
@@ -134,22 +137,22 @@ impl Upload {
         let length = self.length_to_keep();
         self.make_part(session, length).await?;
         if !session.note_length(self.staged.name(), length, true).await? {
-            // Its user has put something else at the name meanwhile.
+            // The user has stored another file at the name meanwhile.
             return session.delete_part(self.staged.name()).await;
         }
         session.evict(Amount::ZERO).await
     }
 
-    /// The first `length` bytes become a stored file without a name.
+    /// Turns the first `length` bytes into a part, which counts as stored but has no name in the home.
     pub(super) async fn make_part(&self, session: &Session, length: u64) -> Result<(), Failure> {
         let guard = session.lease_guard();
-        // A hook may have moved another link of the file away.
+        // Never truncate a reviewed file, because the hook may have moved another link of it away.
         if !self.is_reviewed() {
             self.staged.cut(length, &guard).await?;
         }
         session.parts()?.set_aside(self.staged.name(), session.epoch(), &guard).await?;
         self.room.store(session, length).await;
-        // Only its descriptor is left to discard.
+        // The file has moved, so this only closes its descriptor.
         Ok(self.staged.discard().await?)
     }
 }

@@ -7,7 +7,7 @@ use crate::session::settle;
 
 pub(super) struct PublishGuard {
     pub rights: GuardRef,
-    /// A storage may keep its guard, and must not keep the session in its account.
+    /// A weak reference, because a storage that retains the guard must not keep the session from leaving its account.
     pub account: std::sync::Weak<AccountHandle>,
     pub size: u64,
 }
@@ -25,7 +25,7 @@ impl Guard for PublishGuard {
         self.rights.may_use(name, how, real)
     }
 
-    /// The second charge stays until a scan.
+    /// Charges the file a second time, for a repeated request. That charge stays until a scan.
     fn charge_again(&self) -> bool {
         let Some(account) = self.account.upgrade() else { return false };
         let charge = account.charge();

@@ -1,4 +1,5 @@
-//! The note of an upload over a stored file, which keeps a client from resuming in the old file (`docs/protocol.md` 11.7).
+//! Notes uploads that replace a stored file, so that a resuming client does not append to the old file (protocol rule
+//! 11.7).
 
 use std::sync::atomic::Ordering;
 
@@ -19,7 +20,7 @@ impl Upload {
         session.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
     }
 
-    /// Refuses an upload whose client has left out a beginning that is not there (11.9).
+    /// Refuses an upload whose client skipped a prefix that was not kept (protocol rule 11.9).
     pub(super) fn check_whole(&self) -> Result<(), Failure> {
         let (least, size) = (self.least_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
         let whole = self.written().whole;

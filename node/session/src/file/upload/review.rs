@@ -1,4 +1,4 @@
-//! A synchronous `upload` hook judges the staged file before it is published (`docs/protocol.md` 12.4).
+//! Lets a synchronous `upload` hook review the staged file before it is published (protocol rule 12.4).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -16,13 +16,13 @@ pub(super) struct Review {
     started: Instant,
     /// The stored file that the upload changes.
     pub base: Option<FileStat>,
-    /// The base is the empty file that an OPEN with EXCL made.
+    /// Whether `base` is the empty file that an OPEN with EXCL created.
     has_made_base: bool,
     is_called: AtomicBool,
 }
 
 impl Upload {
-    /// Has the hook review this upload at its CLOSE, if the hook wants that. It comes before the first write.
+    /// Schedules a review at CLOSE, if the hook reviews uploads. Call it before the first write.
     pub async fn plan_review(
         &self,
         session: &Session,
@@ -46,12 +46,12 @@ impl Upload {
         self.review.get().is_some_and(|review| review.is_called.load(Ordering::Acquire))
     }
 
-    /// Returns whether the upload replaces only one file, for which its OPEN was authorized.
+    /// Returns whether the upload may replace only the file for which its OPEN was authorized.
     pub(super) fn has_base(&self) -> bool {
         self.review.get().is_some_and(|review| review.base.is_some())
     }
 
-    /// Calls the hook. `false`: it has accepted the file and taken it away, so nothing is left to publish.
+    /// Calls the hook. Returns `false` if the hook accepted the file and moved it away, so nothing is left to publish.
     pub(super) async fn pass_review(
         &self,
         session: &Session,

@@ -1,4 +1,4 @@
-//! Opens the next file of a listing while a client downloads its files in order (`docs/protocol.md` 13.9).
+//! Opens the next file of a listing ahead of time, while a client downloads the files in order (protocol rule 13.9).
 
 use std::sync::Arc;
 
@@ -10,17 +10,17 @@ use tokio::time::Instant;
 use crate::path::VPath;
 use crate::session::Session;
 
-/// Of the names that a session keeps. Later files of a longer listing are not opened ahead.
+/// The size limit of the names that a session retains. Later files of a longer listing are not opened ahead.
 const LISTED_BYTES: usize = 256 << 10;
 
-/// One task or none. Dropping it ends the task.
+/// At most one task that opens a file ahead. Dropping it aborts the task.
 type Opening = JoinSet<VfsResult<Arc<dyn File>>>;
 
 /// The folder that was listed last.
 #[derive(Default)]
 pub(super) struct Listed {
     folder: Option<VPath>,
-    /// Its files in the listing's order, each with a NUL behind it.
+    /// The file names in listing order, each terminated by a NUL.
     names: Vec<u8>,
     last: Option<Download>,
 }
@@ -30,9 +30,9 @@ struct Download {
     at: Instant,
     /// The account's activity at that time.
     activity: LogIndex,
-    /// Where the next name begins.
+    /// The offset of the next name in `Listed::names`.
     next: usize,
-    /// Of the next file.
+    /// The task that opens the next file.
     opening: Opening,
 }
 
@@ -55,7 +55,7 @@ impl Listed {
 
 impl Session {
     pub(crate) fn note_listing(&self, folder: &VPath) {
-        // That hook may put the file in place first.
+        // A `pre-download` hook may put the file in place, so it must run before the open.
         let asks_hook = self.services.config.actions.as_ref().is_some_and(|all| all.on.contains("pre-download"));
         if self.has_series() && !asks_hook {
             self.series().downloads = Listed { folder: Some(folder.clone()), ..Listed::default() };
@@ -70,12 +70,13 @@ impl Session {
         }
     }
 
-    /// Before and behind each change: it may outdate what was opened ahead.
+    /// Drops the file that was opened ahead. Call it before and after each change, which may make that file stale.
     pub(crate) fn end_download_series(&self) {
         self.series().downloads.last = None;
     }
 
-    /// Takes the file that was opened ahead, if it is this one and still good. `guard` allows downloads from its folder.
+    /// Opens a file for reading, and uses the one opened ahead if it matches and is still valid. `guard` must allow
+    /// downloads from the folder.
     pub(crate) async fn open_to_read(&self, path: &VPath, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
         if let Some(mut opening) = self.note_download(path, guard)
             && let Some(Ok(Ok(file))) = opening.join_next().await
@@ -85,7 +86,8 @@ impl Session {
         self.root.open(path.as_bytes(), guard).await
     }
 
-    /// The second of two neighbours in the listing begins to open the third. Returns what the last OPEN has begun for this one.
+    /// Records a download, and returns the task that opened it ahead, if any. After two consecutive files of the
+    /// listing, it starts opening the next.
     fn note_download(&self, path: &VPath, guard: &GuardRef) -> Option<Opening> {
         let listed = &mut self.series().downloads;
         let last = listed.last.take();

@@ -1,4 +1,4 @@
-//! One listing tells which names are free while a client fills a folder (`docs/protocol.md` 13.10).
+//! Uses one listing to find the free names while a client uploads many files to a folder (protocol rule 13.10).
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -9,17 +9,18 @@ use tokio::time::Instant;
 use crate::path::VPath;
 use crate::session::Session;
 
-/// This upload of a series lists the folder. A shorter series would not repay the listing.
+/// The number of uploads at which a series lists the folder. For a shorter series the listing would cost more than it
+/// saves.
 const LISTING_UPLOAD: u64 = 4;
-/// A series ends at so many names.
+/// The number of known names at which a series ends.
 const MOST_NAMES: usize = 25_000;
 
 pub(super) struct Filling {
-    /// Tells this series from a later one.
+    /// Distinguishes this series from a later one.
     number: u64,
     folder: VPath,
     uploads: u64,
-    /// Of the last OPEN.
+    /// The time of the last OPEN.
     at: Instant,
     /// Hashes of the names that were listed, or published in this series.
     taken: HashSet<u64>,
@@ -37,7 +38,8 @@ fn hash(name: &[u8]) -> u64 {
 }
 
 impl Session {
-    /// At the OPEN of a whole upload. `false`: the caller has to look at the name.
+    /// Records the OPEN of a whole upload, and returns whether its name is known to be free. If not, the caller must
+    /// stat it.
     pub(crate) async fn is_known_free(&self, path: &VPath, guard: &GuardRef) -> bool {
         if !self.has_series() {
             return false;
@@ -52,7 +54,7 @@ impl Session {
         self.series().uploads.as_ref().is_some_and(|all| all.folder == path.parent() && all.is_free(path.name()))
     }
 
-    /// Returns the number of the series if its folder is to be listed now.
+    /// Counts an upload in the series. Returns the series' number if its folder must be listed now.
     fn note_upload(&self, folder: VPath) -> Option<u64> {
         let series = &mut self.series().uploads;
         let before = series.take().filter(|before| before.folder == folder && self.follows(before.at));
@@ -70,7 +72,8 @@ impl Session {
         (filling.uploads == LISTING_UPLOAD).then_some(filling.number)
     }
 
-    /// Behind each attempt to publish. A file further down may have made a folder.
+    /// Records a name as taken after each attempt to publish. A path in another folder ends the series, because it may
+    /// have created a subfolder.
     pub(crate) fn note_taken(&self, path: &VPath) {
         let series = &mut self.series().uploads;
         match series {
@@ -81,7 +84,7 @@ impl Session {
         }
     }
 
-    /// Behind each attempt to make a name in another way.
+    /// Ends the series. Call it after each attempt to create a name other than by publishing.
     pub(crate) fn end_upload_series(&self) {
         self.series().uploads = None;
     }

@@ -1,17 +1,18 @@
-//! One file that grows in place through two nodes: never counted short; counted once, or marked so that a scan puts it right.
+//! Tests a file that grows in place through two nodes. It is never under-counted, and any double count marks the
+//! account for a scan.
 
 use super::*;
 
 const APPEND: OpenFlags = OpenFlags { append: true, ..IN_PLACE };
 
-/// How a file is made longer by 300 bytes, from 300 or 600 on.
+/// A way to extend a file by 300 bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Way {
     Write,
     Append,
     SizeByPath,
     SizeByHandle,
-    /// One byte far out.
+    /// Writes one byte after a hole.
     Sparse,
 }
 
@@ -45,7 +46,7 @@ async fn what_two_nodes_add_to_one_file_is_counted_once() {
         ];
         grow(&one, &*files[0], way, 600).await;
         if way != Way::Append {
-            // What is there already costs nothing.
+            // Overwriting existing bytes costs nothing.
             grow(&two, &*files[1], way, 600).await;
         }
         grow(&two, &*files[1], way, 900).await;
@@ -59,7 +60,7 @@ async fn what_two_nodes_add_to_one_file_is_counted_once() {
     }
 }
 
-/// What a look finds is paid for, whoever looked meanwhile.
+/// Any size that a stat finds is already paid for, even if both nodes stat concurrently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_that_write_one_range_at_once_are_never_counted_short_and_right_in_the_end() {
     let town = Town::build(67, 2).await;
@@ -81,7 +82,7 @@ async fn two_nodes_that_write_one_range_at_once_are_never_counted_short_and_righ
     assert_counted_right_at_rest(&town, sessions).await;
 }
 
-/// An append that is paid for lands behind what others write meanwhile: its room is not theirs.
+/// An append lands after concurrent writes, so they must not use the quota charged for it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_beside_a_write_of_the_same_node_is_counted_beside_it() {
     let town = Town::build(71, 1).await;

@@ -1,11 +1,11 @@
-//! What a frozen thread of an ended epoch does late undoes nothing that a client was told.
+//! Tests that a frozen thread of an ended epoch cannot undo an acknowledged change.
 
 use flotilla_vfs::{Durability, NoGuard, Staged};
 
 use super::*;
 
 impl Town {
-    /// An upload that a thread of this node has in hand, behind its last look at the lease.
+    /// Returns a staged upload, as held by a thread of this node that froze after its last lease check.
     async fn frozen_upload(&self, node: usize) -> Arc<dyn Staged> {
         let storage = LocalStorage::open("files", self.folder.path(), LocalOptions::default()).await.unwrap();
         let root = storage.open_root("demo", self.account().id.0).await.unwrap();

@@ -1,4 +1,5 @@
-//! An upload borrows the room of the file that it replaces, and nobody else gets that room (`docs/protocol.md` 10).
+//! Tests that an upload borrows the quota of the file that it replaces, and that no other upload gets it (protocol
+//! section 10).
 
 use flotilla_model::UserPatch;
 
@@ -8,7 +9,7 @@ use crate::house::put;
 const LARGE: usize = 300_000;
 const FULL: usize = QUOTA as usize;
 
-/// A session on each node, and a file of which two do not fit.
+/// Opens a session on each node, and stores a file that takes more than half of the quota.
 async fn with_a_large_file() -> (Town, Admitted, Admitted) {
     let town = Town::of_today().await;
     let (one, two) = (town.session(0).await, town.session(1).await);

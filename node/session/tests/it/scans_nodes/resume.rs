@@ -1,4 +1,5 @@
-//! An interrupted upload is kept for its user, counted once, and resumed through any node (`docs/protocol.md` 11).
+//! Tests that an interrupted upload is kept for its user, counted once, and resumed through any node (protocol section
+//! 11).
 
 use flotilla_model::{UserPatch, command::DeleteUser};
 
@@ -120,7 +121,7 @@ async fn a_dead_nodes_upload_goes_on_from_its_synced_length_whether_or_not_the_n
     use std::os::unix::fs::FileExt;
     for is_back in [false, true] {
         let town = Town::of_today().await;
-        // What a dead node was granted ahead stays taken until a scan.
+        // A dead node's unspent grant stays taken until a scan.
         town.update(UserPatch { quota_size: Some(1 << 40), ..UserPatch::default() });
         let (first, _file) = town.noted(0, "/f", b"one ").await;
         let _frozen = first.session().connection().job();
@@ -151,7 +152,7 @@ async fn what_a_dead_node_wrote_behind_the_note_leaves_room_to_finish() {
     let town = Town::of_today().await;
     let (first, file) = town.noted(0, "/f", b"one ").await;
     let _frozen = first.session().connection().job();
-    // Behind a gap, so that no later note takes it in.
+    // Write after a gap, so that no later note includes these bytes.
     file.write(100, vec![1; 300_000].into()).await.unwrap();
     town.fleet.expire(&town.fleet.nodes[0]);
     town.fleet.register(&town.fleet.nodes[0], 2);
