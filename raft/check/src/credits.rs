@@ -1,12 +1,14 @@
-//! Credits (`docs/protocol.md` 6.1, 6.2, 8.3): two nodes remove and replace the same names, where the storage exchanges names, where it
-//! only has hard links, and where it has those and tells the count of links late.
+//! A model of credits (protocol rules 6.1, 6.2, 8.3). Two nodes remove and replace the same names on each kind of
+//! [`Storage`].
 //!
-//! Looked at: never is less counted than is stored; when all is quiet just what is stored is
-//! used, or a scan is wanted (where links are seen late only: no less is used than is stored).
-//! Called: `State::apply` for every credit, and the node's book for what is being measured, charged, published and settled. The
-//! storage is played: names, inodes, links, and inode numbers that are used again at once.
+//! Properties: the counted bytes are never fewer than the stored bytes. At quiescence the usage is exact, or the
+//! account is marked. With stale link counts, the usage only has to cover the stored bytes at quiescence.
 //!
-//! Bound: one or two operations on each of two nodes, one file with a second link or without, repeats as given.
+//! Product code: `State::apply` for every credit, and the quota engine for measuring, charging, publishing and
+//! settling. The storage is simulated by [`Disk`].
+//!
+//! Bounds: one or two operations on each of two nodes, one file with an optional second link, and a given number of
+//! repeats.
 
 mod disk;
 mod step;
@@ -20,21 +22,21 @@ use crate::logs::Logs;
 use crate::quota::{E, Process, row};
 use crate::world;
 
-/// What breaks when a rule is left out. Each must be caught.
+/// The product's behaviour, or a deliberately broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// The size is that of a `stat` of the name before it is taken away (6.1).
+    /// Takes the size from a `stat` of the name before the capture (protocol rule 6.1).
     StatsBeforeTheCapture,
-    /// Credited although another link is left (6.1).
+    /// Credits a file that still has another link (protocol rule 6.1).
     IgnoresLinks,
-    /// The log is not told that something is being measured (6.2).
+    /// Does not report a running measurement to the log (protocol rule 6.2).
     MeasuresInSecret,
-    /// It is told only once the file is caught (6.2): what the product did until this model looked at it.
+    /// Reports the measurement only after the capture (protocol rule 6.2).
     TellsAfterTheCapture,
-    /// A credit names the inode without its birth (6.2).
+    /// Names the credited inode without its birth time (protocol rule 6.2).
     NamesWithoutBirth,
-    /// Credited while the caught file lies there still (6.1).
+    /// Credits a captured file without unlinking it (protocol rule 6.1).
     KeepsTheCaughtFile,
 }
 
@@ -49,33 +51,33 @@ impl Variant {
     ];
 }
 
-/// What a client asks of a node.
+/// A client's request to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum What {
     Remove(u8),
-    /// By a new file of this size.
+    /// Replaces the named file with a new one of this size.
     Replace(u8, i64),
 }
 
-/// Where an operation stands.
+/// The progress of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Waiting,
-    /// Its room is asked for.
+    /// The operation has requested a grant.
     Asking,
-    /// Its new file lies in staging, charged.
+    /// The new file is staged and charged.
     Staged {
         number: u64,
         file: u64,
     },
-    /// Hard links: the old file has a second link in staging, the name is to be taken.
+    /// The old file has a second hard link in staging. The rename over its name comes next.
     Linked {
         number: u64,
         file: u64,
         caught: u64,
         token: Option<u64>,
     },
-    /// A file was taken from its name: to be measured under this token, which was begun before.
+    /// The old file is captured. It will be measured under `token`, which was issued before the capture.
     Caught {
         caught: u64,
         token: Option<u64>,
@@ -93,10 +95,11 @@ pub struct Operation {
     pub process: usize,
     pub what: What,
     pub phase: Phase,
-    /// The size that a `stat` of the name gave, in the variant.
+    /// The file and size that the early `stat` returned in [`Variant::StatsBeforeTheCapture`].
     pub seen: Option<(u64, i64)>,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     pub log: Vec<E>,
@@ -113,7 +116,7 @@ pub enum Step {
     Go(usize),
     Settle(usize),
     CatchUp(usize),
-    /// A node settles only to say how far it has come: the log keeps names until then.
+    /// A node sends an empty settlement to report its progress. The log retains credited names until then.
     Tell(usize),
     Arrive {
         process: usize,
@@ -126,6 +129,7 @@ pub enum Step {
     },
 }
 
+/// The model and its parameters.
 pub struct Credits {
     pub variant: Variant,
     pub storage: Storage,
@@ -134,15 +138,15 @@ pub struct Credits {
     pub operations: Vec<(usize, What)>,
     pub repeats: u8,
     pub tells: u8,
-    /// It begins with every operation's second link made.
+    /// Whether the search starts after every operation has linked the old file into staging.
     pub linked: bool,
     pub logs: Logs<E>,
 }
 
 pub const FIRST_SIZE: i64 = 2;
-/// So much that nobody waits for room.
+/// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
-/// What a session gets with its open.
+/// The grant that a session receives when it opens.
 const ROOM: i64 = 1 << 20;
 
 impl Credits {
@@ -162,8 +166,10 @@ impl Credits {
         }
     }
 
-    /// Where links are seen late a file is credited while another node has a link of it in its staging still: for as long as that
-    /// takes, more is stored than is counted. What must not happen there is a second credit.
+    /// Checks that no more is stored than is counted.
+    ///
+    /// [`Storage::LinksSeenLate`] is exempt. There a file can be credited while another node still has a link to it in
+    /// staging, so the count is briefly too low. Only a second credit would be a violation.
     fn is_counted(&self, s: &S) -> bool {
         if self.storage == Storage::LinksSeenLate {
             return true;

@@ -1,11 +1,12 @@
-//! The quota escrow (`docs/protocol.md` 4, 5): uploads on several nodes that do not fit together.
+//! A model of the quota escrow (protocol sections 4 and 5). Uploads on several nodes compete for too little quota.
 //!
-//! Looked at: what is stored is never more than the limit, nor than what is counted; when all is quiet just what is stored is used;
-//! as many uploads succeed as the rules of shortage promise; nobody waits for ever. Called: `State::apply`, and `Book::on`
-//! for all that a node decides.
+//! Properties: the stored bytes never exceed the limit or the counted bytes. At quiescence the usage is exact. As many
+//! uploads succeed as the shortage rules promise, and none waits forever.
 //!
-//! Bound: the uploads of the model, each written in up to three pipelined writes in any order; repeats, ends of waits and dead nodes as
-//! `Budget` says. Loss, delay and reordering of what a node sends are unbounded, and so is how far a node lags.
+//! Product code: `State::apply`, and `Book::on` for all of a node's decisions.
+//!
+//! Bounds: each upload has up to three pipelined writes, in any order. [`Budget`] limits repeats, timeouts and node
+//! deaths. Message loss, delay, reordering and replica lag are unbounded.
 
 mod step;
 
@@ -19,29 +20,30 @@ use crate::logs::Logs;
 use crate::quota::{E, Process, row};
 use crate::world;
 
-/// What breaks when a rule is left out. Each must be caught.
+/// The product's behaviour, or a deliberately broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// Bytes are written before they are charged (4.2).
+    /// Writes bytes before charging them (protocol rule 4.2).
     WritesFirst,
-    /// What was asked for is spent before the answer is here (4.2).
+    /// Spends a requested grant before the reply arrives (protocol rule 4.2).
     SpendsWhatItAskedFor,
-    /// A failed upload's room goes back before its file is unlinked (5.2).
+    /// Returns a failed upload's quota before unlinking its file (protocol rule 5.2).
     GivesBackBeforeUnlink,
-    /// What an answer returns is spent all the same (5.1).
+    /// Spends quota that it has returned in answer to a recall (protocol rule 5.1).
     KeepsWhatItReturns,
-    /// A repeated command is taken once more (2.4).
+    /// Applies a repeated command again (protocol rule 2.4).
     TakesTwice,
-    /// Recalls are not answered (5.1).
+    /// Ignores recalls (protocol rule 5.1).
     NeverAnswers,
-    /// A failed upload's room is kept (5.2).
+    /// Never returns a failed upload's quota (protocol rule 5.2).
     KeepsFailedRoom,
-    /// The grants of an ended epoch are free at once (7.1).
+    /// Frees the grants of an ended epoch immediately (protocol rule 7.1).
     DeadGrantsAreFree,
-    /// Published files are not settled but given back (4.2).
+    /// Returns a published file's quota instead of settling it as spent (protocol rule 4.2).
     PublishesForFree,
-    /// A write uses what an ask of its upload has found here, which goes back at once if the ask is refused (5.2).
+    /// Lets a write use quota that is reserved for a waiting write of the same upload. A refusal returns that quota
+    /// immediately (protocol rule 5.2).
     UsesWhatAnAskFound,
 }
 
@@ -60,10 +62,11 @@ impl Variant {
     ];
 }
 
+/// The number of times that each fault may still occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Budget {
     pub repeats: u8,
-    /// Waits that end by time.
+    /// The number of waits that may time out.
     pub ends_of_waits: u8,
     pub deaths: u8,
 }
@@ -71,9 +74,9 @@ pub struct Budget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Running,
-    /// Its ask is not decided.
+    /// The upload's quota request is pending.
     Asking,
-    /// Refused: its staged file is there still.
+    /// The request was refused, and the staged file still exists.
     Refused,
     Published,
     Discarded,
@@ -91,19 +94,20 @@ pub struct Upload {
     pub phase: Phase,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     pub log: Vec<E>,
     pub processes: Vec<Process>,
     pub uploads: Vec<Upload>,
-    /// Bytes under their names.
+    /// The total size of the published files.
     pub published: i64,
     pub left: Budget,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// A write that ends there. Writes of an upload are pipelined: one may run while an ask of another waits.
+    /// A write up to offset `end`. Writes are pipelined, so one may run while another waits for quota.
     Write {
         upload: usize,
         end: i64,
@@ -127,13 +131,14 @@ pub enum Step {
     Expire(usize),
 }
 
+/// The model and its parameters.
 pub struct Escrow {
     pub variant: Variant,
     pub budget: Budget,
     pub limit: i64,
     /// Node, size, bytes per write of each upload.
     pub uploads: Vec<(u64, i64, i64)>,
-    /// So many succeed when nothing ends by time or death.
+    /// The number of uploads that must succeed if no wait times out and no node dies.
     pub succeed: RangeInclusive<usize>,
     pub logs: Logs<E>,
 }
@@ -160,7 +165,7 @@ impl Escrow {
         Escrow::stored(s) <= row(&self.logs.at(&s.log).state).taken().bytes
     }
 
-    /// Everything that will ever happen has happened.
+    /// Returns whether all uploads and settlements of the live nodes have finished.
     fn is_quiet(s: &S) -> bool {
         let over = |upload: &Upload| {
             matches!(upload.phase, Phase::Published | Phase::Discarded) || s.processes[upload.process].lease_dead

@@ -1,4 +1,4 @@
-//! Runs a model to its bound and says what was seen.
+//! Searches a model up to a bound and reports the result.
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;
@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-/// The part of `Model` that is the same wherever `S` and `Step` stand beside the model, and its beginning, its possible steps and what
-/// each does in its module `step`.
+/// Implements the common part of `Model`. The types `S` and `Step` must be in scope, and so must a module `step` with
+/// the initial state and the transitions.
 macro_rules! goes_by_steps {
     () => {
         type State = S;
@@ -28,18 +28,18 @@ macro_rules! goes_by_steps {
 }
 pub(crate) use goes_by_steps;
 
-/// Whether anything can still happen.
+/// Returns whether any action is enabled in `state`.
 pub fn goes_on<M: Model>(model: &M, state: &M::State) -> bool {
     let mut steps = Vec::new();
     model.actions(state, &mut steps);
     !steps.is_empty()
 }
 
-/// How far a search goes: to its end, or to the first of these.
+/// The limits of a search. It stops at the first one that it reaches.
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub depth: Option<usize>,
-    /// States made, met ones included.
+    /// The number of generated states, including duplicates.
     pub states: Option<usize>,
     pub time: Duration,
 }
@@ -51,7 +51,7 @@ impl Default for Bound {
 }
 
 impl Bound {
-    /// So many states in the gate; to the model's own end with `FLOTILLA_CHECK=deep`.
+    /// Limits the search to `states` states. `FLOTILLA_CHECK=deep` removes that limit.
     pub fn of_the_gate(states: usize) -> Self {
         let deep = std::env::var("FLOTILLA_CHECK").is_ok_and(|how| how == "deep");
         let time = Duration::from_secs(if deep { 3_600 } else { 1_800 });
@@ -59,7 +59,7 @@ impl Bound {
     }
 }
 
-/// What a search gave.
+/// The result of a search.
 #[derive(Debug)]
 pub struct Found {
     pub name: String,
@@ -69,15 +69,15 @@ pub struct Found {
     pub took: Duration,
     /// The property that does not hold, with the steps that lead there.
     pub violation: Option<(&'static str, Vec<String>)>,
-    /// What must be possible, and was not met: the search shows nothing about it.
+    /// The `sometimes` properties that were never reached. The search proves nothing about those situations.
     pub unseen: Vec<&'static str>,
-    /// Every state within the model's own bound was seen.
+    /// Whether every state within the model's own bounds was visited.
     pub complete: bool,
-    /// The clock ended the search, before any bound that was asked for.
+    /// Whether the search timed out before it reached a requested bound.
     pub cut_short: bool,
 }
 
-/// Searches breadth first, up to a violation.
+/// Searches breadth first, and stops at the first violation.
 pub fn explore<M>(name: &str, model: M, bound: Bound) -> Found
 where
     M: Model + Send + Sync + 'static,
@@ -140,7 +140,7 @@ impl fmt::Display for Found {
 }
 
 impl Found {
-    /// Prints it, with the steps if something does not hold.
+    /// Prints the result, with the steps of any counterexample.
     pub fn print(&self) {
         println!("{self}");
         for step in self.violation.iter().flat_map(|(_, steps)| steps) {
@@ -151,21 +151,21 @@ impl Found {
         }
     }
 
-    /// Holds as far as was asked for, and has met all that must be possible.
+    /// Asserts that the search reached its bound without a violation, and reached every `sometimes` property.
     pub fn assert_holds(&self) {
         self.print();
-        assert!(!self.cut_short, "{}: the clock ended the search, which shows nothing of what is behind", self.name);
+        assert!(!self.cut_short, "{}: the search timed out before it reached its bound", self.name);
         assert!(self.violation.is_none(), "{self}");
         assert!(self.unseen.is_empty(), "{}: never met: {:?}", self.name, self.unseen);
     }
 
-    /// Holds as far as was asked for, which need not be to where all that must be possible is met.
+    /// Like [`Self::assert_holds`], but allows unreached `sometimes` properties.
     pub fn assert_safe(&self) {
         println!("{self}");
         assert!(!self.cut_short && self.violation.is_none(), "{self}");
     }
 
-    /// A variant: does not hold.
+    /// Asserts that the search found a violation, as it must for a broken variant.
     pub fn assert_caught(&self) {
         println!("{self}");
         assert!(self.violation.is_some(), "{}: not caught", self.name);

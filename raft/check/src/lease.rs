@@ -1,13 +1,15 @@
-//! Leases (`docs/protocol.md` 1): one holder, three replicas that lead one after the other, clocks that run at different rates.
+//! A model of leases (protocol section 1). It has one holder, and three replicas that lead in turn. Their clocks run at
+//! different rates.
 //!
-//! Looked at: whenever the committed log says that an epoch is over, its slots may be given to others; no session of that epoch
-//! may pass its check at that moment or later. Called: `State::apply`, `LeaseBook` (send, observe, settle, snapshot), `Lease`
-//! (deadlines, latch), `due_expiry`.
+//! Property: once the committed log has ended an epoch, no session of that epoch passes its lease check. Its slots may
+//! already belong to other sessions.
 //!
-//! Bound: one holder, terms, renewals, registrations, restarts, snapshots and repeats as `Budget` says, true time to its end in
-//! coarse steps and to the very microsecond at which a lease ends or a leader's note is old. Loss, delay, reordering and pauses are
-//! unbounded: whatever can happen may also not happen, or late. A machine's two clocks run at rates of their own: of one that sleeps
-//! only CLOCK_BOOTTIME goes on.
+//! Product code: `State::apply`, `LeaseBook`, `due_expiry`, and the deadlines and latch of the lease object.
+//!
+//! Bounds: [`Budget`] limits terms, renewals, registrations, restarts, snapshots, repeats and true time. Time advances
+//! in coarse steps, and also to the exact microsecond at which a lease ends or a leader may expire it. Loss, delay,
+//! reordering and pauses are unbounded. Each of a machine's two clocks has its own rate. On a suspended machine only
+//! `CLOCK_BOOTTIME` advances.
 
 mod step;
 mod variant;
@@ -25,13 +27,14 @@ pub use variant::Variant;
 use crate::logs::{Logs, Symbol, cluster, register, unnumbered};
 
 pub const HOLDER: NodeId = NodeId(1);
-/// The holder's first registration stands here.
+/// The log index of the holder's first registration.
 const FIRST: u64 = 5;
-/// Clocks begin far from zero, each elsewhere.
+/// The initial clock value. Both clocks start far from zero and from each other.
 const BOOT: u64 = 20_000_000_000_000;
 const RAW: u64 = 10_000_000_000_000;
 const COARSE_US: u64 = 2_000_000;
 
+/// A log entry of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum E {
     Register { replaces: u64 },
@@ -55,7 +58,7 @@ impl Symbol for E {
     }
 }
 
-/// On its way to whoever leads when it arrives.
+/// A message in flight. It goes to the replica that leads when it arrives.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Wire {
     Renewal { epoch: u64, number: u64 },
@@ -68,7 +71,7 @@ pub struct Replica {
     pub book: Frozen,
 }
 
-/// How fast the clocks of the three machines run, in thousandths of true time; the first is the holder's.
+/// The clock rates of the three machines, in thousandths of true time. The first machine is the holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Rates {
     pub boot: [u64; 3],
@@ -76,13 +79,13 @@ pub struct Rates {
 }
 
 impl Rates {
-    /// The same for both clocks of a machine.
+    /// Gives both clocks of each machine the same rate.
     pub const fn of(machines: [u64; 3]) -> Self {
         Rates { boot: machines, raw: machines }
     }
 }
 
-/// What may still happen so many times.
+/// The number of times that each event may still occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Budget {
     pub renewals: u8,
@@ -91,12 +94,13 @@ pub struct Budget {
     pub snapshots: u8,
     pub restarts: u8,
     pub repeats: u8,
-    /// Whether renewals carry the leader's count, for the stopped-clock test: many more states differ by it.
+    /// Whether renewals carry the leader's clock, for the stopped-clock check. This adds many states.
     pub counted: bool,
     /// True time at which the search ends.
     pub until_us: u64,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     /// True time.
@@ -104,9 +108,9 @@ pub struct S {
     pub rates: Rates,
     pub term: u8,
     pub leader: usize,
-    /// Entries that the leader had when it was elected: it acts once they are applied.
+    /// The length of the leader's log at its election. The leader acts once it has applied these entries.
     pub base: usize,
-    /// When its term began.
+    /// The true time at which the term began.
     pub since: u64,
     pub log: Vec<E>,
     pub committed: usize,
@@ -134,6 +138,7 @@ pub enum Step {
     Register,
 }
 
+/// The model and its parameters.
 pub struct Lease {
     pub variant: Variant,
     pub budget: Budget,
@@ -165,7 +170,7 @@ impl S {
         Clocks { boot: BOOT + self.now * boot[replica], raw: RAW + self.now * raw[replica] }
     }
 
-    /// When a machine's clocks reach these, each.
+    /// Returns the true time at which each of a machine's clocks reaches its value in `clocks`.
     fn reaches(&self, replica: usize, clocks: Clocks) -> [Option<u64>; 2] {
         let Rates { boot, raw } = self.rates;
         let when = |ahead: u64, rate: u64| (rate > 0).then(|| ahead.div_ceil(rate));
@@ -177,7 +182,7 @@ impl S {
         LeaseBook::thaw(NodeId(replica as u64 + 1), 1, clock, &self.replicas[replica].book)
     }
 
-    /// The next moment at which something may change by the passing of time alone.
+    /// Returns the next moment at which the passing of time alone may change something.
     fn next(&self, model: &Lease) -> Option<u64> {
         let coarse = (self.now / COARSE_US + 1) * COARSE_US;
         let old = |at: Clocks| Clocks { boot: at.boot + model.expiry_ns(), raw: at.raw + model.expiry_ns() };
@@ -224,7 +229,7 @@ impl Model for Lease {
             steps.push(Step::Commit);
         }
         for (replica, one) in s.replicas.iter().enumerate() {
-            // Of a replica that will not lead nothing is asked.
+            // A replica is irrelevant if it is not the holder and will never lead.
             if replica != 0 && replica != s.leader && s.left.elections == 0 {
                 continue;
             }
@@ -280,12 +285,12 @@ impl Model for Lease {
 }
 
 impl Lease {
-    /// How old a leader's note is when it acts.
+    /// Returns how long a leader waits after the last renewal before it expires the lease.
     pub fn expiry_ns(&self) -> u64 {
         if self.variant == Variant::NoAllowance { TTL_MS * 1_000_000 } else { EXPIRY_NS }
     }
 
-    /// What the holder's check says.
+    /// Returns whether the holder's own check finds the lease dead.
     fn is_dead(&self, lease: FrozenLease, s: &S) -> bool {
         let now = s.clocks(0);
         match self.variant {
@@ -294,7 +299,7 @@ impl Lease {
         }
     }
 
-    /// The lease and its epoch are over and nothing that could bring one back is on its way.
+    /// Returns whether the lease and its epoch have ended, and no pending message or entry could revive either.
     fn is_over(&self, s: &S) -> bool {
         let holder = &s.replicas[0];
         let dead = holder.book.lease.is_none_or(|lease| self.is_dead(lease, s));
@@ -306,7 +311,7 @@ impl Lease {
     fn is_exclusive(&self, s: &S) -> bool {
         let Some(lease) = s.replicas[0].book.lease.filter(|lease| !self.is_dead(*lease, s)) else { return true };
         let state = &self.logs.at(&s.log[..s.committed]).state;
-        // A session of the first epoch lives on the newest lease, in the variant.
+        // In this variant, a session of the first epoch uses the newest lease.
         let first_lives = self.variant == Variant::OneDeadlinePerProcess && !state.epoch_alive(HOLDER, Epoch(FIRST));
         state.epoch_alive(HOLDER, lease.epoch) && !first_lives
     }

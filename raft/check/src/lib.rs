@@ -1,10 +1,12 @@
-//! The protocol's rules as the product runs them, model-checked: one model each for lease, slots, escrow, credits and both
-//! forms of a scan.
+//! Model checking of the protocol (`docs/protocol.md`): leases, slots, the quota escrow, credits and both kinds of
+//! scan.
 //!
-//! A model plays the world (who sends what, what is lost, repeated, late, who stands still, how time passes) and calls the product
-//! for every decision: `State::apply` for the log, `LeaseBook` and `Lease` for leases, the ledger's own books for quota. Each has its
-//! bound, states what it looks at, and has variants that break a rule on purpose: a search that misses one of those shows nothing.
-//! `objects` and `replace` state their rules themselves.
+//! A model simulates the environment: requests, time, pauses, and lost, repeated or late messages. It calls the product
+//! for every decision: `State::apply` for the log, `LeaseBook` and the lease object for leases, and the quota engine
+//! for quota. Only [`objects`] and [`replace`] implement their rules themselves.
+//!
+//! Each model documents its properties and bounds. It also has variants that break a rule on purpose. A search that
+//! misses one of them proves nothing.
 
 pub mod credits;
 pub mod escrow;

@@ -1,13 +1,16 @@
-//! Scans of an account in use (`docs/protocol.md` 7.3): two nodes with sessions, whose clients upload, rename, remove, write and shorten
-//! files while the second node scans, and of which the first may lose its lease.
+//! A model of scans of an account in use (protocol rule 7.3). Clients on two nodes upload, rename, remove, extend and
+//! truncate files while the second node scans. The first node may lose its lease.
 //!
-//! Looked at: never is less counted than is stored; when all is quiet just what is stored is used, or the account is marked for
-//! another scan. Called: `State::apply` for the begin, words, walk, settlements, ends and fences, and the node's book for what is charged,
-//! published, measured, held, noted as unseen and said about a scan. The walk is four steps (staging, one folder, the other, staging
-//! again), an operation one per system call and one per entry in the book, with anything in between.
+//! Properties: the counted bytes are never fewer than the stored bytes. At quiescence the usage is exact, or the
+//! account is marked for another scan.
 //!
-//! Bound: the second node has a session only where its clients do something. The operations given, on one file that lies there, or on one that is uploaded; scans, repeats and deaths as given. A word is
-//! lost, late, repeated or overtaken by others without bound; a confirmation waits for earlier writes or does not.
+//! Product code: `State::apply` for the scan's commands, settlements, expiries and fences, and the quota engine for a
+//! node's accounting and scan reports. The walk has four steps: staging, two folders, and staging again. An operation
+//! has one step per system call and one per engine event. All steps interleave freely.
+//!
+//! Bounds: the given operations, on one existing and one uploaded file, and the given numbers of scans, repeats and
+//! deaths. The second node has a session only if it has an operation. Loss, delay and reordering of a node's messages
+//! are unbounded. A confirmation may or may not wait for earlier writes.
 
 mod step;
 mod variant;
@@ -26,7 +29,7 @@ pub enum Place {
     Nowhere,
     Staging(usize),
     Folder(usize),
-    /// Without a name, open.
+    /// Unlinked but still open.
     Nameless,
 }
 
@@ -36,30 +39,31 @@ pub struct File {
     pub size: i64,
 }
 
-/// What a client asks for. All but `Upload` are about the file that lies there.
+/// A client's request. All but `Upload` act on the existing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum What {
-    /// Of a new file, into the folder that is walked first.
+    /// Uploads a new file into the folder that is walked first.
     Upload,
-    /// From the folder that is walked last into the one that is walked first.
+    /// Moves the file from the folder that is walked last into the one that is walked first.
     Rename,
     Remove,
-    /// While it is open at this node.
+    /// Removes the file while it is open on this node.
     RemoveOpen,
-    /// A write in place up to this size, and a truncation to it.
+    /// Writes in place up to this size.
     Grow(i64),
     Shrink(i64),
 }
 
-/// How far an operation is.
+/// The progress of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Idle,
-    /// The book knows of it and the last check is behind it: the system call will be made, however late.
+    /// The operation is registered with the quota engine and has passed its last check. Its system call will run,
+    /// however late.
     Begun(Mark),
-    /// On the disk.
+    /// The system call has taken effect.
     Done(Mark),
-    /// A caught file that is being measured, and one that was and is unlinked: `index` dates it.
+    /// The captured file is being measured. `index` is the log index of the measurement.
     Measuring {
         token: u64,
         index: u64,
@@ -69,17 +73,17 @@ pub enum Phase {
         index: u64,
         size: i64,
     },
-    /// Its credit is held back.
+    /// The file's credit is deferred.
     Held {
         token: u64,
     },
     Over,
 }
 
-/// What the book knows an operation by.
+/// The quota engine's reference to an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mark {
-    /// Of its charge, or of its measuring.
+    /// The number of its charge, or the token of its measurement.
     pub number: Option<u64>,
     /// The scan that was confirmed when a write in place began.
     pub scan: u64,
@@ -93,7 +97,7 @@ pub struct Operation {
     pub phase: Phase,
 }
 
-/// For what size a node has the file charged, and since which scan it knows that (`OpenInode`).
+/// The size that a node has charged for the file, and the scan since which it is known. Mirrors `OpenInode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Known {
     pub charged: i64,
@@ -103,7 +107,7 @@ pub struct Known {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Walk {
     pub part: usize,
-    /// The largest size of each file, and of those in staging.
+    /// The largest size seen of each file. `staged` covers only the staging folders.
     pub seen: [i64; 2],
     pub staged: [i64; 2],
 }
@@ -115,26 +119,28 @@ pub enum Scanner {
     Waits { begun: u64 },
 }
 
+/// The status of the first node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     Runs,
-    /// The first node's: it does nothing but what was checked before, and thaws some time.
+    /// The first node's lease is dead. It only finishes operations that passed their check, and settles eventually.
     LeaseDead,
     Settled,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     pub log: Vec<E>,
-    /// Of the second node only if it takes part.
+    /// One process per participating node.
     pub processes: Vec<Process>,
     pub fate: Fate,
     pub operations: Vec<Operation>,
-    /// The one that lies there, and the one that is uploaded.
+    /// The existing file and the uploaded file.
     pub files: [File; 2],
     pub known: [Known; 2],
     pub scanner: Scanner,
-    /// Plain commands on their way, once more.
+    /// Duplicates of unnumbered commands that are still in flight.
     pub plain: Vec<E>,
     pub fenced: bool,
     pub scans: u8,
@@ -147,7 +153,7 @@ pub enum Step {
     Go(usize),
     Settle(usize),
     CatchUp(usize),
-    /// A confirmation waits no longer for earlier writes.
+    /// A confirmation stops waiting for earlier writes.
     StopAwaitingWrites(usize),
     Arrive {
         process: usize,
@@ -172,6 +178,7 @@ pub enum Step {
     SettleDead,
 }
 
+/// The model and its parameters.
 pub struct Live {
     pub variant: Variant,
     pub operations: Vec<(usize, What)>,
@@ -181,10 +188,10 @@ pub struct Live {
     pub logs: Logs<E>,
 }
 
-/// What lies there at the beginning.
+/// The initial size of the existing file.
 pub const FOUND: i64 = 3;
 pub const UPLOADED: i64 = 2;
-/// So much that nobody waits for room.
+/// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
 const ROOM: i64 = 1 << 20;
 
@@ -198,7 +205,7 @@ impl Live {
         Live { logs: Logs::behind(begin), ..model }
     }
 
-    /// Those that take part.
+    /// Returns the number of participating nodes.
     pub fn nodes(&self) -> usize {
         self.operations.iter().map(|(node, _)| node + 1).max().unwrap_or(1)
     }
@@ -207,7 +214,7 @@ impl Live {
         s.files.iter().map(|file| file.size).sum()
     }
 
-    /// Granted room that no operation holds stands for nothing that is stored.
+    /// Checks that no more is stored than is counted. Unspent grants do not count.
     fn is_counted(&self, s: &S) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
@@ -232,14 +239,14 @@ impl Live {
         !Live::is_quiet(s) || state.wants_scan(row) || row.used.bytes == Live::stored(s)
     }
 
-    /// A scan was committed, and whether it says of itself that it is exact.
+    /// Returns whether a scan was committed and left the account unmarked (if `exact`) or marked.
     fn is_committed(&self, s: &S, exact: bool) -> bool {
         let state = &self.logs.at(&s.log).state;
         row(state).scan_committed > 0 && row(state).marked != exact
     }
 }
 
-/// Whether the log counts what was granted to a process still.
+/// Returns whether the log still counts grants of `process`.
 fn is_held(row: &flotilla_model::Account, process: &Process) -> bool {
     let holder = row.holders.get(&(NodeId(process.node), Epoch(process.epoch)));
     holder.is_some_and(|holder| !holder.outstanding().is_zero())

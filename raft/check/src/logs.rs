@@ -1,4 +1,4 @@
-//! Logs of a model and the states that they lead to: each log is applied once, by the product's `State::apply`.
+//! Caches the state that each of a model's logs leads to. Each log is applied once, by the product's `State::apply`.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -9,12 +9,12 @@ use flotilla_model::{
     Applied, Command, CommandId, Entry, Envelope, Epoch, LogIndex, LogTime, NodeId, Reply, State, WallTime,
 };
 
-/// What a model writes for a log entry.
+/// A model's compact form of a log entry.
 pub trait Symbol: Clone + Eq + Hash + Send + Sync {
     fn envelope(&self) -> Envelope;
 }
 
-/// A log's last entry, what it answered, and the state behind it.
+/// A log's last entry, its replies, and the state after it.
 pub struct Point {
     pub index: LogIndex,
     pub entry: Entry,
@@ -28,13 +28,14 @@ impl Point {
     }
 }
 
+/// The results of all logs that were applied so far.
 pub struct Logs<S> {
     base: Arc<Point>,
     points: Mutex<HashMap<Vec<S>, Arc<Point>>>,
 }
 
 impl<S: Symbol> Logs<S> {
-    /// Logs that begin behind these commands.
+    /// Creates a cache for logs that start after these commands.
     pub fn behind(commands: impl IntoIterator<Item = Envelope>) -> Self {
         let mut state = State::default();
         let mut last = None;
@@ -54,7 +55,7 @@ impl<S: Symbol> Logs<S> {
         &self.base
     }
 
-    /// The end of a log.
+    /// Returns the result of applying `log`.
     pub fn at(&self, log: &[S]) -> Arc<Point> {
         let Some((last, before)) = log.split_last() else { return Arc::clone(&self.base) };
         if let Some(point) = self.points.lock().expect("no panic while locked").get(log) {
@@ -79,7 +80,7 @@ pub fn unnumbered(command: Command) -> Envelope {
     Envelope { id: CommandId::Unnumbered, actor: "check".into(), command }
 }
 
-/// An initialised cluster with this many nodes, none registered.
+/// Returns the commands that initialise a cluster of unregistered nodes.
 pub fn cluster(nodes: u64) -> Vec<Envelope> {
     let init = Command::InitCluster(InitCluster { cluster_id: "check".into() });
     let put = |node: u64| {
@@ -95,7 +96,7 @@ pub fn cluster(nodes: u64) -> Vec<Envelope> {
     std::iter::once(init).chain((1..=nodes).map(put)).map(unnumbered).collect()
 }
 
-/// A process of a node asks for an epoch.
+/// Returns the command by which a node's process requests an epoch.
 pub fn register(node: u64, start: u64, replaces: u64) -> Command {
     Command::RegisterNode(RegisterNode {
         node: NodeId(node),

@@ -1,15 +1,17 @@
-//! Counting on a store without rename (`docs/protocol.md` 13): nodes at two keys, late requests, lost answers and one scan.
+//! A model of accounting on a store without rename (protocol section 13). Three nodes work on two keys, with late
+//! requests, lost responses and one scan.
 //!
-//! Unlike the other models it states the rules itself. All files have one content, so `If-Match` tells none from another.
+//! The model implements the rules itself. All files have the same content, so `If-Match` cannot distinguish them.
 
 use stateright::{Model, Property};
 
+/// The product's rules, or a deliberately broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
     /// A rename copies and removes, without a charge or a credit.
     FreeRename,
-    /// A credit counts as measured when its answer comes.
+    /// A credit counts as measured when the store's response arrives.
     MeasuredAtAnswer,
     CreditsWithoutNames,
     CreditsWithoutAnswer,
@@ -22,11 +24,12 @@ pub enum Variant {
 pub enum Job {
     Put,
     Remove,
-    /// To the second key. `RemoveSource` follows it.
+    /// Copies to the second key. `RemoveSource` follows.
     Rename,
     RemoveSource,
 }
 
+/// The model and its parameters.
 pub struct Objects {
     pub variant: Variant,
     pub has_conditions: bool,
@@ -43,27 +46,28 @@ enum Request {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Node {
     job: Job,
-    /// It has heard the answer, or has given up waiting.
+    /// Whether the node has received the response or timed out.
     is_done: bool,
     request: Request,
     seen: Option<usize>,
     looked_after_scan: bool,
     holds: i8,
     has_repeated: bool,
-    /// It had given up before the scan began.
+    /// Whether the node was done before the scan began. The scan waits for such a node's request.
     is_awaited: bool,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
-    /// Each file is named by the node that made it.
+    /// The file at each key, identified by the node that created it.
     keys: [Option<usize>; 2],
     nodes: [Node; 3],
     used: i8,
     credited: [bool; 4],
     /// Steps taken: begin, each key, commit.
     scan: usize,
-    /// What the walk has found, and what was settled since its begin.
+    /// The files that the walk has found, plus those settled since the scan began.
     found: i8,
 }
 
@@ -122,7 +126,7 @@ impl Objects {
                 s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
                 return Some(());
             }
-            // The store has answered with an error of its own, whatever it did.
+            // The store returned an error of its own. The PUT may still have taken effect.
             Request::Answered(_) if !is_heard && node.job == Job::Put && !node.has_repeated => {
                 (s.used, s.found) = (s.used + node.holds, s.found + node.holds);
                 s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };

@@ -1,4 +1,5 @@
-//! What the models of escrow, credits and scans share: the log's entries, a node's process with its book and its commands on the way.
+//! Shared parts of the escrow, credit and scan models: log entries, and a process with its quota engine and its
+//! commands in flight.
 
 use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
 use flotilla_model::command::{AccountCommand, CloseSession, CreditItem, Expire, OpenSession, Settle, SettleDead};
@@ -12,9 +13,10 @@ use crate::world::{USER, USER_AT};
 
 pub const ACCOUNT: AccountId = AccountId(USER_AT);
 
+/// A log entry of the quota models.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum E {
-    /// With so many bytes of room wanted at once.
+    /// Opens a session and requests a first grant of `ahead` bytes.
     Open {
         node: u64,
         epoch: u64,
@@ -96,12 +98,12 @@ pub fn bytes(bytes: i64) -> Amount {
     Amount::new(bytes, i64::from(bytes > 0))
 }
 
-/// A numbered command, from its first send until its answer is heard. It may arrive any number of times.
+/// A numbered command that is sent but not yet answered. It may arrive any number of times.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Flight {
     pub entry: E,
     pub errand: Errand,
-    /// Entries of the log up to its first arrival, that one included.
+    /// The length of the log just after the command first arrived.
     pub arrived: Option<usize>,
 }
 
@@ -111,17 +113,17 @@ impl Flight {
     }
 }
 
-/// One process of a node under one epoch, with one session. It drives its book as the product's ledger does.
+/// One process of a node, with one epoch and one session. It drives the quota engine as the product's ledger does.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     pub node: u64,
     pub epoch: u64,
     pub lease_dead: bool,
-    /// Entries of the log that it has applied.
+    /// The number of log entries that it has applied.
     pub applied: usize,
     pub book: Book,
     pub flights: Vec<Flight>,
-    /// Asks that the book has decided and the model has not taken up: the upload, and whether it got its room.
+    /// The engine's decisions that the model has not consumed yet: the upload, and whether its request was granted.
     pub decided: Vec<(u64, bool)>,
     /// The scan whose confirmation waits for writes.
     pub awaits_writes: Option<LogIndex>,
@@ -130,7 +132,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Its session is open in this state.
+    /// Creates the process of `node`, whose session must be open in `state`.
     pub fn begin(state: &State, node: u64) -> Self {
         let epoch = state.node(NodeId(node)).expect("a node").last_epoch;
         let mut book = Book::open(row(state), NodeId(node), epoch).expect("a session");
@@ -154,7 +156,8 @@ impl Process {
         }
     }
 
-    /// Looks and settlements are steps of the model, which may come at any time.
+    /// Feeds an event to the engine and performs its actions. Requests to reconcile or settle are ignored, because the
+    /// model may take those steps at any time.
     pub fn on(&mut self, event: Event<'_>) {
         for action in self.book.on(event) {
             match action {
@@ -204,7 +207,7 @@ impl Process {
         self.begun
     }
 
-    /// Charges an upload up to a total, if the room is here.
+    /// Charges an upload up to `total`. Returns false if the node's grant does not cover it.
     pub fn raise_to(&mut self, upload: u64, limits: Limits, total: Amount) -> bool {
         self.book.on(Event::Raise { upload, want: Want::Total(total), limits: Some(limits) }).contains(&Action::Charged)
     }
@@ -225,7 +228,7 @@ impl Process {
         self.begun
     }
 
-    /// `None`: another link was left, or the file was gone.
+    /// Ends a measurement. `item` is `None` if the file had another link or was gone.
     pub fn measured(&mut self, token: u64, item: Option<CreditItem>) {
         item.into_iter().for_each(|item| self.on(Event::Credit(item)));
         self.on(Event::EndCapture(token));
@@ -239,13 +242,13 @@ impl Process {
         self.on(Event::Settle(state.applied_index()));
     }
 
-    /// Applies all of the log and looks at the account's row.
+    /// Applies the whole log and reconciles the engine with the account.
     pub fn catch_up(&mut self, logs: &Logs<E>, log: &[E]) {
         self.applied = log.len();
         self.on(Event::Look(&logs.at(log).state));
     }
 
-    /// A flight's answer is here, and so is the log up to it.
+    /// Delivers a command's reply, and applies the log up to that command.
     pub fn hear(&mut self, logs: &Logs<E>, log: &[E], flight: usize) {
         let Flight { errand, arrived, .. } = self.flights.remove(flight);
         let arrived = arrived.expect("only what has arrived is answered");
@@ -253,7 +256,8 @@ impl Process {
         self.catch_up(logs, &log[..self.applied.max(arrived)]);
     }
 
-    /// It finds its epoch over, and its uploads and its session end. Returns what may still arrive, and its last settlement.
+    /// Ends the uploads and the session of a process whose epoch is over. Returns the commands that may still arrive,
+    /// and the final settlement.
     pub fn thaw(&mut self, state: &State) -> (Vec<E>, Option<SettleDead>) {
         let flights = std::mem::take(&mut self.flights);
         let unheard = flights.iter().map(|flight| Event::Heard(flight.errand, None));

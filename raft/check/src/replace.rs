@@ -1,6 +1,7 @@
-//! A client replaces a file, is interrupted, and resumes from the size that it is shown (`docs/protocol.md` 11.7 to 11.9).
+//! A model of interrupted replacements (protocol rules 11.7 to 11.9). The client resumes from the size that it is
+//! shown.
 //!
-//! The model states the rules itself. A file is a list of blocks. The client may lose its line at any step, and the
+//! The model implements the rules itself. A file is a list of blocks. The client may disconnect at any step, and the
 //! node may notice that much later, or die. The log is linearizable here, as it is for a session that has just begun.
 
 use stateright::{Model, Property};
@@ -45,6 +46,7 @@ enum Writer {
     Published,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     stored: Vec<Block>,
@@ -66,6 +68,7 @@ pub enum Step {
     DropPart,
 }
 
+/// The model and its parameters.
 pub struct Replace {
     pub variant: Variant,
     pub old_size: usize,

@@ -1,12 +1,15 @@
-//! Scans (`docs/protocol.md` 7, 8.5): a node that stops in the middle of its work, thaws or is killed, and another that fences, scans and
-//! serves again. The idle form, which is what the product has.
+//! A model of idle scans (protocol section 7 and rule 8.5). One node freezes during its work, and later thaws or is
+//! killed. Another node fences it, scans, and serves the account again.
 //!
-//! Looked at: never is less counted than is stored, whatever the frozen process still does; when all is quiet just what is stored is
-//! used. Called: `State::apply` (expiry, settlements of dead epochs, fences, begin and commit of scans), `State::scan_obstacle` and
-//! `wants_scan` for whether one may begin, the node's book for all that is charged, published, credited and settled late. The walk
-//! is two steps, tree and staging, with anything in between.
+//! Properties: the counted bytes are never fewer than the stored bytes, whichever calls the frozen process still makes.
+//! At quiescence the usage is exact.
 //!
-//! Bound: the dying node has one upload, one write in place and one remove; the other has one upload; repeats as given.
+//! Product code: `State::apply` for expiries, final settlements, fences and scans. `State::scan_obstacle` and
+//! `wants_scan` decide whether a scan may begin. The quota engine does each node's accounting. The walk has two steps,
+//! tree and staging, which interleave with all others.
+//!
+//! Bounds: the dying node has one upload, one write in place and one removal. The other node has one upload. [`Jobs`]
+//! limits the repeats.
 
 mod step;
 
@@ -19,23 +22,23 @@ use crate::logs::{Logs, unnumbered};
 use crate::quota::{ACCOUNT, E, Process, row};
 use crate::world;
 
-/// What breaks when a rule is left out. Each must be caught.
+/// The product's behaviour, or a deliberately broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// The log hears of a fence that was not made (8.5).
+    /// A fence is logged but not performed (protocol rule 8.5).
     FencesInWordOnly,
-    /// The scan does not wait for a process that may still write (7.2).
+    /// The scan does not wait for a process that may still write (protocol rule 7.2).
     ForcesAlways,
-    /// What was walked before the begin is committed (7.2).
+    /// The scan commits a walk that started before its begin (protocol rule 7.2).
     WalksBeforeTheBegin,
-    /// A fence unlinks what lies in the folder and leaves it: a file that was on its way there still gets in (8.5).
+    /// A fence empties the staging folder but does not remove it, so a late capture still succeeds (protocol rule 8.5).
     FenceLeavesTheFolder,
-    /// A caught file that a fence took away before it was measured leaves no mark (6.1).
+    /// The account is not marked when a fence removes a captured file before it is measured (protocol rule 6.1).
     NoMarkForTheUnmeasured,
-    /// The grants of an ended epoch are free at once (7.1).
+    /// The grants of an ended epoch are freed immediately (protocol rule 7.1).
     DeadGrantsAreFree,
-    /// A dead epoch's settlement counts what was settled before once more (7.1).
+    /// A dead epoch's final settlement counts its earlier settlements again (protocol rule 7.1).
     SettlesDeadTwice,
 }
 
@@ -55,11 +58,11 @@ impl Variant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Job {
     Idle,
-    /// Its room is asked for.
+    /// The job has requested a grant.
     Asking,
-    /// Charged under this number; an upload lies in staging.
+    /// The job is charged under this number. An upload's file is in staging.
     Charged(u64),
-    /// The last check is behind it: the call will be made, however late.
+    /// The job has passed its last check. Its system call will run, however late.
     Checked(u64),
     Over,
 }
@@ -67,8 +70,7 @@ pub enum Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Removal {
     Idle,
-    /// The log hears from now on, under this token, that something may be measured, and the last check is behind it: the name will be
-    /// taken away, however late.
+    /// The measurement is registered under `token`, and the last check has passed. The capture will run, however late.
     Checked {
         token: u64,
     },
@@ -82,21 +84,22 @@ pub enum Removal {
     Over,
 }
 
+/// The status of the first node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     Runs,
-    /// It does nothing but what was checked before, and thaws some time.
+    /// The process only finishes calls that passed their check, and may thaw later.
     LeaseDead,
-    /// No thread of it runs.
+    /// The process has no running thread.
     Killed,
-    /// Thawed, and its last word is said.
+    /// The process has thawed and sent its final settlement.
     Settled,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Scanner {
     Idle,
-    /// The tree was walked, then the staging.
+    /// The tree has been walked. Staging comes next.
     Tree {
         begun: u64,
         found: i64,
@@ -110,7 +113,7 @@ pub enum Scanner {
     },
 }
 
-/// What the second node's client does.
+/// The state of the second node's client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Guest {
     Away,
@@ -119,6 +122,7 @@ pub enum Guest {
     Gone,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     pub log: Vec<E>,
@@ -127,21 +131,22 @@ pub struct S {
     pub upload: Job,
     pub in_place: Job,
     pub removal: Removal,
-    /// Plain commands on their way; they may arrive twice.
+    /// Unnumbered commands in flight. They may arrive twice.
     pub plain: Vec<E>,
     /// Entries that the second node has applied.
     pub applied: usize,
     pub scanner: Scanner,
     pub guest: Guest,
     pub second: Option<Process>,
-    /// Bytes under names, and in the staging folder of the first epoch: its upload's, and what it caught.
+    /// The size of the published files. `staged` and `caught` are the sizes of the upload and the captured file in the
+    /// first epoch's staging folder.
     pub named: i64,
     pub staged: i64,
     pub caught: i64,
-    /// The storage has no such folder any more; the log was told so.
+    /// Whether the staging folder is removed. The next field is set once the fence is proposed.
     pub fenced: bool,
     pub told: bool,
-    /// A name was to be taken away behind the fence.
+    /// Whether a removal was attempted after the fence.
     pub removed_late: bool,
     pub scans: u8,
     pub repeats: u8,
@@ -171,31 +176,32 @@ pub enum Step {
     GuestHears { flight: usize },
 }
 
-/// Which of the first node's jobs take part.
+/// The jobs that take part in a search, and its bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Jobs {
     pub upload: bool,
     pub in_place: bool,
     pub remove: bool,
     pub guest: bool,
-    /// An administrator has said not to wait for processes that may still write.
+    /// Whether an administrator has forced the scan, so that it does not wait for processes that may still write.
     pub forced: bool,
     pub scans: u8,
     pub repeats: u8,
 }
 
+/// The model and its parameters.
 pub struct Scan {
     pub variant: Variant,
     pub jobs: Jobs,
     pub logs: Logs<E>,
 }
 
-/// What lies there at the beginning: a file to be removed and one that grows.
+/// The initial size of two files together: one that is removed and one that grows.
 pub const FOUND: i64 = 3;
 pub const REMOVED: i64 = 2;
-/// So much that nobody waits for room.
+/// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
-/// What a session gets with its open.
+/// The grant that a session receives when it opens.
 pub const ROOM: i64 = 1 << 20;
 
 impl Scan {
@@ -218,7 +224,7 @@ impl Scan {
         state.account_is_uncertain(row) || Scan::stored(s) <= row.taken().bytes
     }
 
-    /// Nothing of the first node will happen any more, and no scan is wanted.
+    /// Returns whether the first node is finished, the second has no session, and the account needs no scan.
     fn is_quiet(&self, s: &S) -> bool {
         let over = matches!(s.fate, Fate::Killed | Fate::Settled) && s.plain.is_empty();
         let state = &self.logs.at(&s.log).state;
@@ -247,7 +253,7 @@ impl Model for Scan {
             Property::sometimes("a dead epoch settles itself", |_, s: &S| s.fate == Fate::Settled),
         ];
         if self.jobs.remove {
-            all.push(Property::sometimes("a name is to be taken away behind a fence", |_, s: &S| s.removed_late));
+            all.push(Property::sometimes("a removal is attempted after a fence", |_, s: &S| s.removed_late));
         }
         all
     }

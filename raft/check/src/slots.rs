@@ -1,12 +1,17 @@
-//! Sessions and slots (`docs/protocol.md` 2, 3.1): two nodes, connections of one user, a limit; opens, further slots, closes, kills,
-//! expiry and registration, with loss, repetition, reordering and outcomes that nobody hears. (A command that is lost and sent again
-//! under its number is one that arrives late: what is on its way may stay there for ever.)
+//! A model of sessions and slots (protocol section 2 and rule 3.1). One user with a session limit connects to two
+//! nodes. It covers opens, further slots, closes, kills, expiry and registration.
 //!
-//! Looked at: never are more channels able to acknowledge than the limit says; a node's session has its slot; once every connection
-//! is over no slot is left; the invariants of the state. Called: `State::apply`, and `Lease` for the numbers of commands and for
-//! what has been answered. A node's lease dies before the log may end its epoch: that is what the lease model shows.
+//! Commands may be repeated, reordered, unanswered, or in flight forever. A command that is lost and resent under its
+//! number is modelled as a late one.
 //!
-//! Bound: connections and events as `Budget` says; the log keeps what arrives in the order of arrival (consensus is not modelled).
+//! Properties: no more channels can acknowledge than the limit allows. An open session has its slots. No slot is left
+//! once all connections have ended. The state's invariants hold.
+//!
+//! Product code: `State::apply`, and `Lease` for command numbers and their answers. The model assumes that a lease dies
+//! before the log ends its epoch, which the lease model checks.
+//!
+//! Bounds: the given connections and [`Budget`]. Consensus is not modelled, so the log holds commands in order of
+//! arrival.
 
 mod step;
 mod variant;
@@ -22,7 +27,7 @@ use crate::world;
 
 pub const NODES: usize = 2;
 
-/// A numbered command's name in the log.
+/// The id of a numbered command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     pub node: u64,
@@ -31,6 +36,7 @@ pub struct Id {
     pub answered_below: u64,
 }
 
+/// A log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum E {
     Open(Id),
@@ -104,7 +110,7 @@ pub fn user() -> Username {
     Username::parse(world::USER).expect("a name")
 }
 
-/// Where a connection stands, as its node knows it.
+/// The state of a connection, as its node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Idle,
@@ -113,13 +119,14 @@ pub enum Phase {
         number: u64,
         client_gone: bool,
     },
-    /// It may acknowledge. `adding`: a further slot is asked for under this number; `channels`: what it may serve at once.
+    /// The session may acknowledge on `channels` channels. `adding` is the number of a pending request for another
+    /// slot, or 0.
     Open {
         number: u64,
         adding: u64,
         channels: u8,
     },
-    /// It acknowledges nothing any more and has to be closed once nothing of it is unanswered.
+    /// The session no longer acknowledges. It must be closed once all its commands are answered.
     Ending {
         number: u64,
         adding: u64,
@@ -144,10 +151,11 @@ pub struct Node {
     pub lease_dead: bool,
     pub issued: u64,
     pub answered: Vec<u64>,
-    /// Entries of the log that it has applied.
+    /// The number of log entries that it has applied.
     pub applied: usize,
 }
 
+/// The number of times that each event may still occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Budget {
     pub repeats: u8,
@@ -156,6 +164,7 @@ pub struct Budget {
     pub adds: u8,
 }
 
+/// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct S {
     pub log: Vec<E>,
@@ -181,6 +190,7 @@ pub enum Step {
     Kill(usize),
 }
 
+/// The model and its parameters.
 pub struct Slots {
     pub variant: Variant,
     pub budget: Budget,
@@ -196,7 +206,7 @@ impl Slots {
         Slots { variant, budget, limit, connections: connections.to_vec(), logs }
     }
 
-    /// Channels that may acknowledge at this moment.
+    /// Counts the channels that may acknowledge at this moment.
     fn acknowledging(&self, s: &S) -> u32 {
         let able = |connection: &&Connection| {
             let node = &s.nodes[connection.node];

@@ -1,4 +1,4 @@
-//! The cluster that models of sessions and quota begin with: registered nodes and one user.
+//! The initial cluster of the session and quota models: registered nodes and one user.
 
 use flotilla_model::command::{AccountCommand, CreateUser, Inspected};
 use flotilla_model::{AccountId, Amount, Command, Envelope, Root, StorageName, UserSpec, Username};
@@ -7,16 +7,17 @@ use crate::logs::{Symbol, cluster, register, unnumbered};
 use crate::quota::E;
 
 pub const USER: &str = "demo";
-/// The entry that makes the user, with two nodes: its incarnation and the id of its account.
+/// The log index that creates the user. It is also the user's incarnation and account id.
 pub const USER_AT: u64 = 4;
 /// The first node's epoch; the second's follows.
 pub const FIRST_EPOCH: u64 = USER_AT + 2;
 
-/// `nodes` nodes of which the first two are registered, and a user with limits (0: none) in whose home so much was found.
+/// Returns the commands that create two registered nodes and a user whose home holds `found`. A limit of 0 means
+/// unlimited.
 pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) -> Vec<Envelope> {
     let home = Root::new(StorageName::parse("files").expect("a name"), "home").expect("a root");
     let spec = UserSpec { password_hash: Some("$argon2id$1".into()), max_sessions, quota_size, ..UserSpec::new(home) };
-    assert_eq!(nodes, 2, "the user's entry stands behind those of two nodes");
+    assert_eq!(nodes, 2, "the user's log index assumes two nodes");
     let username = Username::parse(USER).expect("a name");
     let account = AccountId(USER_AT);
     let inspected = Inspected { account, found, uncounted: false };
@@ -27,7 +28,7 @@ pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) 
     all
 }
 
-/// Opens a session of the user on each of the two nodes. They were registered by the last two entries of `with_user`.
+/// Returns the commands that open a session on each of the two nodes of [`with_user`].
 pub fn opened(ahead: i64) -> Vec<Envelope> {
     [(1, FIRST_EPOCH), (2, FIRST_EPOCH + 1)].map(|(node, epoch)| E::Open { node, epoch, ahead }.envelope()).to_vec()
 }

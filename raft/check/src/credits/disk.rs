@@ -1,33 +1,33 @@
-//! A folder in small: names, inodes with links, numbers that are used again at once.
+//! A simulated folder with names, inodes and hard links. Inode numbers are reused immediately.
 
 use std::collections::BTreeMap;
 
-/// What the file system can do.
+/// The way in which the file system replaces a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Storage {
     /// Two names are exchanged in one step.
     Exchanges,
     /// The old file gets a second link, then it is renamed over.
     Links,
-    /// As `Links`; a node that made a link does not see those that another one made since (attribute caches).
+    /// Like `Links`, but attribute caching hides the links that the other node has created.
     LinksSeenLate,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct File {
     pub size: i64,
-    /// Its inode's number, and when it was born.
+    /// The inode number. It identifies the file only together with `birth`.
     pub inode: u64,
     pub birth: i64,
-    /// Links under clients' names.
+    /// The number of links that clients can see.
     pub names: u8,
     /// Links in the staging folders of each node.
     pub staged: [u8; 2],
-    /// Those of them that were made beside the name, not moved from it.
+    /// The number of staged links that were created by `link` rather than by `rename`.
     pub linked: [u8; 2],
 }
 
-/// Files by a name of their own that is never used again.
+/// The simulated folder. Files are keyed by an id that is never reused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Disk {
     pub files: BTreeMap<u64, File>,
@@ -40,7 +40,7 @@ impl Disk {
         self.files.values().map(|file| file.size).sum()
     }
 
-    /// A new file in a node's staging folder; it gets the smallest inode number that is free.
+    /// Creates a file in a node's staging folder, with the smallest free inode number.
     pub fn stage(&mut self, node: usize, size: i64) -> u64 {
         self.next += 1;
         let inode = (1..).find(|inode| self.files.values().all(|file| file.inode != *inode)).expect("a free number");
@@ -59,7 +59,7 @@ impl Disk {
         self.names.get(&name).copied()
     }
 
-    /// Takes a name's file into staging.
+    /// Moves the file at `name` into staging.
     pub fn capture(&mut self, node: usize, name: u8) -> Option<u64> {
         let file = self.names.remove(&name)?;
         self.change(file, |file| {
@@ -69,7 +69,7 @@ impl Disk {
         Some(file)
     }
 
-    /// A staged file and a name's change places, or the staged file takes a free name.
+    /// Exchanges a staged file with the file at `name`, or moves it there if the name is free.
     pub fn exchange(&mut self, node: usize, name: u8, file: u64) -> Option<u64> {
         let caught = self.capture(node, name);
         self.names.insert(name, file);
@@ -89,7 +89,7 @@ impl Disk {
         Some(file)
     }
 
-    /// A staged file is renamed over a name; whatever was there loses that link.
+    /// Renames a staged file over `name`. Any previous file loses that link.
     pub fn rename_over(&mut self, node: usize, name: u8, file: u64) {
         if let Some(old) = self.names.insert(name, file) {
             self.change(old, |old| old.names -= 1);
@@ -107,7 +107,7 @@ impl Disk {
         });
     }
 
-    /// The links that a node sees.
+    /// Returns the link count that `node` sees.
     pub fn links(&self, storage: Storage, node: usize, file: u64) -> u8 {
         let Some(file) = self.files.get(&file) else { return 0 };
         let unseen = if storage == Storage::LinksSeenLate { file.linked[1 - node] } else { 0 };

@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the credit model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ fn view(model: &Credits, s: &S, process: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.processes[process].applied]).state)
 }
 
-/// Whether catching up changes what the process knows of its account.
+/// Returns whether catching up would change the process's view of its account.
 fn has_news(model: &Credits, s: &S, process: &Process) -> bool {
     let (here, there) = (&model.logs.at(&s.log[..process.applied]).state, &model.logs.at(&s.log).state);
     row(here) != row(there)
@@ -53,7 +53,7 @@ fn has_news(model: &Credits, s: &S, process: &Process) -> bool {
 
 pub fn possible(model: &Credits, s: &S, steps: &mut Vec<Step>) {
     for (at, operation) in s.operations.iter().enumerate() {
-        // Operations of one client come one after the other; a measure need not be waited for.
+        // A client's operations are sequential, but the next one need not wait for a measurement.
         let earlier = s.operations[..at].iter().any(|one| {
             let open =
                 matches!(one.phase, Phase::Waiting | Phase::Asking | Phase::Staged { .. } | Phase::Linked { .. });
@@ -170,7 +170,7 @@ fn go(model: &Credits, s: &mut S, at: usize) {
     }
 }
 
-/// Before the capture.
+/// Registers a measurement before the capture, and returns its token.
 fn begin_measuring(model: &Credits, s: &mut S, process: usize) -> Option<u64> {
     let index = view(model, s, process).applied_index();
     let process = &mut s.processes[process];
@@ -181,7 +181,7 @@ fn begin_measuring(model: &Credits, s: &mut S, process: usize) -> Option<u64> {
     Some(token)
 }
 
-/// What was caught, or nothing.
+/// Returns the phase that follows a capture. Ends the measurement if no file was captured.
 fn caught(s: &mut S, process: usize, caught: Option<u64>, token: Option<u64>) -> Phase {
     match (caught, token) {
         (Some(caught), token) => Phase::Caught { caught, token },
@@ -225,7 +225,7 @@ fn publish(model: &Credits, s: &mut S, at: usize, name: u8, (number, file, token
     }
 }
 
-/// `stat`, unlink, credit if no other link was left (`CaughtFile::measure`).
+/// Stats and unlinks a captured file, and credits it if that was its last link. Mirrors `CaughtFile::measure`.
 fn measure(model: &Credits, s: &mut S, at: usize, (caught, token, index): (u64, u64, u64)) {
     let Operation { process, seen, .. } = s.operations[at];
     let links = s.disk.links(model.storage, process, caught);
@@ -234,7 +234,7 @@ fn measure(model: &Credits, s: &mut S, at: usize, (caught, token, index): (u64, 
         s.disk.unlink_staged(process, caught);
     }
     let is_last = links == 1 || model.variant == Variant::IgnoresLinks;
-    // In the variant: of what was looked at, whichever file was caught then.
+    // The broken variant uses the size from its early `stat`, even if another file was captured.
     let size = seen.map_or(file.size, |(_, size)| size);
     let (inode, birth) = (file.inode, file.birth);
     let birth_ns = if model.variant == Variant::NamesWithoutBirth { 1 } else { birth };

@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the escrow model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use flotilla_model::{Amount, Done, Epoch, FirstGrant, Limits, NodeId, State};
 use super::{Escrow, Phase, S, Step, Upload, Variant};
 use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
 
-/// Numbers that only variants use.
+/// The offset of the command numbers that only broken variants use.
 const ASIDE: u64 = 500;
 
 pub fn begin(model: &Escrow) -> S {
@@ -43,7 +43,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
             Phase::Refused => steps.push(Step::Discard(at)),
             _ => {}
         }
-        // An upload has one ask at a time.
+        // An upload has one quota request at a time.
         let may_ask = upload.phase == Phase::Running;
         let writes = matches!(upload.phase, Phase::Running | Phase::Asking);
         let ends = ends(upload).filter(|end| writes && (may_ask || fits(model, s, at, *end)));
@@ -82,7 +82,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
     }
 }
 
-/// Whether catching up changes what the process knows of its account.
+/// Returns whether catching up would change the process's view of its account.
 fn has_news(model: &Escrow, s: &S, process: &Process) -> bool {
     let (here, there) = (&model.logs.at(&s.log[..process.applied]).state, &model.logs.at(&s.log).state);
     let deaths = |state: &State| state.dead_holders(row(state)).count();
@@ -100,7 +100,7 @@ fn charges(model: &Escrow, process: &mut Process, number: u64, limits: Limits, t
     found || process.raise_to(number, limits, total)
 }
 
-/// Where the writes end that would make it longer.
+/// Returns the end offsets of the writes that would extend the upload.
 fn ends(upload: &Upload) -> impl Iterator<Item = i64> {
     let (step, size, written) = (upload.step, upload.size, upload.written);
     (1..=size).filter(move |end| *end > written && (end % step == 0 || *end == size))
@@ -142,7 +142,7 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
     s
 }
 
-/// What variants do with a command that the book has just sent.
+/// Applies a broken variant to a command that the quota engine has just sent.
 fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
     match (model.variant, process.flights[flight].command().cloned()) {
         (Variant::NeverAnswers, Some(AccountCommand::Answer(_))) => _ = process.flights.remove(flight),
@@ -186,7 +186,7 @@ fn publish(model: &Escrow, s: &mut S, at: usize) {
     upload.phase = Phase::Published;
 }
 
-/// The file first, its room then.
+/// Unlinks a refused upload's file, then returns its quota.
 fn discard(model: &Escrow, s: &mut S, at: usize) {
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];

@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the lease model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ fn settle(book: &mut LeaseBook) {
     book.settle(&lease, &renewed);
 }
 
-/// The end of the lease that the leader would propose now.
+/// Returns the expiry that the leader would propose now, if any.
 pub fn due(model: &Lease, s: &S) -> Option<E> {
     let state = &model.logs.at(&s.log[..s.replicas[s.leader].applied]).state;
     let row = state.node(HOLDER).filter(|row| row.alive)?;
@@ -66,7 +66,7 @@ pub fn due(model: &Lease, s: &S) -> Option<E> {
     let unconditional = model.variant == Variant::ExpiresUnconditionally;
     let seen = if unconditional { u64::MAX } else { expire.last_renewal };
     let expire = E::Expire { epoch: expire.epoch.0, seen };
-    // One is under way: the leader proposes no second.
+    // The leader does not repeat an expiry that is still in flight.
     (!s.log[s.replicas[s.leader].applied..].contains(&expire)).then_some(expire)
 }
 
@@ -164,7 +164,7 @@ fn apply(model: &Lease, s: &mut S, replica: usize) {
     }
 }
 
-/// A lease ends by its deadlines or by the log, never otherwise.
+/// Records a violation if the lease died although neither its deadline nor the log ended it.
 fn judge(s: &mut S, before: &Frozen, state: &State) {
     let (Some(was), Some(is)) = (before.lease, s.replicas[0].book.lease) else { return };
     let ended = was.epoch == is.epoch && is.dead && !was.is_dead(s.clocks(0));
@@ -174,7 +174,7 @@ fn judge(s: &mut S, before: &Frozen, state: &State) {
     s.renewed |= was.epoch == is.epoch && is.deadline != was.deadline;
 }
 
-/// The variants that touch what the holder makes of an entry.
+/// Applies the broken variants that change how the holder handles an entry.
 fn vary(model: &Lease, s: &mut S, before: &Frozen, entry: &E, state: &State) {
     let now = s.clocks(0);
     let Some(lease) = &mut s.replicas[0].book.lease else { return };

@@ -1,32 +1,32 @@
-//! What breaks when a rule of leases is left out. Each must be caught.
+//! Deliberately broken lease rules. The search must detect each one.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// What the product does.
+    /// The product's behaviour.
     Product,
-    /// A renewal counts once a leader has it in memory (`docs/protocol.md` 1.2).
+    /// A renewal counts once a leader has it in memory (protocol rule 1.2).
     CountsInMemory,
-    /// An applied renewal extends from the last send, not from its own (1.2).
+    /// A renewal extends the lease from the latest send, not from its own (protocol rule 1.2).
     FromLastSend,
-    /// From its apply (1.2).
+    /// A renewal extends the lease from the time at which it is applied (protocol rule 1.2).
     FromApply,
-    /// A snapshot extends from the last send, whichever renewal is in it (1.2).
+    /// A snapshot extends the lease from the latest send, whichever renewal it contains (protocol rule 1.2).
     SnapshotFromLastSend,
-    /// Expiry ends the epoch whatever was renewed before it in the log (1.3).
+    /// An expiry ends the epoch even if a newer renewal precedes it in the log (protocol rule 1.3).
     ExpiresUnconditionally,
-    /// A leader waits TTL by its own clock, without an allowance for rates and without the margin (1.3).
+    /// A leader waits only the TTL, without the margin or an allowance for clock rates (protocol rule 1.3).
     NoAllowance,
-    /// A lease is over once both of the holder's clocks say so, not either (1.4).
+    /// A lease ends only when both of the holder's clocks are past the deadline (protocol rule 1.4).
     AsksBothClocks,
-    /// A replica that restarts takes a renewal for as old as the log is (1.3).
+    /// A restarted replica dates every renewal at the start of the log (protocol rule 1.3).
     RestartKnowsNothing,
-    /// Sessions look at the newest lease of their process (1.5).
+    /// Sessions check the newest lease of their process, not their own (protocol rule 1.5).
     OneDeadlinePerProcess,
-    /// A renewal that is applied late revives a lease (1.5).
+    /// A renewal that is applied late revives a lease (protocol rule 1.5).
     LateRenewalRevives,
-    /// A process registers while its lease is alive (1.5).
+    /// A process registers while its lease is alive (protocol rule 1.5).
     RegistersWhileAlive,
-    /// A lease counts from the apply of its registration (1.5).
+    /// A lease starts when its registration is applied (protocol rule 1.5).
     RegistrationFromApply,
 }
 

@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the live scan model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const FIRST: NodeId = NodeId(1);
 const EPOCH: Epoch = Epoch(FIRST_EPOCH);
 const SCANNER: NodeId = NodeId(2);
 const SCANNER_EPOCH: Epoch = Epoch(FIRST_EPOCH + 1);
-/// Staging, one folder, the other, staging again.
+/// The number of steps in a walk: staging, two folders, and staging again.
 const PARTS: usize = 4;
 
 pub fn begin(model: &Live) -> S {
@@ -47,7 +47,7 @@ fn view(model: &Live, s: &S, process: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.processes[process].applied]).state)
 }
 
-/// The scan with this begin, as the log knows it.
+/// Returns the live scan that began at index `begun`, if it is still running.
 fn scan_of(state: &State, begun: u64) -> Option<&LiveScan> {
     row(state).scan.as_ref().filter(|scan| scan.begun == begun).and_then(|scan| scan.live.as_ref())
 }
@@ -58,7 +58,7 @@ pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
         let goes = match one.phase {
             Phase::Idle => runs(one.node),
             Phase::Over => false,
-            // With the last handle.
+            // The credit is released only when the last handle closes.
             Phase::Held { .. } if s.operations.iter().any(is_written) => false,
             _ => runs(one.node) || s.fate == Fate::LeaseDead,
         };
@@ -136,7 +136,7 @@ fn death(s: &S, state: &State, steps: &mut Vec<Step>) {
         Fate::Runs if s.deaths > 0 => steps.push(Step::LeaseDies),
         Fate::LeaseDead if !over => steps.push(Step::Expire),
         Fate::LeaseDead => {
-            // What was checked and not called was perhaps never checked.
+            // An operation that has not made its system call may still fail its lease check.
             let returned = |one: &&Operation| matches!(one.phase, Phase::Idle | Phase::Begun(_) | Phase::Over);
             if s.operations.iter().filter(|one| one.node == 0).all(|one| returned(&one)) {
                 steps.push(Step::SettleDead);
@@ -205,7 +205,7 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
     s
 }
 
-/// A scan that is over, or for which somebody will never say anything, is not waited for.
+/// Stops waiting for a scan that has ended, or that awaits a dead epoch.
 fn look_at_scan(model: &Live, s: &mut S) {
     let (Scanner::Walks { begun, .. } | Scanner::Waits { begun }) = s.scanner else { return };
     let state = end(model, s);
@@ -223,7 +223,7 @@ fn plain(s: &mut S, command: AccountCommand, again: bool) {
     }
 }
 
-/// What variants do with a parcel that the book has just sent.
+/// Applies a broken variant to a settlement that the quota engine has just sent.
 fn tamper(variant: Variant, process: &mut Process, before: &Process) {
     let is_new = |entry: &E| variant != Variant::Product && before.flights.iter().all(|old| old.entry != *entry);
     let Some(flight) = process.flights.last_mut().filter(|flight| is_new(&flight.entry)) else { return };
@@ -243,7 +243,7 @@ fn tamper(variant: Variant, process: &mut Process, before: &Process) {
     }
 }
 
-/// What a plain settlement would say, which tells only of what is over.
+/// Returns whether an ordinary settlement would report a disturbance. It covers only finished operations.
 fn was_disturbed(mut book: Book) -> bool {
     book.on(Event::Heard(Errand::Parcel, Some(&Ok(Done::Nothing))));
     book.on(Event::Mark);
@@ -282,7 +282,7 @@ fn walked(model: &Live, s: &mut S, again: bool) {
     s.scanner = if taken { Scanner::Waits { begun } } else { Scanner::Idle };
 }
 
-/// The first node thaws: nothing of its epoch is called any more, what was not published is unlinked, then it says all in one.
+/// Thaws the first node. It aborts its operations, unlinks its unpublished files and sends one final settlement.
 fn settle_dead(model: &Live, s: &mut S) {
     let state = end(model, s);
     for at in 0..s.operations.len() {

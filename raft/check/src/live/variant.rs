@@ -1,34 +1,33 @@
-//! What breaks when a rule of the live scan is left out. Each must be caught.
+//! Deliberately broken rules of the live scan. The search must detect each one.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// What the product does.
+    /// The product's behaviour.
     Product,
-    /// The walk begins before all have confirmed.
+    /// The walk begins before all nodes have confirmed.
     EarlyWalk,
     /// Staging is not walked again at the end.
     NoLastStaging,
-    /// A report that settles nothing.
+    /// A report settles nothing.
     EmptyReport,
-    /// What was renamed is not told, while it lasts or when it is over.
+    /// A rename is not reported, either while it runs or afterwards.
     SilentRename,
     SilentShrink,
-    /// A write that began before the confirmation is not told.
+    /// A write that began before the confirmation is not reported.
     SilentOldWrite,
-    /// A report says nothing of renames and shrinks that are not over.
+    /// A report omits renames and shrinks that are still running.
     SilentMoving,
-    /// A report says nothing of writes that began before the confirmation and are not over.
+    /// A report omits writes that began before the confirmation and are still running.
     SilentOldWriting,
-    /// Open files count as charged for what they were once.
+    /// An open file's charged size is not read again after a scan.
     KeepsCharged,
-    /// A report says nothing of removed files that are open.
+    /// A report omits removed files that are still open.
     SilentHeld,
-    /// Who has an open file removed has it credited as it was charged before the scan.
+    /// A removed open file is credited with the size that was charged before the scan.
     StaleCredit,
-    /// A removed file that is open counts as nameless once its credit is held, not from its unlinking on: what the product did until
-    /// this model looked at it.
+    /// A removed open file counts as unlinked only once its credit is deferred, not from the unlink itself.
     NamelessOnceHeld,
-    /// What was charged at the report and is settled behind it leaves no mark: so did the product, too.
+    /// Quota that was charged before the report and settled after it does not mark the account.
     NoDoubtOfHeldRoom,
 }
 

@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the idle scan model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     if goes(s.in_place) {
         steps.push(Step::InPlace);
     }
-    // What is caught is measured in any case, also behind a cut.
+    // A captured file is always measured, even after a cut.
     let measures = s.fate == Fate::LeaseDead && !matches!(s.removal, Removal::Idle | Removal::Over);
     if (runs && s.removal != Removal::Over) || measures {
         steps.push(Step::Remove);
@@ -133,7 +133,7 @@ fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     let asking = s.second.as_ref().is_some_and(|process| process.has(Errand::Grant));
     match s.guest {
         Guest::Away => steps.push(Step::Guest),
-        // Before the first change behind an epoch's end that epoch is fenced.
+        // An ended epoch is fenced before the next change.
         Guest::Here(Job::Idle | Job::Charged(_)) if !dead || s.told => steps.push(Step::Guest),
         Guest::Here(Job::Over) if !asking => {
             let process = s.second.as_ref();
@@ -220,7 +220,7 @@ fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
         Job::Charged(number) => Job::Checked(number),
         Job::Checked(number) => {
             if which == 0 {
-                // Of a fenced folder nothing can be published.
+                // Nothing can be published from a fenced folder.
                 s.named += std::mem::take(&mut s.staged);
             } else {
                 s.named += size;
@@ -263,7 +263,7 @@ fn remove(model: &Scan, s: &mut S) {
             Removal::Measured { token, index }
         }
         Removal::Measured { token, .. } if s.caught == 0 => {
-            // A fence was quicker: nothing to be measured.
+            // A fence removed the file before it could be measured.
             s.first.measured(token, None);
             if model.variant != Variant::NoMarkForTheUnmeasured {
                 s.first.on(Event::Mark);
@@ -303,7 +303,7 @@ fn expire(model: &Scan, s: &mut S) {
     }
 }
 
-/// It thaws: nothing of its epoch is called any more, what was not published is unlinked, then it says all in one.
+/// Thaws the first node. It aborts its jobs, unlinks its unpublished files and sends one final settlement.
 fn settle_dead(model: &Scan, s: &mut S) {
     let (stale, last) = s.first.thaw(&end(model, s));
     s.plain.extend(stale);

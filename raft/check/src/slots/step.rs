@@ -1,4 +1,4 @@
-//! What a step does, by the product's functions.
+//! The transitions of the slot model. They call the product's functions.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use flotilla_model::{CommandId, Epoch, NodeId, SessionId, State};
 
 use super::{Connection, E, Id, NODES, Node, Phase, S, Slots, Step, Variant};
 
-/// Numbers that only variants use.
+/// The offset of the command numbers that only broken variants use.
 const ASTRAY: u64 = 500;
 
 struct Still;
@@ -45,14 +45,14 @@ fn view(model: &Slots, s: &S, node: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.nodes[node].applied]).state)
 }
 
-/// Whether the node has applied that this session must not go on.
+/// Returns whether the session is cut or closed in its node's state.
 pub fn is_cut(model: &Slots, s: &S, connection: &Connection, number: u64) -> bool {
     let state = view(model, s, connection.node);
     let id = SessionId { node: node_id(connection.node), epoch: Epoch(connection.epoch), number };
     state.session(id).is_none_or(|row| state.session_cut(row).is_some())
 }
 
-/// Whether the node has applied that the connection's epoch is over.
+/// Returns whether the connection's epoch has ended in its node's state.
 fn epoch_is_over(model: &Slots, s: &S, connection: &Connection) -> bool {
     !view(model, s, connection.node).epoch_alive(node_id(connection.node), Epoch(connection.epoch))
 }
@@ -74,7 +74,7 @@ fn id_of(e: &E) -> Option<Id> {
     }
 }
 
-/// Whose sessions an entry concerns: what others do changes nothing for a node.
+/// Returns the node whose sessions an entry affects. Other nodes can ignore the entry.
 fn node_of(e: &E) -> u64 {
     match e {
         E::Open(id) | E::Add(id, _) | E::Close(id, _) => id.node,
@@ -82,7 +82,7 @@ fn node_of(e: &E) -> u64 {
     }
 }
 
-/// Where the node has applied the answer that the connection waits for; the latest one.
+/// Returns the position of the latest applied entry that answers the connection's pending command.
 fn answer_at(s: &S, connection: &Connection) -> Option<usize> {
     let number = awaited(connection.phase)?;
     let node = connection.node as u64 + 1;
@@ -193,7 +193,7 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
     s
 }
 
-/// The lease's own count of numbers and answers.
+/// Returns the next command id, as the product's `Lease` computes it.
 fn next_id(model: &Slots, s: &mut S, node: usize) -> Id {
     let one = &mut s.nodes[node];
     let lease = Lease::new(node_id(node), Epoch(one.epoch), Arc::new(Still), Clocks::default());
@@ -276,7 +276,7 @@ fn arrive(model: &Slots, s: &mut S, wire: E, again: bool) {
     });
 }
 
-/// Applies all there is: what was cut is cut, a registration gives a new lease.
+/// Applies the whole log on `node`. Cuts take effect, and a registration gives a new lease.
 fn catch_up(model: &Slots, s: &mut S, node: usize) {
     s.nodes[node].applied = s.log.len();
     let state = view(model, s, node);

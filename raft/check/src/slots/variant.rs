@@ -1,26 +1,26 @@
-//! What breaks when a rule of sessions is left out. Each must be caught.
+//! Deliberately broken session rules. The search must detect each one.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// What the product does.
+    /// The product's behaviour.
     Product,
-    /// A session is served before its open is answered (`docs/protocol.md` 2.1).
+    /// A session is served before its open is answered (protocol rule 2.1).
     ServesBeforeTheAnswer,
-    /// An open of unknown outcome is given up when its client leaves (2.4).
+    /// An open of unknown outcome is abandoned when its client leaves (protocol rule 2.4).
     GivesUpUnknownOpens,
-    /// A client that left before the answer came is not closed (2.4).
+    /// A session is not closed if its client left before the answer (protocol rule 2.4).
     ForgetsWhoLeft,
-    /// A repeated command is taken once more (2.4).
+    /// A repeated command is applied again (protocol rule 2.4).
     TakesTwice,
-    /// A node says that it has the answers of all lower numbers (2.4).
+    /// A node claims to have the answers to all lower numbers (protocol rule 2.4).
     ClaimsAllAnswers,
-    /// The close is proposed while the session serves (2.2).
+    /// The close is proposed while the session still serves (protocol rule 2.2).
     ClosesBeforeItsEnd,
-    /// A kill gives the slot back by itself (2.2).
+    /// A kill frees the slot by itself (protocol rule 2.2).
     KillFreesTheSlot,
-    /// The log ends an epoch whose lease may be alive (1.3).
+    /// The log ends an epoch whose lease may be alive (protocol rule 1.3).
     ExpiresALivingLease,
-    /// A command of an epoch that is over is taken in the next (2.1).
+    /// A command of an ended epoch is applied in the next one (protocol rule 2.1).
     TakesOldEpochs,
 }
 

@@ -8,11 +8,13 @@ use flotilla_check::explore::{Bound, Found, explore};
 const NONE: Budget = Budget { repeats: 0, ends_of_waits: 0, deaths: 0 };
 /// Two uploads of three bytes on two nodes, and a limit of four.
 const TWO: [(u64, i64, i64); 2] = [(1, 3, 3), (2, 3, 3)];
-/// Of one node, one written in parts: it holds room when it is refused more.
+/// Two uploads on one node. The second is written in parts, so it holds quota when it is refused.
 const ONE_IN_PARTS: [(u64, i64, i64); 2] = [(1, 2, 2), (1, 3, 1)];
-/// Of one node, limit two: the first's second write may run while its first one's ask waits, and finds what that ask found.
+/// Two uploads on one node, for a limit of two. One write of the first may run while its other write waits with quota
+/// reserved.
 const PIPELINED: [(u64, i64, i64); 2] = [(1, 2, 1), (1, 1, 1)];
-/// One write more, with many more orders of them. It never fits, and the other may be refused over the room that it holds: none succeeds.
+/// Adds a write, and so many more orders. The first upload never fits, and its quota may get the other refused, so both
+/// may fail.
 const PIPELINED_MORE: [(u64, i64, i64); 2] = [(1, 3, 1), (1, 1, 1)];
 
 fn search(
@@ -43,7 +45,7 @@ fn an_upload_that_is_refused_in_the_middle_gives_all_back() {
 #[test]
 fn a_write_while_an_ask_of_its_upload_waits() {
     search("pipelined writes", Variant::Product, NONE, 2, &PIPELINED, 1..=1).assert_holds();
-    // To its end in 3,851,283 states (155 s); the variant shows itself within 66,000.
+    // The full search takes 3,851,283 states (155 s). The broken variant is found within 66,000.
     search("more pipelined writes", Variant::Product, NONE, 2, &PIPELINED_MORE, 0..=1).assert_safe();
 }
 
@@ -69,7 +71,7 @@ fn every_variant_is_caught() {
             Variant::DeadGrantsAreFree => Budget { deaths: 1, ..NONE },
             _ => NONE,
         };
-        // Of a refused upload something must have been written.
+        // The refused upload must already have written something.
         let (limit, uploads) = match variant {
             Variant::GivesBackBeforeUnlink | Variant::KeepsFailedRoom => (4, &ONE_IN_PARTS[..]),
             Variant::UsesWhatAnAskFound => (2, &PIPELINED[..]),

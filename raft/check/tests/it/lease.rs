@@ -3,9 +3,9 @@
 use flotilla_check::explore::{Bound, Found, explore};
 use flotilla_check::lease::{Budget, Lease, Rates, Variant};
 
-/// Rates within rho of true time: a slow holder under fast leaders is what the allowance is for.
+/// Clock rates within rho of true time. The allowance exists for a slow holder under fast leaders.
 const RATES: [Rates; 2] = [Rates::of([990, 1010, 1010]), Rates::of([1010, 990, 1000])];
-/// The holder's machine sleeps: only its boot time goes on.
+/// The holder's machine is suspended, so only its boot clock advances.
 const ASLEEP: Rates = Rates { boot: [990, 1010, 1010], raw: [0, 1010, 1010] };
 const NONE: Budget = Budget {
     renewals: 0,
@@ -61,7 +61,7 @@ fn registrations() {
     search("three registrations, a repeat", Variant::Product, budget, &RATES[..1]).assert_holds();
 }
 
-/// The budget in which a variant shows itself.
+/// Returns a budget that suffices to detect a variant.
 fn budget_of(variant: Variant) -> Budget {
     match variant {
         Variant::LateRenewalRevives => Budget { renewals: 1, ..NONE },
@@ -83,7 +83,7 @@ fn every_variant_is_caught() {
     }
 }
 
-/// P1 assumes that rates differ by less than 1 %; the numbers hold up to a ninth, and the model sees where they end.
+/// P1 assumes that rates differ by less than 1 %. The timeouts are safe up to a ninth, and the model finds that limit.
 #[test]
 fn rates_that_differ_by_a_seventh_are_not_covered() {
     let budget = Budget { renewals: 1, ..NONE };

@@ -3,7 +3,7 @@
 use flotilla_check::explore::{Bound, Found, explore};
 use flotilla_check::live::{FOUND, Live, Variant, What};
 
-/// The file is shortened, and written as large as it was.
+/// The file is truncated, and written up to its old size.
 const WRITE_AND_SHRINK: &[(usize, What)] = &[(0, What::Grow(FOUND)), (0, What::Shrink(1))];
 
 fn search(name: &str, model: Live) -> Found {

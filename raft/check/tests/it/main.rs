@@ -1,4 +1,4 @@
-//! Every model to its bound, and every variant of it caught. Together within the gate's 90 seconds.
+//! Checks every model to its bound, and that every broken variant is detected. The gate allows 90 seconds in all.
 
 mod credits;
 mod escrow;

@@ -1,4 +1,4 @@
-//! One step of a client's operation: in the book, on the disk, in the book again.
+//! The steps of a client's operation: notify the quota engine, change the disk, and notify the engine again.
 
 use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
@@ -51,7 +51,8 @@ fn begin(model: &Live, s: &mut S, node: usize, what: What) -> Phase {
     Phase::Begun(mark)
 }
 
-/// What the file is charged for is looked up anew since a scan; growth beyond it is charged (`Session::charge_growth`).
+/// Begins a write in place and charges its growth. The charged size is read again after a scan. Mirrors
+/// `Session::charge_growth`.
 fn write(model: &Live, s: &mut S, node: usize, to: i64) -> Mark {
     let last = s.processes[node].book.last_scan();
     if model.variant != Variant::SilentOldWrite {
@@ -81,7 +82,7 @@ fn charge(model: &Live, s: &mut S, node: usize, amount: Amount) -> u64 {
     number
 }
 
-/// The system call. Into a fenced folder nothing comes, and out of it nothing goes.
+/// Performs the system call. No file can enter or leave a fenced staging folder.
 fn call(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
     let is_fenced = node == 0 && s.fenced;
     match what {
@@ -89,7 +90,7 @@ fn call(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
         What::Upload => s.files[1].place = Place::Folder(0),
         What::Rename => s.files[0].place = Place::Folder(0),
         What::Remove | What::RemoveOpen => s.files[0].place = Place::Staging(node),
-        // Removed, and nobody has it open.
+        // The file is removed and has no open handle.
         What::Grow(_) | What::Shrink(_) if s.files[0].place == Place::Nowhere => {}
         What::Grow(to) => s.files[0].size = s.files[0].size.max(to),
         What::Shrink(to) => s.files[0].size = to,
@@ -130,7 +131,7 @@ fn done(model: &Live, s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
 
 fn measure(s: &mut S, node: usize, what: What, (token, index): (u64, u64)) -> Phase {
     if s.files[0].place != Place::Staging(node) {
-        // A fence was quicker: nothing to be measured.
+        // A fence removed the file before it could be measured.
         s.processes[node].measured(token, None);
         s.processes[node].on(Event::Mark);
         return Phase::Over;
@@ -155,7 +156,7 @@ fn credit(model: &Live, s: &mut S, node: usize, what: What, (token, index, size)
     Phase::Over
 }
 
-/// It fails, or its thread never came to the call.
+/// Ends an operation whose system call failed or was never made.
 fn give_up(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
     let process = &mut s.processes[node];
     match (what, mark.number) {
@@ -166,7 +167,7 @@ fn give_up(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
     Phase::Over
 }
 
-/// The process thaws behind its lease: the last check refuses.
+/// Aborts an operation whose lease check fails because the process thawed after its lease ended.
 pub fn never_called(s: &mut S, state: &State, at: usize, mark: Mark) {
     let Operation { node, what, .. } = s.operations[at];
     if what == What::Rename || mark.shrinks {
