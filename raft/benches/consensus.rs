@@ -1,8 +1,8 @@
-//! Figures of the replicated core alone: three nodes in this process, real TLS and real disks, no SFTP above.
+//! Benchmarks consensus alone: three nodes in one process, with real TLS and real disks but no SFTP.
 //!
-//! Prints rates with p50 and p99 of read barriers and of commands, at the leader and at a follower. Bounded, ends by itself.
-//! `-- stall SECONDS HEARTBEAT_MS` instead keeps a light load for so long and prints what leases and leadership made of it:
-//! run it beside whatever loads the machine.
+//! Prints the rate, p50 and p99 of read barriers and commands, at the leader and at a follower, and then exits.
+//! `-- stall SECONDS HEARTBEAT_MS` instead applies a light load for that long and counts elections and lost leases. Run
+//! it while another program loads the machine.
 
 #[path = "../tests/it/cluster.rs"]
 #[allow(dead_code, reason = "shared with the tests, which use more of it")]
@@ -68,7 +68,7 @@ async fn rates(nodes: &[Running]) {
     }
 }
 
-/// One command after the other through each node; the longest waits, the terms and the leases that were lost.
+/// Submits commands sequentially through each node. Prints the longest waits, the elections and the lost leases.
 async fn stalls(nodes: &[Running], time: Duration) {
     leader(nodes).await;
     let leases: Vec<_> = nodes.iter().map(|node| node.handle.lease().expect("a lease")).collect();
@@ -122,7 +122,7 @@ async fn run(handle: &Handle, work: Work, clients: usize) -> String {
 async fn once(handle: &Handle, work: Work) {
     match work {
         Work::Barrier => drop(handle.barrier(LONG).await.expect("a read")),
-        // Refused, since the name is taken, but it goes through the log all the same and the state does not grow.
+        // The name is taken, so the command is refused. It still goes through the log, but the state does not grow.
         Work::Command => {
             let answer = handle.submit(request(), "bench", put_token("bench"), LONG).await.expect("an answer");
             drop(answer.reply);

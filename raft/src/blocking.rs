@@ -1,8 +1,8 @@
-//! Work that may wait for a disk: on a thread that may, and in place where a seeded simulation is the only thread.
+//! Runs blocking disk work off the async threads.
 
 use std::io;
 
-/// Runs it where it holds nobody up.
+/// Runs `work` on the blocking pool. The seeded simulation has only one thread, so there it runs in place.
 pub async fn run<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
     if cfg!(feature = "simulation") {
         return work();

@@ -1,4 +1,4 @@
-//! Makes a new cluster: the first membership, its identity, a record for each node. Repeating it changes nothing.
+//! Creates a new cluster: its first membership, its identity and a record for each node. This is idempotent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub async fn initialise(raft: &Raft, config: &Config) -> Result<(), String> {
     }
 }
 
-/// Proposes what the state lacks, until it is there.
+/// Proposes the cluster's identity and node records, and retries until the state has them.
 pub async fn record(proposer: Proposer, config: Config) {
     loop {
         match record_once(&proposer, &config).await {

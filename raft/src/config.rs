@@ -1,4 +1,4 @@
-//! What a node needs to know to start.
+//! The settings that a node starts with.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use flotilla_model::NodeId;
 
 use crate::roster::{Member, Roster, Voucher};
 
-/// Which engine keeps the log. A data folder stays with the one that began it.
+/// The storage engine of the Raft log. It cannot be changed for an existing data folder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum StoreChoice {
@@ -24,27 +24,27 @@ pub enum StoreChoice {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerAddress {
     pub name: String,
-    /// `host:port` at which the node takes peers.
+    /// The `host:port` at which the node accepts peer connections.
     pub peer: String,
     pub admin: String,
     pub sftp: String,
-    /// DER SubjectPublicKeyInfo of its certificate's key; empty: any key that the CA signed (tests only).
+    /// The DER SubjectPublicKeyInfo of its certificate. If empty, any key that the CA signed is accepted (tests only).
     pub public_key: Vec<u8>,
 }
 
-/// Times of the engine. The defaults are for a LAN.
+/// The intervals and timeouts of consensus. The defaults are for a LAN.
 #[derive(Clone, Debug)]
 pub struct Timing {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
-    /// Longest wait for one answer of a peer on the control connection.
+    /// The timeout of one call on a peer's control connection.
     pub call: Duration,
-    /// Longest wait for connecting: TCP, TLS and hello.
+    /// The timeout for connecting: TCP, TLS and hello.
     pub connect: Duration,
-    /// Longest time that sending and installing a snapshot may take.
+    /// The timeout for sending and installing a snapshot.
     pub snapshot: Duration,
-    /// Shortest time between a read round of a node and the next that only refusals ask for.
+    /// The minimum time between a node's last read round and one that only refusals need.
     pub refusal_round: Duration,
 }
 
@@ -62,7 +62,7 @@ impl Default for Timing {
     }
 }
 
-/// Where a node connects to for a peer, given the peer's address. Tests put a network of their own between.
+/// Maps a peer and its address to the address to dial. Tests use it to insert proxies.
 pub type Route = Arc<dyn Fn(NodeId, &str) -> String + Send + Sync>;
 
 /// Settings of one node of the replicated core.
@@ -71,32 +71,32 @@ pub struct Config {
     pub node: NodeId,
     /// Random UUID as text; peers and data folders of another cluster are refused.
     pub cluster_id: String,
-    /// Ours alone: locked while the process lives. On a local file system.
+    /// The data folder, which must be on a local file system. The process locks it.
     pub data_dir: PathBuf,
-    /// Where peers connect to; port 0 takes a free one (see `RaftNode::peer_address`).
+    /// The listen address for peers. Port 0 picks a free port (see `RaftNode::peer_address`).
     pub listen: SocketAddr,
     /// All nodes of the first membership, this one included. A node that joined has `roster` instead.
     pub peers: BTreeMap<NodeId, PeerAddress>,
-    /// The members as the answer to `Join` named them: believed until this node's own log says more.
+    /// The members listed in the response to `Join`. They are trusted until this node's own log is newer.
     pub roster: Option<Roster>,
-    /// A member's word for this node.
+    /// A member's signed statement that this node has joined.
     pub voucher: Option<Voucher>,
-    /// Whether this node makes the cluster if it does not exist yet. One node of `peers` has it set.
+    /// Whether this node creates the cluster if it does not exist yet. One node of `peers` has it set.
     pub bootstrap: bool,
     pub ca_pem: String,
     pub certificate_pem: String,
     pub key_pem: String,
-    /// Written into the node's registration.
+    /// The program version, for the node's registration.
     pub version: String,
     pub timing: Timing,
     pub store: StoreChoice,
-    /// A snapshot is written after this many entries since the last one …
+    /// The number of new entries that triggers a snapshot.
     pub snapshot_entries: u64,
-    /// … or this many bytes of entries, whichever comes first.
+    /// The size of new entries, in bytes, that triggers a snapshot.
     pub snapshot_bytes: u64,
-    /// Entries kept behind a snapshot for slow followers.
+    /// The number of entries that are retained for slow followers although a snapshot covers them.
     pub keep_entries: u64,
-    /// Clocks of leases. Tests have their own.
+    /// The clock for leases. Tests replace it.
     pub clock: Arc<dyn Clock>,
     pub route: Route,
 }
@@ -106,7 +106,7 @@ impl Config {
     pub const SNAPSHOT_BYTES: u64 = 64 << 20;
     pub const KEEP_ENTRIES: u64 = 5_000;
 
-    /// Who is believed to be a member before the log says so.
+    /// Returns the members to trust until the log has a membership.
     pub fn first_roster(&self) -> Roster {
         let member = |address: &PeerAddress| Member {
             address: address.peer.clone(),
@@ -117,7 +117,7 @@ impl Config {
         self.roster.clone().unwrap_or(Roster { index: 0, last_node: NodeId(0), members })
     }
 
-    /// Settings with defaults for all but identity, place and certificates.
+    /// Returns default settings, without peers or certificates.
     pub fn new(node: NodeId, cluster_id: &str, data_dir: PathBuf, listen: SocketAddr) -> Self {
         Config {
             node,

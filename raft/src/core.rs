@@ -1,6 +1,7 @@
-//! The part of a node that knows no sockets and no files: the engine with what proposes, reads, renews and counts around it.
+//! The consensus core: openraft, and the tasks for proposals, reads, leases and membership. It opens no socket or file.
 //!
-//! `node.rs` puts it on TLS connections and a log store on a disk, the simulation (`tests/sim`) on seeded ones in memory.
+//! `raft/src/node.rs` gives it TLS connections and a log store on disk. The simulation (`raft/tests/sim`) gives it
+//! seeded replacements in memory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,12 +31,12 @@ use crate::store::LogStore;
 use crate::types::{Raft, TypeConfig};
 use crate::{bootstrap, metric};
 
-/// Renewals that may wait for the leader's duty: one per node and interval.
+/// The capacity of the leader's renewal queue. Each node sends one renewal per interval.
 const RENEWALS: usize = 1_024;
-/// A group's commands wait at most this long at the leader, whatever was asked.
+/// The upper bound on the timeout of forwarded commands.
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// Cheap to clone; all clones are one node.
+/// A running consensus core. Clones are cheap and refer to the same node.
 #[derive(Clone)]
 pub struct Core {
     pub raft: Raft,
@@ -44,21 +45,21 @@ pub struct Core {
     pub reads: Reads,
 }
 
-/// What a core is made of.
+/// The components that a [`Core`] is built from.
 pub struct Parts {
     pub settings: Arc<openraft::Config>,
     pub shared: Arc<Shared>,
     pub log: LogStore,
     pub machine: Machine,
-    /// The way to other nodes, beside openraft's own.
+    /// The client for peer calls other than openraft's own.
     pub calls: Arc<dyn Calls>,
-    /// Where renewals and the leader's duty run.
+    /// The runtime for the tasks that renew and expire leases.
     pub leases: tokio::runtime::Handle,
     pub start: Start,
 }
 
 impl Core {
-    /// Starts everything on the current runtime, but for the leases.
+    /// Starts the core. All tasks except the lease tasks run on the current runtime.
     pub async fn start<N>(config: &Config, parts: Parts, network: N) -> Result<Core, StartError>
     where
         N: RaftNetworkFactory<TypeConfig>,
@@ -100,7 +101,7 @@ impl Core {
         Ok(Core { raft, shared, proposer, reads })
     }
 
-    /// A peer's commands, for this node as the leader. All are queued, in order, before the first is awaited.
+    /// Proposes a peer's commands as the leader. All are queued, in order, before the first is awaited.
     pub async fn propose(&self, forwarded: Forwarded) -> Vec<Outcome> {
         let deadline = Instant::now() + Duration::from_millis(forwarded.within_ms).min(LONGEST);
         let queue = &self.proposer.queue;
@@ -109,18 +110,18 @@ impl Core {
         join_all(outcomes).await
     }
 
-    /// A peer's renewal. Whether this node took it, as the leader.
+    /// Queues a peer's renewal. Returns whether this node accepted it as the leader.
     pub fn renew(&self, renewal: Renewal) -> bool {
         self.proposer.take_renewal(renewal)
     }
 
-    /// The index that a peer's read must have applied, by this node as the leader.
+    /// Returns the index that a peer must apply before it reads. Only the leader can answer.
     pub async fn read_index(&self) -> Result<LogIndex, String> {
         read::leader_index(&self.raft).await
     }
 }
 
-/// Copies who leads from the engine's metrics into our own watch.
+/// Spawns a task that publishes the term and leader from openraft's metrics.
 fn follow_leadership(raft: Raft, shared: Arc<Shared>, election_max: Duration) {
     tokio::spawn(async move {
         let mut changes = raft.server_metrics();
@@ -153,7 +154,7 @@ fn follow_leadership(raft: Raft, shared: Arc<Shared>, election_max: Duration) {
     });
 }
 
-/// The engine has ended. A failed store stops it for good: nobody leads here any more, and the node says why.
+/// Publishes the fatal error that stopped openraft, if any, and clears the leader. A failed store stops it permanently.
 fn note_failure(raft: &Raft, shared: &Shared) {
     let why = match &raft.metrics().borrow_watched().running_state {
         Ok(_) | Err(Fatal::Stopped) => return,
@@ -164,14 +165,14 @@ fn note_failure(raft: &Raft, shared: &Shared) {
     shared.leadership.send_modify(|leadership| leadership.leader = None);
 }
 
-/// After a start a node has caught up once it has applied what a leader of its time had committed, however long that takes.
+/// Marks the node as caught up once it has applied the commit index of a current leader. There is no timeout.
 async fn note_caught_up(raft: Raft, shared: Arc<Shared>) {
     if raft.wait_for_recovery(None).await.is_ok() {
         shared.caught_up.store(true, Ordering::Release);
     }
 }
 
-/// Asks for a snapshot when the log has grown enough since the last one (the engine's own policy is off).
+/// Spawns a task that triggers a snapshot when the log has grown enough. openraft's own snapshot policy is off.
 fn watch_growth(raft: Raft, shared: Arc<Shared>, entries: u64, bytes: u64) {
     tokio::spawn(async move {
         loop {

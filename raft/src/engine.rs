@@ -1,4 +1,4 @@
-//! The engine's settings, in one place. The safety switches are set literally: their defaults are not ours.
+//! The openraft settings. Options that affect safety are set explicitly, not left to openraft's defaults.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub fn config(config: &Config) -> Result<Arc<openraft::Config>, String> {
         election_timeout_max: timing.election_max.as_millis() as u64,
         install_snapshot_timeout: timing.snapshot.as_millis() as u64,
         max_payload_entries: 1024,
-        // Followers that lag by more get a snapshot, those that lag by less get entries as long as they are kept.
+        // Followers that lag by more get a snapshot. The others get entries, as long as those are retained.
         replication_lag_threshold: config.keep_entries.max(config.snapshot_entries),
         snapshot_policy: SnapshotPolicy::Never,
         snapshot_max_chunk_size: 1 << 20,

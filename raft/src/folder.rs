@@ -1,4 +1,5 @@
-//! The data folder: one process by lock, one cluster and node by file, a start counter that never repeats.
+//! The data folder. A lock restricts it to one process, and a file binds it to one cluster and node. It also holds a
+//! start counter that never repeats.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// The layout this program writes. A folder with a higher number is refused.
 const DATA_VERSION: u32 = 1;
-/// `statfs` magic of NFS: locks and renames there do not promise what leases need.
+/// The `statfs` magic of NFS, whose locks and renames are too weak for leases.
 const NFS_MAGIC: i64 = 0x6969;
 
 /// Why a data folder cannot be used.
@@ -18,7 +19,7 @@ const NFS_MAGIC: i64 = 0x6969;
 pub enum FolderError {
     #[error("data folder {0} is in use by another process")]
     Locked(PathBuf),
-    #[error("data folder {0} lies on NFS: put it on a local file system")]
+    #[error("data folder {0} is on NFS: put it on a local file system")]
     OnNfs(PathBuf),
     #[error(
         "data folder belongs to node {found_node} of cluster {found_cluster}, not to node {node} of cluster {cluster}"
@@ -32,14 +33,14 @@ pub enum FolderError {
     Io(PathBuf, #[source] io::Error),
 }
 
-/// Who this store is and which start of it runs. Synced before the node speaks.
+/// Identifies a store and one start of a process on it. It is synced before the node contacts a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
-    /// Random, made with the folder.
+    /// A random id, generated with the folder.
     pub identity: u128,
     /// Counts the starts of processes on this folder.
     pub counter: u64,
-    /// Random, made at each start: two starts with one counter differ in it.
+    /// A random value for each start. It distinguishes two starts with the same counter.
     pub nonce: u128,
 }
 
@@ -49,7 +50,7 @@ struct Owner {
     node: u64,
 }
 
-/// A locked folder. The lock ends with the value, or the process.
+/// A locked data folder. The lock is released on drop, or when the process exits.
 pub struct Folder {
     path: PathBuf,
     start: Start,
@@ -73,7 +74,7 @@ impl Folder {
         &self.start
     }
 
-    /// Where the log engine lives.
+    /// Returns the folder of the log store.
     pub fn log_dir(&self) -> PathBuf {
         self.path.join("log")
     }
@@ -82,12 +83,12 @@ impl Folder {
         self.path.join("snapshots")
     }
 
-    /// The members of the cluster with their keys.
+    /// Returns the file that lists the cluster's members and their keys.
     pub fn roster_file(&self) -> PathBuf {
         self.path.join("ROSTER")
     }
 
-    /// What is remembered of the peers' stores.
+    /// Returns the file that records the last seen start of each peer's store.
     pub fn peers_file(&self) -> PathBuf {
         self.path.join("PEERS")
     }
@@ -160,7 +161,7 @@ pub fn random() -> u128 {
     u128::from_le_bytes(bytes)
 }
 
-/// Small values are postcard behind a CRC32.
+/// Reads a small value, stored as a CRC32 followed by postcard. Returns `None` if the file does not exist.
 pub fn read_value<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<T>, FolderError> {
     let damaged = |why: &str| FolderError::Damaged(file.to_owned(), why.to_owned());
     let bytes = match fs::read(file) {
@@ -175,7 +176,7 @@ pub fn read_value<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<
     postcard::from_bytes(body).map(Some).map_err(|error| damaged(&error.to_string()))
 }
 
-/// Writes a small value so that after a power cut either the old or the new one is there, whole.
+/// Replaces a small value atomically and durably. A power cut leaves either the old or the new value.
 pub fn write_value<T: Serialize>(file: &Path, value: &T) -> Result<(), FolderError> {
     let body = postcard::to_stdvec(value).expect("records hold no type that postcard cannot encode");
     let mut bytes = crc32fast::hash(&body).to_le_bytes().to_vec();

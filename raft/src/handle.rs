@@ -1,4 +1,4 @@
-//! The cluster as the rest of the node sees it.
+//! The implementation of [`Cluster`] that the rest of the node uses.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,11 +25,11 @@ use crate::roster::Roster;
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// A login elsewhere waits 2 s for a probe (`docs/protocol.md` 2.5), and half a second for the way.
+/// The timeout of a probe call: 2 s for the probe itself (protocol rule 2.5), and 0.5 s for the network.
 const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
 const TRANSFER_LOOK: Duration = Duration::from_millis(50);
 
-/// Cheap to clone; all clones are one node.
+/// A handle to a running node. Clones are cheap and refer to the same node.
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
@@ -43,7 +43,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Moves leadership to another voter, if this node leads. Whether it does not lead any more.
+    /// Transfers leadership to another voter, if this node leads. Returns true if it no longer leads.
     pub async fn transfer_leadership(&self, within: Duration) -> bool {
         if self.shared.leader() != Some(self.shared.node) {
             return true;
@@ -53,7 +53,7 @@ impl Handle {
         matches!(moved.await, Ok(Managed::Leads(_)))
     }
 
-    /// Turns true when an operator asks this node to drain.
+    /// Returns a watch that becomes true when an operator requests a drain.
     pub fn drain_asked(&self) -> watch::Receiver<bool> {
         self.manager.drain.subscribe()
     }
@@ -68,7 +68,7 @@ impl Handle {
         join_all(offers).await.into_iter().flatten().collect()
     }
 
-    /// The cluster keys that the other members have.
+    /// Fetches the cluster keys of the other members.
     pub async fn fetch_keys(&self, within: Duration) -> Vec<String> {
         let answers = self.others().into_iter().map(|node| self.ask(node, Manage::Keys, within));
         let answers = join_all(answers).await.into_iter();
@@ -90,22 +90,22 @@ impl Handle {
         })
     }
 
-    /// Who answers `Join` from now on. Once.
+    /// Sets the join handler. Only the first call has an effect.
     pub fn set_desk(&self, desk: Arc<dyn Desk>) {
         let _ = self.manager.desk.set(desk);
     }
 
-    /// The members with their keys, as peers are judged by now.
+    /// Returns the current members and their keys, against which peers are authenticated.
     pub fn roster(&self) -> Arc<Roster> {
         self.shared.rosters.now()
     }
 
-    /// The certificate that peers are shown now, PEM.
+    /// Returns the certificate that this node presents to peers, as PEM.
     pub fn certificate(&self) -> String {
         self.tls.certificate()
     }
 
-    /// Shows this certificate (of the same key) on new connections.
+    /// Replaces the certificate for new connections. It must be for the same key.
     pub fn replace_certificate(&self, certificate_pem: &str) -> Result<(), String> {
         self.tls.replace_certificate(certificate_pem).map_err(|error| error.to_string())
     }
@@ -124,25 +124,25 @@ impl Handle {
         timeout(within, lease.wait_for(alive)).await.ok()?.ok()?.clone()
     }
 
-    /// The last peer's refusal of this node at hello, for instance because its store was set back.
+    /// Watches the last reason for which a peer refused this node's hello, such as a store that was rolled back.
     pub fn peer_refusal(&self) -> watch::Receiver<Option<String>> {
         self.peers.us().refused.subscribe()
     }
 
-    /// Why consensus has stopped on this node for good, once it has: its store failed. The process should end.
+    /// Watches for the fatal error that stops consensus, such as a failed store. The process should then exit.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
         self.shared.failed.subscribe()
     }
 
-    /// Whether the engine's loop answers; for a watchdog, which gives it a time limit.
+    /// Returns whether openraft's main loop responds. The watchdog that calls this supplies the timeout.
     pub async fn is_responsive(&self) -> bool {
         let raft = self.raft.clone();
         let asked = self.runtime.spawn(async move { raft.with_raft_state(|_| ()).await.is_ok() });
         asked.await.unwrap_or(false)
     }
 
-    /// Why this node must not speak for the cluster: a member has told it that it was removed. Others like it may still reach each other,
-    /// and be a majority of what they take for the cluster (`recover`).
+    /// Fails if a member has reported that this node was removed. After `recover`, removed nodes may still reach each
+    /// other and form a majority of the old membership.
     fn refuse_if_removed(&self) -> Result<(), String> {
         self.peers.us().removal().map_or(Ok(()), Err)
     }
@@ -248,7 +248,7 @@ impl Cluster for Handle {
             Managed::Leads(leader) => Ok(leader),
             Managed::Refused(why) => Err(ManageError::Refused(why)),
             Managed::Unknown(why) => Err(ManageError::Unknown(why)),
-            _ => Err(ManageError::Refused("the leader gave an answer to another question".to_owned())),
+            _ => Err(ManageError::Refused("the leader sent an unexpected response".to_owned())),
         }
     }
 

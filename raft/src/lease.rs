@@ -1,4 +1,4 @@
-//! Leases (`docs/protocol.md` 1): what a node notes about them, how it keeps its own, what the leader does for all.
+//! Leases (protocol section 1): each replica's records, the renewal of a node's own lease, and expiry by the leader.
 
 mod book;
 mod duty;
@@ -12,7 +12,7 @@ pub use keep::LeaseKeeper;
 pub use removal::end_when_removed;
 use serde::{Deserialize, Serialize};
 
-/// A numbered renewal on its way from a node to the leader.
+/// A numbered renewal that a node sends to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
     pub node: NodeId,

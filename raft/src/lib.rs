@@ -1,7 +1,7 @@
-//! The replicated core: openraft, the sled log store, the peer network, proposals, leases and the leader's duties.
+//! Consensus on openraft: the log store, the peer network, proposals, leases and the leader's tasks.
 //!
-//! Everything above sees only `RaftNode` and `Handle` (which is a `flotilla_cluster::Cluster`); no openraft, sled or
-//! tonic type leaves this crate. The rules are those of `docs/protocol.md` 1, 3.3 and 9.
+//! Other crates use [`RaftNode`] and [`Handle`], which implements [`flotilla_cluster::Cluster`]. No openraft, sled or
+//! tonic type leaves this crate. It implements sections 1 and 9 and rule 3.3 of `docs/protocol.md`.
 
 mod blocking;
 mod bootstrap;

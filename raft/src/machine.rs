@@ -1,7 +1,7 @@
-//! openraft's state machine: entries are applied here and nowhere else, in batches.
+//! openraft's state machine. All entries are applied here, in batches.
 //!
-//! After each batch, in this order: the state is published, the node's agent reconciles, leases are extended, the applied
-//! index moves, and only then proposers are answered.
+//! After each batch, in this order: the state is published, the node's callbacks reconcile, leases are extended, the
+//! applied index advances, and proposers get their replies.
 
 use std::io;
 use std::path::Path;
@@ -24,9 +24,10 @@ use crate::types::{LogId, Membership, RaftEntry, Replies, Snapshot, SnapshotMeta
 /// A batch is published after this many entries or this much time, whichever comes first.
 const BATCH_ENTRIES: usize = 256;
 const BATCH_TIME: Duration = Duration::from_millis(10);
-/// What no batch should take: 10 ms and one more entry of at most 20 ms.
+/// A batch that takes longer is logged as slow. The budget is 10 ms, plus one last entry of at most 20 ms.
 const SLOW: Duration = Duration::from_millis(30);
 
+/// Adapts [`State`] to openraft's [`RaftStateMachine`].
 pub struct Machine {
     state: State,
     last_applied: Option<LogId>,
@@ -37,7 +38,7 @@ pub struct Machine {
     last_term: u64,
 }
 
-/// What a batch gathers until it is published.
+/// The results of applied entries that are not published yet.
 #[derive(Default)]
 struct Batch {
     answers: Vec<(Option<ApplyResponder<TypeConfig>>, Replies)>,
@@ -57,7 +58,7 @@ impl Machine {
         })
     }
 
-    /// How far the snapshot on the disk reaches.
+    /// Returns the last log id that the snapshot on disk covers.
     pub fn snapshot_reaches(&self) -> io::Result<Option<LogId>> {
         Ok(self.snapshots.current()?.and_then(|snapshot| snapshot.meta.last_log_id))
     }
@@ -66,7 +67,7 @@ impl Machine {
         &self.state
     }
 
-    /// Reads the snapshot and applies the whole log behind it, committed or not: for a node that is not running.
+    /// Loads the snapshot and applies all later entries, committed or not. This is for offline recovery.
     pub async fn replay(&mut self, log: &mut LogStore) -> io::Result<()> {
         if let Some(snapshot) = self.snapshots.current()? {
             self.install_snapshot(&snapshot.meta, snapshot.snapshot).await?;
@@ -77,7 +78,7 @@ impl Machine {
             if entries.is_empty() {
                 let purged = log.get_log_state().await?.last_purged_log_id;
                 let gap = purged.is_some_and(|id| id.index >= next);
-                return if gap { Err(io::Error::other("the log begins behind the snapshot")) } else { Ok(()) };
+                return if gap { Err(io::Error::other("entries are missing between snapshot and log")) } else { Ok(()) };
             }
             let mut batch = Batch::default();
             for entry in entries {
@@ -86,7 +87,7 @@ impl Machine {
         }
     }
 
-    /// Applies an entry of this node's own with the membership that holds from it on.
+    /// Applies a locally created entry and replaces the membership. This is for offline recovery.
     pub fn put_last(&mut self, id: LogId, entry: &Entry, membership: Membership) {
         self.state.apply(id.index, entry);
         self.last_applied = Some(id);
@@ -130,7 +131,7 @@ impl Machine {
         Ok(replies)
     }
 
-    /// The first entry of a term fixes where its leader's time goes on from; harmless on nodes that do not lead it.
+    /// Records the base of the leader's log time at the first entry of a term. Followers do not use it.
     fn note_term(&mut self, term: u64) {
         if term == self.last_term {
             return;

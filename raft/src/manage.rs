@@ -1,4 +1,5 @@
-//! What operators ask of one node, directly or by way of another: to hand leadership over, to drain, to keep a key.
+//! Handles administrative requests for this node, such as a leadership transfer, a drain or a new cluster key. They
+//! come from this node or from a peer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,23 +14,23 @@ use crate::net::{DeskSlot, Manage, Managed};
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// The engine is asked again after this long while leadership has not moved.
+/// The retry interval of a leadership transfer.
 const TRANSFER_AGAIN: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// Cheap to clone.
+/// The handler of [`Manage`] requests. Clones are cheap.
 #[derive(Clone)]
 pub struct Manager {
     pub raft: Raft,
     pub shared: Arc<Shared>,
     pub desk: DeskSlot,
-    /// Rings when this node is to drain.
+    /// Set to true when an operator requests a drain.
     pub drain: Arc<watch::Sender<bool>>,
 }
 
 impl Manager {
     pub async fn answer(&self, from: NodeId, asked: Manage) -> Managed {
-        // Whom a member only vouches for may speak consensus, and learns nothing else.
+        // A peer that was admitted only by a voucher may take part in consensus, but not in administration.
         if !self.shared.rosters.now().members.contains_key(&from) {
             tracing::warn!(event = "manage_refused", node = from.0, "a node that is not known as a member asks");
             return Managed::Refused(format!("node {from} is not known here as a member: only members are answered"));
@@ -79,7 +80,7 @@ impl Manager {
         match (moved, to) {
             (Ok(leader), Some(to)) if leader != to => Managed::Unknown(format!("node {leader} leads, not node {to}")),
             (Ok(leader), _) => Managed::Leads(leader),
-            // Whom the engine has told to lead may begin at any time.
+            // The target may still become the leader at any time.
             (Err(_), _) => Managed::Unknown(format!(
                 "leadership did not move within {} ms: is another voter alive and close to the log's end?",
                 within.as_millis()
@@ -87,7 +88,7 @@ impl Manager {
         }
     }
 
-    /// Whether this node may lead; without a name, whether any other may.
+    /// Checks that `to` may lead. For `None`, checks that any other node may.
     fn may_lead(&self, to: Option<NodeId>) -> Result<(), String> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let state = self.shared.state();
@@ -103,7 +104,7 @@ impl Manager {
         Err(if known { format!("node {to} has no vote, so it cannot lead") } else { format!("there is no node {to}") })
     }
 
-    /// Until another leads; who.
+    /// Repeats the transfer until `to` or any other node leads. Returns that leader.
     async fn step_aside(&self, to: Option<NodeId>) -> NodeId {
         let mut leadership = self.shared.leadership.subscribe();
         loop {
@@ -122,12 +123,12 @@ impl Manager {
     }
 }
 
-/// Another one, and not one that is being removed.
+/// Returns whether `voter` may succeed this leader. It must be another node that is not being removed.
 fn may_follow(shared: &Shared, state: &State, voter: u64) -> bool {
     voter != shared.node.0 && state.node(NodeId(voter)).is_some_and(|row| !row.leaving)
 }
 
-/// Whom this leader hands over to: of the other voters one that is alive, and whose log reaches furthest.
+/// Chooses this leader's successor among the other voters. Prefers a live one, and then the longest log.
 pub fn next_leader(raft: &Raft, shared: &Shared) -> Option<u64> {
     let metrics = raft.metrics().borrow_watched().clone();
     let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();

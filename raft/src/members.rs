@@ -1,7 +1,8 @@
-//! The leader makes Raft's membership follow the log's nodes, one change at a time: learner first, then voter by itself.
+//! The leader's task that aligns Raft's membership with the nodes in the replicated state, one change at a time. A new
+//! node starts as a learner and is promoted automatically.
 //!
-//! The number of voters is kept odd: an even number stands no more failures than one less, and has one machine more
-//! whose failure counts. So of a fourth node stays a learner until a fifth comes; it serves like the others.
+//! Promotions keep the number of voters odd. An even number tolerates no more failures than one voter fewer, and adds a
+//! machine that can fail. So a fourth node stays a learner until a fifth joins. It serves clients like the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,32 +22,32 @@ use crate::types::Raft;
 
 /// A learner may vote once it is at most this many entries behind.
 const CLOSE_ENTRIES: u64 = 200;
-/// How often the leader looks, besides changes of the nodes: catching up rings no bell.
+/// The leader's polling interval. Roster changes wake the task, but a learner's progress does not.
 const LOOK: Duration = Duration::from_millis(250);
 const CHANGE_WITHIN: Duration = Duration::from_secs(10);
 const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
 
-/// What is to be done next.
+/// The next membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    /// A change that an earlier leader left half way.
+    /// Completes a joint configuration that an earlier leader left unfinished.
     Finish(BTreeSet<u64>),
     AddLearner(u64, String),
     SetAddress(u64, String),
     Promote(BTreeSet<u64>),
-    /// This node is being removed: another voter, one that stays, must lead.
+    /// Transfers leadership to a remaining voter, because this node is being removed.
     HandOver,
     RemoveVoter(u64),
     RemoveLearner(u64),
 }
 
-/// What the leader sees.
+/// The leader's view of the actual and the desired membership.
 struct View {
     me: u64,
     configs: Vec<BTreeSet<u64>>,
     /// Voters and learners with their addresses.
     nodes: BTreeMap<u64, String>,
-    /// Members of the log that are not leaving, with their addresses.
+    /// The nodes in the replicated state that are not leaving, with their addresses.
     wanted: BTreeMap<u64, String>,
     last_node: u64,
     /// Learners that are alive and close to the log's end.
@@ -77,6 +78,7 @@ fn next_step(view: &View) -> Option<Step> {
     (!promoted.is_empty()).then_some(Step::Promote(promoted))
 }
 
+/// The task that changes Raft's membership while this node leads.
 pub struct MemberDuty {
     pub raft: Raft,
     pub shared: Arc<Shared>,
@@ -144,8 +146,8 @@ impl MemberDuty {
     }
 }
 
-/// Keeps this node's connections to what the membership says: new members' addresses are known to followers too, who forward to
-/// a leader and ask for cuts; connections to removed nodes are dropped.
+/// Updates the peers' addresses from the roster, and drops connections to removed nodes. Followers need the addresses
+/// too, to forward commands and confirm cuts.
 pub async fn follow_roster(shared: Arc<Shared>, peers: Arc<Peers>) {
     let mut changes = shared.rosters.changes();
     loop {

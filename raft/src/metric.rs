@@ -7,7 +7,7 @@ pub fn fsync() {
     counter!("flotilla_raft_fsyncs_total").increment(1);
 }
 
-/// How long a group took until it was on the disk.
+/// Records how long a group of log writes took to become durable.
 pub fn log_write(took: std::time::Duration) {
     histogram!("flotilla_raft_log_write_seconds").record(took.as_secs_f64());
 }
@@ -20,7 +20,7 @@ pub fn proposed(commands: &[Envelope]) {
     }
 }
 
-/// How long a renewal took from its first send until it was applied at its node.
+/// Records the time from a renewal's first send until its own node applied it.
 pub fn renewed(took: std::time::Duration) {
     histogram!("flotilla_raft_renewal_seconds").record(took.as_secs_f64());
 }
@@ -35,7 +35,7 @@ pub fn applied(index: u64, took: std::time::Duration) {
     histogram!("flotilla_raft_apply_seconds").record(took.as_secs_f64());
 }
 
-/// Entries up to this index are gone from this node's log.
+/// Records the last index that was purged from this node's log.
 pub fn purged(index: u64) {
     gauge!("flotilla_raft_purged").set(index as f64);
 }

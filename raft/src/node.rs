@@ -1,4 +1,4 @@
-//! Starts and stops a node of the replicated core, on threads of its own that touch no user file.
+//! Starts and stops consensus. It runs on dedicated threads that never access a user's files.
 
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
@@ -24,21 +24,21 @@ use crate::start_error::StartError;
 use crate::store::{Closer, LogStore};
 use crate::{engine, lease, members, priority};
 
-/// Leadership moves away within this time when a node stops.
+/// The timeout of the leadership transfer at shutdown.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(3);
-/// A disk that hangs holds up a stop no longer. The log needs no clean close.
+/// The longest time that a hung disk can delay shutdown. The log needs no clean close.
 const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
-/// A running node. Dropped, it stops at once, as if the process had been killed; `shutdown` stops in order.
+/// A running node. Dropping it stops it immediately, like a kill. [`Self::shutdown`] stops it gracefully.
 pub struct RaftNode {
     handle: Handle,
     peer_address: SocketAddr,
     stop: CancellationToken,
-    /// Its sender is dropped when the store is closed and the folder unlocked.
+    /// Resolves when the store is closed and the folder is unlocked.
     closed: oneshot::Receiver<()>,
-    /// `Some` until it is stopped. Consensus, network and store.
+    /// The runtime for consensus, the network and the store. `None` once stopped.
     engine: Option<Runtime>,
-    /// `Some` until it is stopped. Renewals and the leader's duty.
+    /// The runtime that renews and expires leases. `None` once stopped.
     leases: Option<Runtime>,
 }
 
@@ -49,7 +49,7 @@ impl RaftNode {
         Self::start_on(config, listener).await
     }
 
-    /// Starts on a socket that is bound already, so that ports can be known before nodes are.
+    /// Starts on a bound socket, so that callers can know the ports before they start the nodes.
     pub async fn start_on(config: Config, listener: StdListener) -> Result<(RaftNode, Handle), StartError> {
         let engine = runtime("flotilla-raft", 2)?;
         let leases = runtime("flotilla-lease", 1)?;
@@ -130,13 +130,16 @@ struct Parts {
     closed: oneshot::Receiver<()>,
 }
 
-/// The store ends with the runtime that drops this task. Its clones may not: a stream of appends holds one, and may be put
-/// into a connection's queue just after the runtime has dropped the task that empties it.
+/// Closes the log store when the runtime drops this task.
+///
+/// Clones of the store can outlive the runtime. An append stream holds one, and may enter a connection's queue just
+/// after the runtime has dropped the task that drains it.
 async fn close_with_runtime(_log: Closer) {
     std::future::pending().await
 }
 
-/// Not `async`: the body of an async function is compiled in each crate that awaits it, and this one holds all of openraft.
+/// Spawns [`start`]. This is not `async`, because an async body is compiled in each crate that awaits it, and this one
+/// contains all of openraft.
 #[inline(never)]
 fn spawn_start(
     engine: &Runtime,

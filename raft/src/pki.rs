@@ -1,6 +1,6 @@
-//! Certificates of a cluster's nodes: a CA, and short-lived node certificates that name cluster and node in a URI.
+//! A cluster's certificates: a CA, and short-lived node certificates that name the cluster and the node in a URI.
 //!
-//! A node keeps its key for life (the log holds its public half); certificates for it are made anew before they end.
+//! A node keeps its key for life, and the log holds the public half. Its certificate is renewed before it expires.
 
 use std::time::{Duration, SystemTime};
 
@@ -18,9 +18,9 @@ use sha2::{Digest, Sha256};
 
 /// How long a node's certificate is valid unless configured otherwise.
 pub const NODE_CERTIFICATE_LIFE: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// Certificates are valid from a day before they are made: clocks differ.
+/// How far a certificate's validity is backdated, to allow for clock skew.
 const BACKDATED: Duration = Duration::from_secs(24 * 3_600);
-/// An uncompressed point of P-256 at the end of its SubjectPublicKeyInfo.
+/// The length of an uncompressed P-256 point, which ends its SubjectPublicKeyInfo.
 const POINT: usize = 65;
 
 /// Why a certificate could not be made or read.
@@ -44,12 +44,12 @@ pub fn node_uri(cluster_id: &str, node: u64) -> String {
     format!("flotilla://{cluster_id}/nodes/{node}")
 }
 
-/// The name under which TLS asks for a node; the URI is what counts.
+/// Returns a node's TLS server name. The node's identity comes from the URI, not from this name.
 pub fn node_dns(node: u64) -> String {
     format!("node-{node}.flotilla.invalid")
 }
 
-/// Makes the CA of a new cluster.
+/// Generates the CA of a new cluster.
 pub fn make_ca(cluster_id: &str) -> Result<Identity, PkiError> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
@@ -60,13 +60,13 @@ pub fn make_ca(cluster_id: &str) -> Result<Identity, PkiError> {
     Ok(Identity { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
 }
 
-/// Makes a node's private key, PEM.
+/// Generates a node's private key, as PEM.
 pub fn make_key() -> Result<String, PkiError> {
     Ok(KeyPair::generate()?.serialize_pem())
 }
 
-/// Makes a certificate for a node's public key (DER SubjectPublicKeyInfo), for both ends of a peer connection. `names` are
-/// addresses and DNS names at which others than peers find the node.
+/// Issues a client and server certificate for a node's public key (DER SubjectPublicKeyInfo). `names` are the addresses
+/// and DNS names by which clients other than peers reach the node.
 pub fn certify(
     ca: &Identity,
     cluster_id: &str,
@@ -97,7 +97,7 @@ pub fn certify(
     Ok(params.signed_by(&public_key, &issuer)?.pem())
 }
 
-/// Makes a node's key and certificate.
+/// Generates a node's key and certificate.
 pub fn make_node(ca: &Identity, cluster_id: &str, node: u64) -> Result<Identity, PkiError> {
     let key_pem = make_key()?;
     let certificate_pem = certify(ca, cluster_id, node, &public_key(&key_pem)?, NODE_CERTIFICATE_LIFE, &[])?;
@@ -109,12 +109,12 @@ pub fn public_key(key_pem: &str) -> Result<Vec<u8>, PkiError> {
     Ok(KeyPair::from_pem(key_pem)?.subject_public_key_info())
 }
 
-/// SHA-256 of a certificate: what a join token pins.
+/// Returns the SHA-256 of a certificate. A join token pins the CA by this value.
 pub fn fingerprint(certificate_pem: &str) -> Result<[u8; 32], PkiError> {
     Ok(Sha256::digest(der(certificate_pem)?).into())
 }
 
-/// Until when a certificate is valid.
+/// Returns a certificate's expiry time.
 pub fn valid_until(certificate_pem: &str) -> Result<SystemTime, PkiError> {
     let der = der(certificate_pem)?;
     let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|error| PkiError::Read(error.to_string()))?;
@@ -122,7 +122,7 @@ pub fn valid_until(certificate_pem: &str) -> Result<SystemTime, PkiError> {
     Ok(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
 }
 
-/// Whether callers who dial this address or DNS name accept the certificate.
+/// Returns whether the certificate covers this address or DNS name.
 pub fn is_for(certificate_pem: &str, name: &str) -> Result<bool, PkiError> {
     let der = der(certificate_pem)?;
     let parsed = ParsedCertificate::try_from(&der).map_err(|error| PkiError::Read(error.to_string()))?;
@@ -143,7 +143,7 @@ pub fn sign(key_pem: &str, message: &[u8]) -> Result<Vec<u8>, PkiError> {
     Ok(signature.as_ref().to_vec())
 }
 
-/// Whether the signature is that of the public key (DER SubjectPublicKeyInfo).
+/// Verifies a signature with a public key (DER SubjectPublicKeyInfo).
 pub fn verify(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let Some(at) = public_key.len().checked_sub(POINT) else { return false };
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &public_key[at..]).verify(message, signature).is_ok()

@@ -1,15 +1,17 @@
-//! Lets the threads of consensus go before those of transfers where the system allows it.
+//! Raises the priority of consensus threads above that of transfers, where the system allows it.
 //!
 //! A heartbeat must be answered within one interval, so the interval must exceed a busy machine's round trip. A leader
-//! without a quorum's answer for an election timeout takes no commands, even if no other node is elected.
+//! that no quorum has answered for an election timeout accepts no commands, even if no other node is elected.
 
 use rustix::process::setpriority_process;
 
-/// What systemd's `LimitNICE=-10`, CAP_SYS_NICE or root allow. Nine times the share of a busy processor, and sooner.
+/// The nice value of consensus threads. It gives nine times the CPU share and lower latency. It requires root,
+/// `CAP_SYS_NICE` or systemd's `LimitNICE=-10`.
 const NICE: i32 = -10;
 
-/// For the current thread: on Linux that is what "the calling process" means here. Where it is not allowed everything works,
-/// but a machine that is busy with other things may hold up heartbeats, which the engine gives up after one interval.
+/// Raises the current thread's priority. On Linux, `setpriority` for the process affects only the calling thread.
+///
+/// A failure is not fatal. A busy machine may then delay heartbeats, which time out after one interval.
 pub fn raise() {
     if let Err(error) = setpriority_process(None, NICE) {
         tracing::debug!(%error, "the threads of consensus run at the priority of all others");

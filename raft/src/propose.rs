@@ -1,4 +1,4 @@
-//! Proposals: a node's commands on their way into the log and their answers on the way back.
+//! Proposals. This module carries a node's commands to the leader's log, and returns their replies.
 
 mod forward;
 mod leader;
@@ -12,12 +12,12 @@ pub use forward::Forwarder;
 pub use leader::LeaderQueue;
 pub use submit::Proposer;
 
-/// Commands per group: of a node on its way to the leader, and of an entry.
+/// The maximum number of commands in a forwarded group or a log entry.
 pub const GROUP_COMMANDS: usize = 256;
-/// Bytes per group: of what lies in a queue and of an entry. A command that is larger by itself is refused.
+/// The maximum size of a forwarded group or a log entry, in bytes. A single larger command is refused.
 pub const GROUP_BYTES: usize = 1 << 20;
 
-/// What became of one attempt to get a command into the log.
+/// The outcome of one attempt to append a command to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     Applied {
@@ -37,7 +37,7 @@ pub struct Forwarded {
     pub within_ms: u64,
 }
 
-/// About how many bytes a command takes in an entry.
+/// Returns the approximate size of a command in an entry, in bytes.
 pub fn size_of(envelope: &Envelope) -> usize {
     postcard::experimental::serialized_size(envelope).unwrap_or(GROUP_BYTES)
 }

@@ -1,7 +1,7 @@
-//! Tells the operator, once each, that the quorum is lost and that there is a leader again.
+//! Logs once when the quorum is lost, and once when there is a leader again.
 //!
-//! A follower has lost it when it knows no leader. The engine's leader goes on leading when no quorum answers it any more (it only
-//! commits nothing), so that it has to look at how old the last answer of a quorum is.
+//! A follower has lost the quorum when it knows no leader. An openraft leader without a quorum stays leader and merely
+//! commits nothing. So a leader checks the age of the last quorum acknowledgement.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use crate::types::Raft;
 pub struct QuorumLog {
     raft: Raft,
     own: u64,
-    /// A leader that no quorum answered for so long has lost it: by then the others elect another.
+    /// The time without a quorum's response after which a leader has lost it. By then the others elect a new one.
     within: Duration,
-    /// Since when it is lost, as far as was said.
+    /// The start of the outage, if one is logged.
     lost: Option<Instant>,
-    /// Since when this node leads others.
+    /// The time since which this node has led other voters.
     leads: Option<Instant>,
     term: u64,
 }
@@ -28,7 +28,7 @@ impl QuorumLog {
         QuorumLog { raft, own, within, lost: None, leads: None, term: 0 }
     }
 
-    /// Who leads or in which term has changed.
+    /// Logs a change of the leader or the term.
     pub fn leadership(&mut self, term: u64, leader: Option<u64>) {
         (self.term, self.leads) = (term, None);
         match leader {
@@ -37,7 +37,8 @@ impl QuorumLog {
         }
     }
 
-    /// Leadership or membership may have changed. A sole voter is its own quorum, which the engine does not count.
+    /// Updates whether this node leads other voters. openraft reports no acknowledgements for a sole voter, which is
+    /// its own quorum.
     pub fn counts_on_others(&mut self, leader: Option<u64>, voters: usize) {
         if leader == Some(self.own) && voters > 1 {
             self.leads.get_or_insert_with(Instant::now);
@@ -46,7 +47,7 @@ impl QuorumLog {
         }
     }
 
-    /// Watches how a leader's followers answer it, for ever. May be dropped at any await.
+    /// Monitors quorum acknowledgements while this node leads. It never returns, and is cancel safe.
     pub async fn watch_answers(&mut self) {
         let Some(leads) = self.leads else { return std::future::pending().await };
         let mut answers = self.raft.data_metrics();

@@ -1,8 +1,9 @@
-//! Linearizable reads: shared ReadIndex rounds through the leader, then local apply (`docs/protocol.md` 3.4). Never LeaseRead.
+//! Linearizable reads: a shared ReadIndex round at the leader, then a wait for the local apply (protocol rule 3.4).
+//! LeaseRead is never used.
 //!
-//! A node has at most one round under way; whoever asks meanwhile shares the next, which begins when this one ends. So a
-//! read on an idle node costs one round trip, and many at once cost no more rounds. A refusal may wait a little longer:
-//! rounds that only refusals ask for begin at most once per `shortest`, whatever a guesser of passwords does.
+//! A node has at most one round in flight. Callers that arrive meanwhile share the next one, which starts when it ends.
+//! So a read on an idle node costs one round trip, and concurrent reads add no rounds. Rounds that only refusals need
+//! are rate limited, so password guessing cannot multiply them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +18,12 @@ use crate::net::Calls;
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// Reads that may wait for the next round, and as many more behind them in the channel.
+/// The maximum number of reads in the next round. The channel holds as many again.
 const QUEUE: usize = 8_192;
 const ROUND_WITHIN: Duration = Duration::from_secs(2);
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// The index that a read begun now must have applied, by this node as the leader.
+/// Returns the index that must be applied before a read that starts now. Fails unless this node leads.
 pub async fn leader_index(raft: &Raft) -> Result<LogIndex, String> {
     let policy = ReadPolicy::ReadIndex;
     #[cfg(feature = "planted-bugs")]
@@ -33,7 +34,7 @@ pub async fn leader_index(raft: &Raft) -> Result<LogIndex, String> {
     }
 }
 
-/// What a caller is about to do with what it reads.
+/// The reason for which a caller needs a read barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Read,
@@ -45,7 +46,7 @@ struct Waiter {
     answer: oneshot::Sender<LogIndex>,
 }
 
-/// Callers of `barrier` wait here. Cheap to clone.
+/// Provides read barriers. Clones are cheap.
 #[derive(Clone)]
 pub struct Reads {
     queue: mpsc::Sender<Waiter>,
@@ -84,15 +85,15 @@ impl Reads {
     }
 }
 
-/// Who waits for a round.
+/// The callers that wait for a round.
 struct Line {
     waiters: mpsc::Receiver<Waiter>,
     waiting: Vec<Waiter>,
 }
 
 impl Line {
-    /// Returns when a round is due, with all in `waiting` who asked before it begins, as far as they find room there: at once
-    /// for a read, from `next_refusal` on for refusals alone. `None` when nobody can ask any more.
+    /// Moves callers into `waiting`, up to its capacity, until a round is due. It is due immediately for a read, and at
+    /// `next_refusal` if only refusals wait. Returns `None` when the channel is closed.
     async fn round_due(&mut self, next_refusal: Instant) -> Option<()> {
         loop {
             while self.has_room()
@@ -118,12 +119,13 @@ impl Line {
         }
     }
 
-    /// Rounds may fail for long: whoever does not fit stays in the channel, and when that is full, too, is refused.
+    /// Returns whether `waiting` has capacity. It is bounded because rounds may keep failing. Further callers stay in
+    /// the channel, and are refused when that is full.
     fn has_room(&self) -> bool {
         self.waiting.len() < QUEUE
     }
 
-    /// A round has failed: who still waits has the next.
+    /// Removes cancelled callers after a failed round. The others join the next round.
     fn drop_those_who_left(&mut self) {
         self.waiting.retain(|waiter| !waiter.answer.is_closed());
     }
@@ -144,7 +146,7 @@ struct Rounds {
     shared: Arc<Shared>,
     calls: Arc<dyn Calls>,
     line: Line,
-    /// Shortest time between a round and the next that only refusals ask for.
+    /// The minimum time between a round and a following one that only refusals need.
     shortest: Duration,
 }
 

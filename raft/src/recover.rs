@@ -1,6 +1,8 @@
-//! Makes a cluster of one out of a survivor whose quorum is gone for good. Everything its log holds is kept, what was
-//! only on the lost nodes is lost. Nothing is written while enough of the others answer to make a quorum. Who answers "no" is
-//! there too: a node that was removed or set back must not become a second cluster beside the first.
+//! Turns a survivor into a one-node cluster after its quorum is permanently lost. Its whole log is retained. Entries
+//! that only the lost nodes had are lost.
+//!
+//! Recovery is refused while enough voters respond to form a quorum. A peer that refuses this node counts too, so that
+//! a removed or rolled-back node cannot become a second cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,7 +25,7 @@ use crate::start_error::StartError;
 use crate::store::LogStore;
 use crate::types::{LogId, Membership, Vote};
 
-/// Why a survivor was not made a cluster of its own. Nothing was changed.
+/// The reason why a recovery failed. A refused recovery changes nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     #[error(transparent)]
@@ -32,11 +34,11 @@ pub enum RecoverError {
     Store(#[from] io::Error),
     #[error(
         "{}: with this node they are a quorum of {voters} voters. \
-         Start this node (`flotilla serve`) instead, or do what a refusal says; nothing was changed",
+         Start this node (`flotilla serve`) instead, or follow the advice in a peer's refusal; nothing was changed",
         answering.join("; ")
     )]
     QuorumAnswers {
-        /// A phrase for each node whose address takes connections: that it answers, and why not to this node.
+        /// A description of each voter that accepts connections, with its reason if it refuses this node.
         answering: Vec<String>,
         voters: usize,
     },
@@ -46,16 +48,16 @@ pub enum RecoverError {
     NoMembers,
 }
 
-/// What was done.
+/// The result of a recovery.
 #[derive(Clone, Debug)]
 pub struct Recovered {
     /// Index of the last entry that this node has.
     pub index: u64,
-    /// Nodes that are no members any more.
+    /// The nodes that were removed.
     pub dropped: Vec<NodeId>,
 }
 
-/// Runs on a node whose process has ended; the folder's lock sees to that.
+/// Makes this node the only member of its cluster. The node must be stopped, which the folder's lock enforces.
 pub async fn recover(config: &Config) -> Result<Recovered, RecoverError> {
     let folder = Arc::new(Folder::open(&config.data_dir, &config.cluster_id, config.node).map_err(StartError::from)?);
     let rosters = Rosters::open(&config.cluster_id, &folder.roster_file(), config.first_roster());
@@ -77,7 +79,7 @@ pub async fn recover(config: &Config) -> Result<Recovered, RecoverError> {
     Ok(Recovered { index: last.index, dropped })
 }
 
-/// All members that the log or the state names, with their addresses.
+/// Returns the other members in Raft's membership or the roster, with their addresses.
 fn others(membership: &Membership, own: NodeId, roster: &Roster) -> BTreeMap<NodeId, String> {
     let in_raft = membership.nodes().map(|(node, address)| (NodeId(*node), address.addr.clone()));
     let in_log = roster.members.iter().map(|(node, member)| (*node, member.address.clone()));
@@ -121,7 +123,8 @@ async fn refuse_if_quorum(
     Ok(())
 }
 
-/// One entry of this node's own, behind its log: the others are gone. It stands in a snapshot, and the log begins anew.
+/// Applies one entry after the end of the log, which removes the other nodes. Saves the result as a snapshot and purges
+/// the log.
 async fn write(
     config: &Config,
     folder: &Folder,

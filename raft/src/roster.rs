@@ -1,6 +1,7 @@
-//! Who may speak as which node: the log's members with their keys, and what to think of an id that is not among them.
+//! The roster: the cluster's members and their keys, against which peers are authenticated.
 //!
-//! The state decides. A file keeps the last answer, since a starting node talks before its log is applied again.
+//! It is derived from the replicated state. A file caches it, because a starting node contacts its peers before it has
+//! applied its log again.
 //!
 //! An id at or below `Settings::last_node` without a row belongs to a removed node.
 
@@ -17,28 +18,28 @@ use tokio::sync::watch;
 use crate::folder::{self, FolderError, Start};
 use crate::pki;
 
-/// Wait before a failed write of the file is tried again.
+/// The delay before a failed write of the roster file is retried.
 const WRITE_AGAIN: Duration = Duration::from_secs(1);
 
 /// A member as the log holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// `host:port` at which it takes peers.
+    /// The `host:port` at which it accepts peer connections.
     pub address: String,
-    /// DER SubjectPublicKeyInfo; empty: any key of the cluster's CA (tests only).
+    /// The DER SubjectPublicKeyInfo. If empty, any key that the cluster's CA signed is accepted (tests only).
     pub public_key: Vec<u8>,
-    /// The start that it registered last; none before the first.
+    /// The last start that it registered, if any.
     pub start: Option<Start>,
 }
 
-/// A member's word for a node that others may not know yet.
+/// A member's signed statement that a node has joined, for peers that do not know that node yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voucher {
     pub by: NodeId,
     pub signature: Vec<u8>,
 }
 
-/// What is signed in a voucher.
+/// Returns the message that a voucher signs.
 pub fn vouched(cluster_id: &str, node: NodeId, public_key: &[u8]) -> Vec<u8> {
     [format!("flotilla member {cluster_id} {node} ").as_bytes(), public_key].concat()
 }
@@ -47,7 +48,7 @@ pub fn vouched(cluster_id: &str, node: NodeId, public_key: &[u8]) -> Vec<u8> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     pub index: LogIndex,
-    /// Ids up to this one were given: without a member they were removed.
+    /// The highest id that was assigned. An id up to this one without a member was removed.
     pub last_node: NodeId,
     pub members: BTreeMap<NodeId, Member>,
 }
@@ -63,8 +64,8 @@ impl Roster {
         Roster { index: state.applied_index(), last_node: state.last_node(), members }
     }
 
-    /// Whether this key may speak as this node, and on whose word if it is no member that is known here. The refusal is for
-    /// the other side's operator.
+    /// Checks that this key may act as this node. Returns the voucher's issuer if the node is not a known member. The
+    /// error text is for the peer's operator.
     pub fn admits(
         &self,
         cluster_id: &str,
@@ -97,8 +98,9 @@ impl Roster {
 }
 
 impl Roster {
-    /// Whether whom `admits` let in once may go on: asked for each request and each read and write. `vouched_by` is what
-    /// `admits` said: a word counts as long as who gave it is a member.
+    /// Checks that an admitted peer is still allowed. This runs for each request, read and write.
+    ///
+    /// `vouched_by` is the result of [`Self::admits`]. A voucher is valid while its issuer is a member.
     pub fn still_admits(&self, node: NodeId, public_key: &[u8], vouched_by: Option<NodeId>) -> bool {
         match self.members.get(&node) {
             Some(member) => member.public_key.is_empty() || member.public_key == public_key,
@@ -107,12 +109,13 @@ impl Roster {
     }
 }
 
-/// How a removed node is told, and knows itself. Members of other versions may say something else behind it.
+/// Returns the start of the refusal for a removed node. The node recognises its removal by this text, so versions may
+/// differ only in the text that follows.
 pub(crate) fn removed(node: NodeId) -> String {
     format!("node {node} was removed from the cluster")
 }
 
-/// The roster of now. Cheap to read: every request asks it.
+/// The current roster and its file. Reads are cheap, because every request needs one.
 pub struct Rosters {
     pub cluster_id: String,
     file: PathBuf,
@@ -121,7 +124,7 @@ pub struct Rosters {
 }
 
 impl Rosters {
-    /// From the file, else from what the configuration or the answer to a join says.
+    /// Loads the roster file. Falls back to `first`, which comes from the configuration or a join response.
     pub fn open(cluster_id: &str, file: &Path, first: Roster) -> Result<Arc<Self>, FolderError> {
         let kept: Option<Roster> = folder::read_value(file)?;
         let now = kept.unwrap_or(first);
@@ -130,7 +133,7 @@ impl Rosters {
         Ok(Arc::new(Rosters { cluster_id, file: file.to_owned(), now: ArcSwap::from_pointee(now), changed }))
     }
 
-    /// A roster that lives in memory only and knows nobody.
+    /// Returns an empty roster without a file.
     pub fn empty() -> Arc<Self> {
         let now = ArcSwap::from_pointee(Roster::default());
         Arc::new(Rosters { cluster_id: String::new(), file: PathBuf::new(), now, changed: watch::Sender::new(0) })
@@ -148,18 +151,18 @@ impl Rosters {
         self.now.load().admits(&self.cluster_id, node, public_key, voucher)
     }
 
-    /// Whether who was let in once may go on.
+    /// Checks that an admitted peer is still allowed.
     pub fn still_admits(&self, node: NodeId, public_key: &[u8], vouched_by: Option<NodeId>) -> bool {
         self.now.load().still_admits(node, public_key, vouched_by)
     }
 
-    /// Takes what the state says, unless it is older than what is known: a log that is being applied again.
+    /// Updates the roster from the state. Ignores an older state, which occurs while the log is replayed.
     pub fn follow(&self, state: &State) {
         if state.settings().is_none() {
             return;
         }
         let (known, mut new) = (self.now.load(), Roster::of(state));
-        // Of members that this log has not come to yet the answer to the join has told.
+        // Retain members from the join response that this log has not reached yet.
         let ahead = known.members.iter().filter(|(node, _)| **node > new.last_node);
         new.members.extend(ahead.map(|(node, member)| (*node, member.clone())));
         let same = known.members == new.members && known.last_node == new.last_node;
@@ -171,14 +174,14 @@ impl Rosters {
         self.changed.send_replace(index);
     }
 
-    /// Writes each change to the file, again and again until that succeeds. Ends with the runtime that it runs on.
+    /// Writes each change to the file, retrying until it succeeds. Runs until its runtime stops.
     pub async fn keep(self: Arc<Self>) {
         let mut changes = self.changes();
-        // One may have come before this was first polled.
+        // A change may have come before this task was first polled.
         changes.mark_changed();
         while changes.changed().await.is_ok() {
             let roster = self.now();
-            // What only the configuration says may still be changed there.
+            // Do not save a roster that comes from the configuration, which may still be edited.
             if roster.index == 0 {
                 continue;
             }
@@ -253,7 +256,7 @@ mod tests {
         rosters.now.store(Arc::new(roster.clone()));
         rosters.changed.send_replace(9);
         tokio::spawn(Arc::clone(&rosters).keep());
-        // Time stands still while a write is under way.
+        // The paused clock does not advance during a write.
         tokio::time::sleep(WRITE_AGAIN / 2).await;
         std::fs::create_dir(&folder).unwrap();
         tokio::time::sleep(WRITE_AGAIN).await;

@@ -1,4 +1,4 @@
-//! What openraft runs on: tokio, and in the simulation tokio with random numbers of its seed.
+//! openraft's async runtime: tokio, with seeded random numbers in the simulation.
 
 #[cfg(not(feature = "simulation"))]
 pub use openraft::impls::TokioRuntime as Runtime;

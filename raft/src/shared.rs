@@ -1,4 +1,5 @@
-//! What apply publishes and everybody else reads: the state, the applied index, the lease, the leader's time base.
+//! The data that apply publishes to all other tasks: the state, the applied index, the lease and the leader's time
+//! base.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use crate::lease::LeaseBook;
 use crate::roster::Rosters;
 
-/// Where a leader's count of time starts: the state's time when it applied the first entry of its term.
+/// The origin of a leader's log time: the state's time when it applied the first entry of its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBase {
     pub term: u64,
@@ -20,13 +21,14 @@ pub struct TermBase {
     pub boot: u64,
 }
 
-/// Who leads, as this node believes.
+/// The current term and leader, as far as this node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     pub term: u64,
     pub leader: Option<NodeId>,
 }
 
+/// The state that a node's consensus tasks share.
 pub struct Shared {
     pub node: NodeId,
     pub clock: Arc<dyn Clock>,
@@ -35,15 +37,15 @@ pub struct Shared {
     pub lease: watch::Sender<Option<Arc<Lease>>>,
     /// Number of the last renewal that was applied here in the current epoch.
     pub renewed: watch::Sender<u64>,
-    /// Counts since the last snapshot, and a bell for the task that writes them.
+    /// The number of entries since the last snapshot. `grown` wakes the task that triggers snapshots.
     pub grown_entries: AtomicU64,
     pub grown_bytes: AtomicU64,
     pub grown: Notify,
     /// Whether this node has caught up with a leader since its start.
     pub caught_up: AtomicBool,
-    /// Why the engine has stopped for good: a store that failed.
+    /// The fatal error that stopped openraft, such as a failed store.
     pub failed: watch::Sender<Option<String>>,
-    /// Who is a member, and the key of each.
+    /// The members and their keys.
     pub rosters: Arc<Rosters>,
     #[cfg(feature = "simulation")]
     pub witness: crate::witness::Slot,
@@ -93,7 +95,7 @@ impl Shared {
         self.leadership.borrow().leader
     }
 
-    /// Returns once another node than this one is known to lead.
+    /// Waits until a leader other than `than` is known.
     pub async fn led_by_another(&self, than: Option<NodeId>) {
         let is_another = |now: &Leadership| now.leader.is_some() && now.leader != than;
         if self.leadership.subscribe().wait_for(is_another).await.is_err() {
@@ -109,14 +111,15 @@ impl Shared {
         self.book.lock().expect("no panic in the lease book")
     }
 
-    /// Under one lock with `publish`, so that the agent misses nothing between its first look and the next batch.
+    /// Installs the node's callbacks and reconciles them with the whole state. It takes the same lock as
+    /// [`Self::publish`], so they miss no batch.
     pub fn set_agent(&self, agent: Arc<dyn Agent>) {
         let mut slot = self.agent.lock().expect("no agent panics while it reconciles");
         agent.reconcile(&self.state(), &Changed::Everything);
         *slot = Some(agent);
     }
 
-    /// Makes a batch visible, in the order that promises rest on: state, cuts, then the lease, then the index (`docs/protocol.md` 1.2).
+    /// Makes a batch visible. Safety depends on the order: state, cuts, lease, applied index (protocol rule 1.2).
     pub fn publish(&self, state: State, index: LogIndex, changed: &Changed) {
         let state = Arc::new(state);
         self.state.store(Arc::clone(&state));

@@ -1,4 +1,5 @@
-//! Snapshots: files in a folder, at most one current. Written aside, synced, renamed; streamed, never held as bytes.
+//! Snapshot files, of which at most one is current. Each is written under a temporary name, synced and renamed. They
+//! are streamed, never held in memory as bytes.
 
 mod file;
 mod state_bytes;
@@ -21,7 +22,7 @@ const SUFFIX: &str = ".fls";
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     pub path: PathBuf,
-    /// Of one that comes from a peer: removed when nobody holds it any more, whether or not it came whole.
+    /// Set for a file from a peer. It removes the temporary file, complete or not, when the last clone is dropped.
     _received: Option<Arc<Received>>,
 }
 
@@ -30,7 +31,7 @@ struct Received(PathBuf);
 
 impl Drop for Received {
     fn drop(&mut self) {
-        // One that was installed has another name by now.
+        // An installed snapshot has been renamed, so the file may be missing.
         match fs::remove_file(&self.0) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(path = %self.0.display(), %error, "a received snapshot stays in the folder until the next start");
@@ -45,13 +46,13 @@ impl SnapshotFile {
         SnapshotFile { path, _received: None }
     }
 
-    /// Whether it is whole and the one that this meta names. The engine of a node ends over one that is not.
+    /// Checks that the file is complete and matches `meta`. Installing a bad file would stop openraft.
     pub async fn check(&self, meta: &SnapshotMeta) -> io::Result<()> {
         let (path, meta) = (self.path.clone(), meta.clone());
         blocking::run(move || file::check(&path, &meta)).await
     }
 
-    /// Where a snapshot is written while it is received.
+    /// Returns the temporary file for an incoming snapshot.
     pub fn receiving(dir: &Path, number: u64) -> Self {
         let path = dir.join(format!("receiving-{number}"));
         SnapshotFile { path: path.clone(), _received: Some(Arc::new(Received(path))) }
@@ -60,6 +61,7 @@ impl SnapshotFile {
 
 type Current = Arc<Mutex<Option<(SnapshotMeta, PathBuf)>>>;
 
+/// The snapshot folder and its current snapshot.
 pub struct Snapshots {
     dir: PathBuf,
     current: Current,
@@ -73,7 +75,7 @@ pub struct SnapshotBuilder {
 }
 
 impl Snapshots {
-    /// Finds the newest whole snapshot and removes what is left over of others.
+    /// Finds the newest complete snapshot, and removes all other files.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let mut newest: Option<(u64, PathBuf)> = None;
@@ -99,7 +101,7 @@ impl Snapshots {
         SnapshotBuilder { dir: self.dir.clone(), current: Arc::clone(&self.current), meta, state }
     }
 
-    /// Reads a received or current file whole, makes it the current one.
+    /// Loads a received or current snapshot file, and makes it the current one.
     pub async fn install(&self, snapshot: SnapshotFile) -> io::Result<(SnapshotMeta, State)> {
         let (dir, current) = (self.dir.clone(), Arc::clone(&self.current));
         blocking::run(move || {
@@ -132,8 +134,9 @@ fn index_of(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_suffix(SUFFIX)?.parse().ok()
 }
 
-/// Gives a synced file its final name and removes the one it replaces, unless that is newer. The engine looks at the current one on
-/// a thread that must not wait for the disk: nothing is done there under the lock.
+/// Gives a synced file its final name, and removes the older of it and the current snapshot.
+///
+/// No IO happens under the lock, because openraft reads the current snapshot on a thread that must not block.
 fn keep(dir: &Path, current: &Current, meta: &SnapshotMeta, from: &Path) -> io::Result<()> {
     let index = meta.last_log_id.map_or(0, |id| id.index);
     let path = dir.join(format!("{index:020}{SUFFIX}"));
@@ -143,13 +146,13 @@ fn keep(dir: &Path, current: &Current, meta: &SnapshotMeta, from: &Path) -> io::
     }
     let left = choose(&mut lock(current), meta, &path);
     match left.map(fs::remove_file) {
-        // Another one that got its place meanwhile has removed it.
+        // `NotFound` means that a concurrent call has already removed the file.
         Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Makes it the current one, unless that is newer. The file that is left over.
+/// Makes `path` the current snapshot, unless the current one is newer. Returns the file to remove.
 fn choose(slot: &mut Option<(SnapshotMeta, PathBuf)>, meta: &SnapshotMeta, path: &Path) -> Option<PathBuf> {
     if slot.as_ref().is_some_and(|(old, _)| old.last_log_id > meta.last_log_id) {
         return Some(path.to_owned());
@@ -187,7 +190,7 @@ mod tests {
     use super::*;
     use crate::types::LogId;
 
-    /// The test's one thread stands for one of consensus' two.
+    /// The test's only thread represents one of the two consensus threads.
     #[tokio::test]
     async fn the_thread_that_installs_a_snapshot_goes_on_while_its_file_gets_its_place() {
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -213,7 +216,7 @@ mod tests {
         assert!(holder.join().expect("no panic"), "nothing else went on meanwhile");
     }
 
-    /// One that a peer sent, and a newer one that was built here: both find the one before to be removed.
+    /// A received snapshot and a newer local one both try to remove their predecessor.
     #[test]
     fn snapshots_that_get_their_places_at_once_do_not_fail_over_each_others_files() {
         let dir = tempfile::tempdir().expect("a temporary folder");

@@ -1,11 +1,12 @@
-//! Why a node does not start.
+//! Startup errors.
 
 use std::io;
 use std::net::SocketAddr;
 
 use crate::folder::FolderError;
 
-/// The texts hold their causes, which are no sources: who prints a whole chain would say them twice.
+/// The reason why a node did not start. Each message includes its cause. The cause is not also a `source`, or an error
+/// chain would print it twice.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]

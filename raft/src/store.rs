@@ -1,4 +1,4 @@
-//! The log store: a back end that writes groups of operations, one IO thread before it, and openraft's traits on top.
+//! The log store. openraft's traits queue operations for one IO thread, which writes them to a back end in groups.
 
 pub mod backend;
 pub mod format;

@@ -1,4 +1,4 @@
-//! For this crate's integration tests: the parts below the handle. Not an interface.
+//! Internals that integration tests and model checks need. This is not a stable interface.
 
 pub use crate::lease::{Frozen, FrozenLease, LeaseBook, Note, due_expiry};
 pub use crate::machine::Machine;
@@ -13,7 +13,7 @@ pub fn engine_config(handle: &crate::Handle) -> std::sync::Arc<openraft::Config>
     std::sync::Arc::clone(handle.raft.config())
 }
 
-/// What a simulation puts together itself (`tests/sim`).
+/// The parts from which the simulation (`raft/tests/sim`) builds its nodes.
 #[cfg(feature = "simulation")]
 pub mod simulation {
     pub use crate::core::{Core, Parts};

@@ -1,4 +1,4 @@
-//! The engine's types as this crate uses them. The only file that names openraft's type configuration.
+//! The openraft type configuration, and aliases for its types.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Only in a simulation: whoever wants to see each entry as it is applied, on every node.
+//! A hook by which the simulation observes every applied entry on every node.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use flotilla_model::{Reply, State};
 
 use crate::types::LogId;
 
-/// Called by the state machine, under no lock.
+/// An observer of the state machine. It is called with no lock held.
 pub trait Witness: Send + Sync {
-    /// An entry was applied. `entry`: an encoded `flotilla_model::Entry`, or none for the engine's own entries.
+    /// Reports an applied entry. `entry` is an encoded `flotilla_model::Entry`, or `None` for openraft's own entries.
     fn applied(&self, id: LogId, entry: Option<&[u8]>, replies: &[Reply], state: &State);
-    /// A snapshot took the place of the state.
+    /// Reports that a snapshot has replaced the state.
     fn installed(&self, id: Option<LogId>, state: &State);
 }
 
-/// Nobody, until a simulation sets one.
+/// The cell for the observer. It is empty until the simulation sets one.
 pub type Slot = std::sync::OnceLock<Arc<dyn Witness>>;

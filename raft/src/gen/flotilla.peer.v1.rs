@@ -158,7 +158,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "Append"));
             self.inner.unary(req, path, codec).await
         }
-        /// Appends one after the other without waiting; answers in their order, up to the first refusal.
+        /// Pipelined appends. The responses come in order, and end with the first refusal.
         pub async fn stream_append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Frame>,
@@ -183,7 +183,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "StreamAppend"));
             self.inner.streaming(req, path, codec).await
         }
-        /// The first frame is the head (vote and meta), the others are the file.
+        /// The first frame holds the vote and the metadata. The other frames hold the file.
         pub async fn snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Frame>,
@@ -226,7 +226,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
-        /// A group of commands for the leader.
+        /// Forwards a batch of commands to the leader.
         pub async fn propose(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -248,7 +248,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "Propose"));
             self.inner.unary(req, path, codec).await
         }
-        /// One numbered lease renewal for the leader.
+        /// Sends one numbered lease renewal to the leader.
         pub async fn renew(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -270,7 +270,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "Renew"));
             self.inner.unary(req, path, codec).await
         }
-        /// A ReadIndex round of the leader.
+        /// Asks the leader for a ReadIndex round.
         pub async fn read_index(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -292,7 +292,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "ReadIndex"));
             self.inner.unary(req, path, codec).await
         }
-        /// Answers when the cuts up to an index are effective here.
+        /// Responds once the cuts up to an index are effective on this node.
         pub async fn cuts_effective(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -335,7 +335,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("flotilla.peer.v1.Peer", "Probe"));
             self.inner.unary(req, path, codec).await
         }
-        /// What operators ask of one node: to lead, to hand leadership over, to drain, to keep a key.
+        /// Administers one node: transfers leadership, drains it, or gives it a key.
         pub async fn manage(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -390,7 +390,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// Appends one after the other without waiting; answers in their order, up to the first refusal.
+        /// Pipelined appends. The responses come in order, and end with the first refusal.
         async fn stream_append(
             &self,
             request: tonic::Request<tonic::Streaming<super::Frame>>,
@@ -398,7 +398,7 @@ pub mod peer_server {
             tonic::Response<Self::StreamAppendStream>,
             tonic::Status,
         >;
-        /// The first frame is the head (vote and meta), the others are the file.
+        /// The first frame holds the vote and the metadata. The other frames hold the file.
         async fn snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::Frame>>,
@@ -407,22 +407,22 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::Frame>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
-        /// A group of commands for the leader.
+        /// Forwards a batch of commands to the leader.
         async fn propose(
             &self,
             request: tonic::Request<super::Frame>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
-        /// One numbered lease renewal for the leader.
+        /// Sends one numbered lease renewal to the leader.
         async fn renew(
             &self,
             request: tonic::Request<super::Frame>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
-        /// A ReadIndex round of the leader.
+        /// Asks the leader for a ReadIndex round.
         async fn read_index(
             &self,
             request: tonic::Request<super::Frame>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
-        /// Answers when the cuts up to an index are effective here.
+        /// Responds once the cuts up to an index are effective on this node.
         async fn cuts_effective(
             &self,
             request: tonic::Request<super::Frame>,
@@ -431,7 +431,7 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::Frame>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
-        /// What operators ask of one node: to lead, to hand leadership over, to drain, to keep a key.
+        /// Administers one node: transfers leadership, drains it, or gives it a key.
         async fn manage(
             &self,
             request: tonic::Request<super::Frame>,

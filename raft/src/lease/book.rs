@@ -1,6 +1,6 @@
-//! What this node noted about leases: when it sent what, what it applied, and the clocks at which others renewed.
+//! Tracks when this node sent its registrations and renewals, and when it applied each node's last renewal.
 //!
-//! Pure bookkeeping over clock readings that are handed in; apply, the keeper and the leader's duty share it under a lock.
+//! This is bookkeeping over an injected clock. Apply, `LeaseKeeper` and `LeaderDuty` share it under a lock.
 
 mod frozen;
 
@@ -17,12 +17,12 @@ use tokio::sync::watch;
 
 use crate::metric;
 
-/// Renewals that may be under way; older send times are forgotten (their renewals then extend nothing).
+/// The maximum number of renewals in flight. Older send times are dropped, so those renewals extend nothing.
 const SENDS: usize = 64;
-/// A renewal that takes longer is worth a line in the log.
+/// A renewal that takes longer than this is logged as slow.
 const SLOW_WAY: Duration = Duration::from_secs(1);
 
-/// When this replica applied a node's last renewal.
+/// A node's last renewal, and the time at which this replica applied it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Note {
     pub epoch: Epoch,
@@ -30,7 +30,7 @@ pub struct Note {
     pub at: Clocks,
 }
 
-/// The last entry that carried a renewal of this node, for the stopped-clock test (`docs/protocol.md` 1.4).
+/// The last entry that carried a renewal of this node, for the stopped-clock check (protocol rule 1.4).
 struct Carried {
     term: u64,
     leader_clock_ms: u64,
@@ -40,7 +40,7 @@ struct Carried {
 /// Attempts to register in place of one epoch.
 struct Registration {
     sent: Clocks,
-    /// The outcome of one of them is not known: it may still be applied.
+    /// Whether an attempt has an unknown outcome, and so may still be applied.
     unresolved: bool,
 }
 
@@ -49,6 +49,7 @@ enum Pending {
     Renewed { number: u64, sent: Clocks },
 }
 
+/// This node's lease, and the time of every live node's last renewal.
 pub struct LeaseBook {
     node: NodeId,
     start: u64,
@@ -81,13 +82,14 @@ impl LeaseBook {
         }
     }
 
-    /// Notes the first send of a registration; a repeat keeps the first.
+    /// Records the send time of a registration. A retry retains the first time.
     pub fn registration_sent(&mut self, replaces: Epoch) {
         let now = self.clock.now();
         self.registrations.entry(replaces).or_insert(Registration { sent: now, unresolved: false });
     }
 
-    /// What became of an attempt that has no answer. If none can be applied any more, the next counts from its own send.
+    /// Records a failed registration attempt. If no attempt can still be applied, the next one counts from its own
+    /// send.
     pub fn registration_failed(&mut self, replaces: Epoch, definite: bool) {
         let Some(registration) = self.registrations.get_mut(&replaces) else { return };
         registration.unresolved |= !definite;
@@ -96,7 +98,8 @@ impl LeaseBook {
         }
     }
 
-    /// Takes the next renewal's number for the epoch and notes the clocks; called right before its first send.
+    /// Allocates the next renewal number and records its send time, so call it just before the first send. Returns
+    /// `None` if the epoch has no live lease.
     pub fn next_renewal(&mut self, epoch: Epoch) -> Option<u64> {
         self.lease.as_ref().filter(|lease| lease.epoch() == epoch && !lease.is_dead())?;
         let number = self.next_number;
@@ -112,7 +115,7 @@ impl LeaseBook {
         self.notes.get(&node).copied()
     }
 
-    /// Looks at one applied entry. Ends take effect at once, extensions wait for `settle`.
+    /// Processes one applied entry. An ended lease dies immediately, but extensions wait for [`Self::settle`].
     pub fn observe(&mut self, entry: &Entry, replies: &[Reply], state: &State) {
         for (envelope, reply) in entry.commands.iter().zip(replies) {
             match (&envelope.command, reply) {
@@ -170,7 +173,7 @@ impl LeaseBook {
 
     fn end_if_replaced(&mut self, state: &State) {
         let Some(lease) = self.lease.as_ref().filter(|lease| !lease.is_dead()) else { return };
-        // Who is being removed serves nobody from then on, although its lease would still run.
+        // A node that is being removed stops serving immediately, although its lease has time left.
         let reason = if state.node(self.node).is_some_and(|row| row.leaving) {
             "removed from the cluster"
         } else if !state.epoch_alive(self.node, lease.epoch()) {
@@ -200,7 +203,8 @@ impl LeaseBook {
         }
     }
 
-    /// After a restart or a snapshot this replica counts from now, for every renewal that it had not seen itself.
+    /// Dates every renewal that this replica has not seen itself at the current time. Called after a restart or a
+    /// snapshot.
     pub fn note_everything(&mut self, state: &State) {
         self.notes.retain(|node, _| state.node(*node).is_some_and(|row| row.alive));
         let news: Vec<NodeId> = state
@@ -218,7 +222,7 @@ impl LeaseBook {
         self.end_if_replaced(state);
     }
 
-    /// A renewal or registration of ours that came inside a snapshot counts like one that came as an entry.
+    /// Treats a renewal of this node that arrived in a snapshot like one that arrived in an entry.
     fn settle_from_snapshot(&mut self, state: &State) {
         let Some(row) = state.node(self.node).filter(|row| row.alive && row.start == self.start) else { return };
         match &self.lease {
@@ -227,12 +231,12 @@ impl LeaseBook {
                 self.carried = None;
                 self.pending.extend(sent.map(|sent| Pending::Renewed { number, sent }));
             }
-            // A registration inside a snapshot does not say what it replaced: it is not taken, the node registers again.
+            // A snapshot does not show which epoch a registration replaced, so the node registers again.
             _ => {}
         }
     }
 
-    /// Extends, once the cuts of the batch are effective.
+    /// Puts pending registrations and extensions into effect. Call it once the batch's cuts are effective.
     pub fn settle(&mut self, lease: &watch::Sender<Option<Arc<Lease>>>, renewed: &watch::Sender<u64>) {
         for pending in std::mem::take(&mut self.pending) {
             match pending {
@@ -265,7 +269,7 @@ impl LeaseBook {
     }
 }
 
-/// From a renewal's first send until it counts: what a lease is made of, and what shows a stall before it costs one.
+/// Records the time from a renewal's first send until it takes effect. This reveals stalls before they cost a lease.
 fn note_way(number: u64, ns: u64) {
     let way = Duration::from_nanos(ns);
     metric::renewed(way);
@@ -275,7 +279,7 @@ fn note_way(number: u64, ns: u64) {
     }
 }
 
-/// Whether the holder's count over an interval that contains the leader's is shorter by more than 2 rho.
+/// Returns whether the holder measured over 2 rho less than the leader, although its interval contains the leader's.
 fn clocks_stood_still(own_ns: u64, leader_ns: u64) -> bool {
     own_ns.saturating_mul(100) < leader_ns.saturating_mul(100 - 2 * RHO_PERCENT)
 }

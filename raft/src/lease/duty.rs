@@ -1,4 +1,4 @@
-//! The leader's duty for all leases: one renewal entry per round, and the end of those whose time is over (`docs/protocol.md` 1.1, 1.3).
+//! The leader's lease task. It logs one renewal entry per round and expires overdue leases (protocol rules 1.1, 1.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,24 +17,26 @@ use crate::shared::Shared;
 
 /// A round waits this long after its first renewal for the other live nodes.
 const ROUND: Duration = Duration::from_millis(150);
-/// How often the leader looks for leases that are over.
+/// The interval at which the leader checks for overdue leases.
 const LOOK: Duration = Duration::from_millis(100);
 const WITHIN: Duration = Duration::from_secs(3);
 
+/// The task that logs renewals and expires leases while this node leads.
 pub struct LeaderDuty {
     pub shared: Arc<Shared>,
     pub queue: LeaderQueue,
     pub renewals: mpsc::Receiver<Renewal>,
 }
 
-/// What one term of leadership keeps.
+/// The state of one term of leadership.
 struct Term {
     term: u64,
     pending: BTreeMap<NodeId, (Epoch, u64)>,
     flush_at: Option<Instant>,
-    /// The first round after the election is logged with its first renewal.
+    /// Whether this is the term's first round, which is logged as soon as one renewal arrives.
     first: bool,
-    /// Counts ms as the sum of the smaller steps of both clocks: never more than either clock says (1.4).
+    /// The time elapsed in this term. It sums the smaller step of the two clocks, so it never exceeds either (protocol
+    /// rule 1.4).
     counted_ns: u64,
     counted_at: Clocks,
 }
@@ -49,7 +51,7 @@ impl LeaderDuty {
                 _ => {
                     tokio::select! {
                         changed = base.changed() => if changed.is_err() { return },
-                        // Not the leader: what comes late is dropped, its sender asks again elsewhere.
+                        // This node does not lead. It drops late renewals, and their senders retry elsewhere.
                         renewal = self.renewals.recv() => if renewal.is_none() { return },
                     }
                 }
@@ -132,7 +134,7 @@ impl LeaderDuty {
         });
     }
 
-    /// Proposes the end of every lease whose note is old on both clocks, having taken in what was received.
+    /// Drains the received renewals, then proposes to expire every lease that is overdue on both clocks.
     fn expire(&mut self, term: &mut Term, expiring: &mut BTreeSet<NodeId>, ended: &mpsc::Sender<NodeId>) {
         while let Ok(renewal) = self.renewals.try_recv() {
             self.receive(term, renewal);
@@ -152,7 +154,8 @@ impl LeaderDuty {
     }
 }
 
-/// The end of a node's lease, once this replica's note of its last renewal is old on both clocks and none waits to be logged.
+/// Returns the command that expires a node's lease, if its last renewal is overdue on both clocks and no newer one is
+/// waiting to be logged.
 pub fn due_expiry(row: &Node, note: Option<Note>, waiting: Option<(Epoch, u64)>, now: Clocks) -> Option<Expire> {
     let note = note.filter(|note| note.epoch == row.last_epoch && now.smaller_since(note.at) >= EXPIRY_NS)?;
     let waits = waiting.is_some_and(|(epoch, _)| epoch == note.epoch);

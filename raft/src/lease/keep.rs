@@ -1,4 +1,5 @@
-//! Keeps this node's lease: registers when the old one is dead, sends numbered renewals while it lives (`docs/protocol.md` 1.1, 1.5).
+//! Maintains this node's lease. It sends numbered renewals, and registers again when the lease is dead (protocol rules
+//! 1.1, 1.5).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +15,19 @@ use crate::folder::Start;
 use crate::propose::Proposer;
 use crate::shared::Shared;
 
-/// The next renewal follows this long after the last was applied; one more each time none is.
+/// The delay from an applied renewal to the next one. It is also the interval of new renewals while none is applied.
 const INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
-/// A renewal that did not reach the leader is sent again under its number.
+/// The delay before a renewal that did not reach the leader is resent under the same number.
 const RESEND: Duration = Duration::from_millis(100);
 const REGISTER_WITHIN: Duration = Duration::from_secs(3);
 const REGISTER_AGAIN: Duration = Duration::from_millis(200);
 const SEND_WITHIN: Duration = Duration::from_millis(1_000);
 
+/// The task that acquires and renews this node's lease.
 pub struct LeaseKeeper {
     pub shared: Arc<Shared>,
     pub proposer: Proposer,
-    /// Which start of which store this process is.
+    /// Identifies this process and its store.
     pub start: Start,
     pub version: String,
 }
@@ -51,11 +53,11 @@ impl LeaseKeeper {
         self.shared.lease.borrow().clone().filter(|lease| !lease.is_dead())
     }
 
-    /// One registration. It replaces the epoch that the local state shows; if that is old, apply refuses and it is read again.
+    /// Attempts to replace the epoch in the local state. If that epoch is stale, apply refuses and the caller retries.
     async fn register(&self) {
         let state = self.shared.state();
-        // The state is seen before the lease that it brings, which is there once its index counts as applied: an earlier attempt
-        // may have come through, and nobody replaces the epoch that this node is about to serve under.
+        // An earlier attempt may have succeeded, and its epoch must not be replaced. The state is published before the
+        // lease, so wait for the applied index, which is published after both.
         let _ = self.shared.applied().wait_for(|applied| *applied >= state.applied_index()).await;
         if self.lease().is_some() {
             return;
@@ -101,7 +103,8 @@ impl LeaseKeeper {
         Ok(submitted?.reply)
     }
 
-    /// The answer comes after local apply, so the lease is there, unless a snapshot carried it.
+    /// Pauses if the registration gave no lease. The reply follows the local apply, so that happens when the
+    /// registration arrived in a snapshot.
     async fn wait_for_lease(&self) {
         if self.lease().is_none() {
             sleep(REGISTER_AGAIN).await;
@@ -138,7 +141,7 @@ impl LeaseKeeper {
         }
     }
 
-    /// Sends one number, again and again until it is applied, the leader has it, or the next one is due.
+    /// Sends one renewal, and resends it until the leader accepts it or the next one is due.
     fn send(&self, lease: &Arc<Lease>) {
         let Some(number) = self.shared.book().next_renewal(lease.epoch()) else { return };
         let renewal = Renewal { node: self.shared.node, epoch: lease.epoch(), number };

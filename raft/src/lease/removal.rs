@@ -1,11 +1,12 @@
-//! Ends the lease of a node that hears of its removal from a peer (`docs/protocol.md` 1.5).
+//! Ends the lease of a node that learns of its removal from a peer (protocol rule 1.5).
 
 use std::sync::Arc;
 
 use crate::net::Introduction;
 use crate::shared::Shared;
 
-/// The others may shut this node out before it has applied its removal. Its log never tells it then.
+/// Kills the lease whenever a peer refuses this node as removed. Peers may disconnect it before it has applied its
+/// removal, so its own log may never show that.
 pub async fn end_when_removed(shared: Arc<Shared>, us: Arc<Introduction>) {
     let (mut refusals, mut leases) = (us.refused.subscribe(), shared.lease.subscribe());
     loop {

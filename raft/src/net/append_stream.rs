@@ -1,6 +1,6 @@
-//! Pipelined appends: requests go out on one stream without waiting, answers come back in their order.
+//! Pipelined appends. Requests are sent on one stream without waiting, and responses return in the same order.
 //!
-//! A stream ends when its next entry is purged, because the engine may resume an old command after a failure.
+//! A stream ends when its next entry is purged, because openraft may resume an old command after a failure.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -23,12 +23,12 @@ use super::wire::Frame;
 use crate::folder::Start;
 use crate::types::TypeConfig;
 
-/// Requests sent and not yet answered. Each holds up to 2 MiB of entries; as many wait in the follower's engine.
+/// The maximum number of requests in flight, here and in the follower's queue. Each holds up to 2 MiB of entries.
 const IN_FLIGHT: usize = 64;
 
 pub type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// A request under way: what its answer means, and the permit that lets another one follow.
+/// A request in flight, with the data needed to interpret its response.
 struct Sent {
     at: Instant,
     term: u64,
@@ -42,9 +42,10 @@ fn lock(sent: &InFlight) -> std::sync::MutexGuard<'_, VecDeque<Sent>> {
     sent.lock().expect("no panic while the requests under way are locked")
 }
 
-/// Opens the stream, once there is something to send: the engine holds back the first request after a failure, and a peer that
-/// is out of reach must not be dialled without that. `within` bounds the opening and the wait for each answer; an idle
-/// stream stays open.
+/// Opens the stream once the first request is available. openraft delays that request after a failure, so its backoff
+/// also limits how often an unreachable peer is dialled.
+///
+/// `within` bounds the opening and the wait for each response. An idle stream stays open.
 pub async fn open(
     mut client: Client,
     peers: Arc<Peers>,
@@ -52,7 +53,7 @@ pub async fn open(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     within: Duration,
 ) -> Result<BoxStream<'static, Answer>, RPCError<TypeConfig>> {
-    // Ended, the engine looks for what it has to do now.
+    // Ending the stream makes openraft plan the replication again.
     let us = Arc::clone(&peers);
     let mut requests = requests.take_while(move |request| std::future::ready(us.us().log.may_send(request)));
     let Some(first) = requests.next().await else { return Ok(Box::pin(futures::stream::empty())) };
@@ -72,7 +73,7 @@ fn silent(within: Duration) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(format!("an append has no answer within {} ms", within.as_millis())))
 }
 
-/// Takes a request only when there is room under way, so that a slow follower holds back the reading of the log.
+/// Encodes the requests, with at most [`IN_FLIGHT`] unanswered. A slow follower thus throttles the reading of the log.
 fn sending(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     sent: InFlight,
@@ -90,7 +91,7 @@ fn sending(
 
 struct Receiving {
     answers: Streaming<Frame>,
-    /// Of the peer's store, whose word all answers of the stream are.
+    /// The start of the peer's store that all responses on this stream come from.
     start: Start,
     sent: InFlight,
     peers: Arc<Peers>,
@@ -98,7 +99,7 @@ struct Receiving {
     within: Duration,
 }
 
-/// The answers, up to and including the first that is not an acknowledgement.
+/// Yields the responses, up to and including the first that is not an acknowledgement.
 fn receiving(receiving: Receiving) -> impl Stream<Item = Answer> + Send + 'static {
     futures::stream::unfold(Some(receiving), |receiving| async move {
         let mut receiving = receiving?;
@@ -120,7 +121,7 @@ impl Receiving {
         };
         let sent = lock(&self.sent).pop_front();
         if let (Ok(Some(matched)), Some(sent)) = (&result, sent) {
-            // A store that later shows less is refused.
+            // Record the acknowledgement, so that a store that later lacks these entries is refused.
             let memory = &self.peers.us().memory;
             if let Err(why) = memory.acknowledged(self.node, &self.start, sent.term, matched.index, sent.committed) {
                 return Some(Err(RPCError::Network(NetworkError::from_string(why))));
@@ -129,7 +130,7 @@ impl Receiving {
         Some(Ok(result))
     }
 
-    /// Waits as long as nothing is under way, else until the oldest request has waited for `within`.
+    /// Returns the next response. Times out only when the oldest request in flight has waited for `within`.
     async fn next_frame(&mut self) -> Option<Result<Frame, RPCError<TypeConfig>>> {
         loop {
             let oldest = lock(&self.sent).front().map(|sent| sent.at);

@@ -1,4 +1,4 @@
-//! Which peers are out of reach, told once each, then at most once a minute, and again when one is back.
+//! Tracks unreachable peers. An outage is logged when it begins, then at most once a minute, and when it ends.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,18 +6,19 @@ use std::time::Duration;
 use flotilla_model::NodeId;
 use tokio::time::Instant;
 
-/// Between two lines about one peer.
+/// The minimum interval between two log lines about one outage.
 const AGAIN: Duration = Duration::from_secs(60);
-/// Looks in a row that must fail: a busy peer may miss one.
+/// The number of consecutive failed checks that count as an outage. A busy peer may miss one.
 const FAILED: u64 = 2;
 
+/// The peers whose last check failed.
 #[derive(Default)]
 pub struct Away(BTreeMap<NodeId, Silence>);
 
 struct Silence {
     since: Instant,
     told: Option<Instant>,
-    /// Looks that failed and were not told yet.
+    /// The number of failed checks since the last log line.
     untold: u64,
 }
 
@@ -28,7 +29,7 @@ pub enum News {
 }
 
 impl Away {
-    /// What is worth a line after one more look at a peer.
+    /// Records one check of a peer. Returns the change to log, if any.
     fn looked(&mut self, peer: NodeId, answered: bool, now: Instant) -> Option<News> {
         let since = |silence: &Silence| now.duration_since(silence.since).as_millis() as u64;
         if answered {
@@ -47,7 +48,7 @@ impl Away {
         })
     }
 
-    /// Logs it.
+    /// Records one check of a peer, and logs an outage or its end when due.
     pub fn tell(&mut self, peer: NodeId, failure: Option<String>) {
         match self.looked(peer, failure.is_none(), Instant::now()) {
             Some(News::Away { for_ms, failed }) => {
@@ -59,12 +60,12 @@ impl Away {
         }
     }
 
-    /// Those that were told, until they are back.
+    /// Returns the peers whose outage was logged and has not ended.
     pub fn peers(&self) -> Vec<NodeId> {
         self.0.iter().filter(|(_, silence)| silence.told.is_some()).map(|(peer, _)| *peer).collect()
     }
 
-    /// Forgets who is no member any more.
+    /// Forgets peers that are no longer members.
     pub fn retain(&mut self, members: &[NodeId]) {
         self.0.retain(|peer, _| members.contains(peer));
     }

@@ -31,7 +31,7 @@ pub enum CallError {
     Unanswered(String),
 }
 
-/// Sends a frame and waits for the answer, within the time.
+/// Sends a request and decodes its response, with a timeout.
 pub async fn call<Q, A, F, C>(question: &Q, within: Duration, send: F) -> Result<A, CallError>
 where
     Q: Serialize,
@@ -42,7 +42,7 @@ where
     respond(question, within, send).await.map(Response::into_inner)
 }
 
-/// As `call`, with what the answer's head says.
+/// Like [`call`], but also returns the response's metadata.
 pub async fn respond<Q, A, F, C>(question: &Q, within: Duration, send: F) -> Result<Response<A>, CallError>
 where
     Q: Serialize,
@@ -59,7 +59,7 @@ where
     Ok(answer.map(|_| decoded))
 }
 
-/// A connection that could not be made is the one failure of which the peer knows nothing.
+/// Converts a gRPC error. Only a failure to connect proves that the peer never saw the request.
 pub fn classify(status: &Status) -> CallError {
     let mut source = status.source();
     let mut text = status.message().to_owned();
@@ -76,14 +76,14 @@ fn unknown_node(node: NodeId) -> CallError {
     CallError::NotSent(format!("no address of node {node} is known"))
 }
 
-/// What a node asks of others, beside openraft, for its commands, its lease and its reads.
+/// The peer calls that the core makes for commands, its lease and reads. openraft has its own network.
 #[async_trait]
 pub trait Calls: Send + Sync + 'static {
-    /// Commands for the leader; one outcome each.
+    /// Forwards commands to the leader. Returns one outcome for each.
     async fn propose(&self, node: NodeId, group: &Forwarded, within: Duration) -> Result<Vec<Outcome>, CallError>;
-    /// Whether the peer took the renewal, as the leader.
+    /// Sends a renewal. Returns whether the peer accepted it as the leader.
     async fn renew(&self, node: NodeId, renewal: &Renewal, within: Duration) -> Result<bool, CallError>;
-    /// One ReadIndex round at the leader.
+    /// Runs one ReadIndex round at the leader.
     async fn read_index(&self, node: NodeId, within: Duration) -> Result<LogIndex, CallError>;
 }
 
@@ -107,13 +107,14 @@ impl Calls for Peers {
     }
 }
 
-/// How often the connections for cuts are looked after, and how long one look may take.
+/// The interval and the timeout of the checks in [`Peers::keep_connected`].
 const LOOK_AFTER: Duration = Duration::from_millis(1_500);
 
 impl Peers {
-    /// Keeps the connection over which cuts are confirmed open to every member, for the node's life: the answer to a revoking
-    /// command waits at most 1 s for the peers (`docs/protocol.md` 3.3), and that second is not for dialling, TLS and a hello, nor
-    /// for the write that a peer's first welcome waits for.
+    /// Keeps the control connection to every member open, and never returns.
+    ///
+    /// A revoking command waits at most 1 s for peers to confirm their cuts (protocol rule 3.3). That leaves no time
+    /// for dialling, TLS, the hello, or the disk write that a peer's first hello causes.
     pub async fn keep_connected(self: Arc<Self>, rosters: Arc<Rosters>) {
         loop {
             let others: Vec<NodeId> =

@@ -1,11 +1,11 @@
-//! The bytes of messages between nodes: a version, then postcard. The version changes apart from that of stored bytes.
+//! The encoding of peer messages: a version byte, then postcard. The version is independent of the storage format's.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Every message begins with it, and the hello names it.
+/// The wire version. Every message begins with it, and the hello includes it.
 pub const VERSION: u8 = 1;
-/// An append may carry 1,024 entries, an entry up to 512 KiB; openraft splits what is refused.
+/// The maximum message size. An append may carry 1,024 entries of up to 1 MiB, and openraft splits a refused one.
 pub const MESSAGE_MAX: usize = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
     use crate::types::{LogId, Payload, RaftEntry, TypeConfig, Vote};
 
-    /// The engine's requests travel in its own layout: a release of it with another one needs another `VERSION`.
+    /// openraft's requests are sent in its own serde layout. A release that changes the layout needs a new `VERSION`.
     #[test]
     fn an_append_has_the_bytes_of_its_version_and_another_version_is_named() {
         let id = |index| LogId::new(CommittedLeaderId::new(7), index);

@@ -1,4 +1,4 @@
-//! Connects to a peer: TCP, TLS with the peer's name, our hello. Handed to tonic as a connector.
+//! The tonic connector for peers: TCP, TLS with the peer's name, then the hello.
 
 use std::io;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use tonic::transport::{Channel, Endpoint};
 use super::hello::Introduction;
 use super::tls::Tls;
 
-/// Windows of HTTP/2: a snapshot chunk or a large append must not wait for credit.
+/// The HTTP/2 window. It is large so that a snapshot chunk or a large append does not wait for flow control.
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// A channel to the peer that connects when it is first used and again whenever the connection broke.
+/// Returns a channel that connects on first use, and reconnects after a failure.
 pub fn channel(tls: &Tls, us: &Arc<Introduction>, node: NodeId, address: &str, within: Duration) -> Channel {
     let (tls, us, address) = (tls.clone(), Arc::clone(us), address.to_owned());
     // The authority is not used to connect: the connector is bound to its address.
@@ -37,8 +37,8 @@ pub fn channel(tls: &Tls, us: &Arc<Introduction>, node: NodeId, address: &str, w
         }))
 }
 
-/// Whether the node answers there, as a member, to this one: a failure inside says why somebody answers, but not so. The
-/// failure outside is that nobody takes the connection.
+/// Checks that `node` is at `address` and accepts this node. The outer error means that the TCP connection failed. The
+/// inner error means that TLS or the hello failed.
 pub async fn reach(
     tls: &Tls,
     us: &Introduction,
@@ -64,7 +64,7 @@ async fn dial(address: &str, within: Duration) -> io::Result<TcpStream> {
     timeout(within, TcpStream::connect(address)).await?
 }
 
-/// TLS and the hellos.
+/// Performs the TLS handshake, checks the peer's node id and exchanges hellos.
 async fn introduce(
     tls: &Tls,
     us: &Introduction,

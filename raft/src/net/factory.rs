@@ -1,4 +1,5 @@
-//! openraft's network over our connections: heartbeats and votes, appends, and snapshots each on their own.
+//! openraft's network traits over the peer connections. Heartbeats and votes share one connection. Appends use a
+//! second, and snapshots a third.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,13 +34,14 @@ pub struct NetworkFactory {
     pub call_within: Duration,
 }
 
-/// Which connection appends take.
+/// The connection that a client sends its appends on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lane {
     Control,
     Append,
 }
 
+/// openraft's client for one peer.
 pub struct Network {
     peers: Arc<Peers>,
     node: NodeId,
@@ -83,7 +85,7 @@ impl Network {
         self.channels().map(|channels| channels.control)
     }
 
-    /// Remembers what the peer acknowledged: a store that later shows less is refused.
+    /// Records the peer's acknowledgement, so that a store that later lacks these entries is refused.
     fn remember(
         &self,
         start: &Start,
@@ -106,7 +108,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let channels = self.channels()?;
-        // openraft gives the heartbeat interval for both; entries wait for a disk, so they get our own time.
+        // openraft's timeout is the heartbeat interval in both cases. Entries wait for a disk, so they get longer.
         let (mut client, within) = match self.lane {
             Lane::Control => (channels.control, option.hard_ttl()),
             Lane::Append => (channels.append, self.call_within),
@@ -124,7 +126,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         Ok(answer.into_inner())
     }
 
-    /// Entries are pipelined. A heartbeat is one request and one answer, whose connection carries nothing that is long.
+    /// Pipelines entries. Heartbeats are single calls on the control connection, which carries no large message.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -198,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
     }
 }
 
-/// Reads the file in chunks into the stream; on an error the stream just ends and the receiver refuses what it has.
+/// Streams the snapshot file in chunks. After an error the stream ends, and the receiver refuses the partial file.
 async fn feed(head: Frame, snapshot: SnapshotFile, frames: tokio::sync::mpsc::Sender<Frame>) {
     if let Err(error) = feed_file(head, &snapshot, &frames).await {
         tracing::warn!(%error, file = %snapshot.path.display(), "reading a snapshot to send failed");
@@ -210,7 +212,7 @@ async fn feed_file(
     snapshot: &SnapshotFile,
     frames: &tokio::sync::mpsc::Sender<Frame>,
 ) -> std::io::Result<()> {
-    // Opened before anything is sent: a newer snapshot may remove the name meanwhile, the content stays.
+    // Open the file before sending anything. A newer snapshot may unlink it, but an open file stays readable.
     let mut file = tokio::fs::File::open(&snapshot.path).await?;
     if frames.send(head).await.is_err() {
         return Ok(());

@@ -1,7 +1,7 @@
-//! The hello: the first bytes on every connection, both ways, before Raft sees a message.
+//! The hello, a handshake that both sides send on every connection before any Raft message.
 //!
-//! Each side says who it is, which start of which store runs, and how far its log reaches. A side that knows better
-//! (another identity, a later start, more acknowledged than is shown now) refuses, with the reason as text.
+//! Each side sends its node id, its store's identity and start, and the end of its log. The other side refuses it, with
+//! a reason, if it knows another identity, a later start, or acknowledged entries that the log now lacks.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,11 +20,12 @@ use crate::folder::Start;
 use crate::roster::{self, Rosters, Voucher};
 use crate::store::Shown;
 
-/// Versions of the calls that this program speaks.
+/// The version of the peer protocol.
 const RPC_VERSION: u32 = codec::VERSION as u32;
-/// A hello is some 100 bytes; an answer's text is bounded too.
+/// The maximum size of a hello or its response. A hello has about 100 bytes.
 const MAX: usize = 4 << 10;
 
+/// The first message in each direction of a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     pub rpc_version: u32,
@@ -34,11 +35,11 @@ pub struct Hello {
     /// Term of the durable vote and index of the last durable entry.
     pub vote_term: u64,
     pub last_index: u64,
-    /// For those that have not heard of this node yet.
+    /// Proof of membership, for peers that do not know this node yet.
     pub voucher: Option<Voucher>,
 }
 
-/// What one side answers to the other's hello.
+/// The response to a hello.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Answer {
     Welcome,
@@ -54,12 +55,13 @@ pub struct Introduction {
     pub memory: Arc<PeerMemory>,
     pub rosters: Arc<Rosters>,
     pub voucher: Option<Voucher>,
-    /// The last peer that refused this node, and why. For people and `/readyz`.
+    /// The last refusal of this node by a peer, for operators and `/readyz`.
     pub refused: watch::Sender<Option<String>>,
     pub told: Told,
 }
 
-/// Refusals are repeated many times a second; each is logged once until the peers are on terms again.
+/// The last logged refusal for each peer. Refusals repeat many times a second, so each is logged only once until a
+/// hello succeeds.
 #[derive(Default)]
 pub struct Told(Mutex<BTreeMap<NodeId, String>>);
 
@@ -75,7 +77,7 @@ impl Told {
 }
 
 impl Introduction {
-    /// The last refusal, if it says that this node was removed.
+    /// Returns the last refusal, if its reason is that this node was removed.
     pub fn removal(&self) -> Option<String> {
         self.refused.borrow().clone().filter(|why| why.contains(&roster::removed(self.node)))
     }
@@ -94,8 +96,8 @@ impl Introduction {
         })
     }
 
-    /// Exchanges hellos and answers with the peer that TLS has authenticated. Both sides run the same steps. Returns on whose
-    /// word the peer was let in, if it is not known as a member.
+    /// Exchanges hellos and responses with a peer that TLS has authenticated. Both sides run the same steps. Returns
+    /// the issuer of the peer's voucher, if the peer is not a known member.
     pub async fn exchange<S>(&self, stream: &mut S, peer: &tls::Shown, within: Duration) -> io::Result<Option<NodeId>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -119,7 +121,7 @@ impl Introduction {
                 if self.told.is_news(peer.node, &why) {
                     tracing::error!(event = "peer_refused", peer = peer.node.0, why, "refusing a peer");
                 }
-                // The peer's answer is read so that closing does not reset what was just sent.
+                // Read the peer's response, or closing would reset the connection and discard our refusal.
                 let _ = receive::<Answer>(stream, MAX).await;
                 return Err(refused(why));
             }
@@ -133,7 +135,7 @@ impl Introduction {
             }
             Answer::Refused(why) => {
                 let text = format!("{} {why}", refusal(peer.node));
-                // Several may say the same in turn: who said it first is named.
+                // Several peers may give the same reason in turn. The text keeps naming the first.
                 let is_known = |refused: &Option<String>| refused.as_ref().is_some_and(|told| told.ends_with(&why));
                 self.refused.send_if_modified(|refused| {
                     let is_news = !is_known(refused);

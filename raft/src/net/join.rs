@@ -15,21 +15,21 @@ use super::hello::{receive, send};
 use super::tls;
 use crate::roster::{Roster, Voucher};
 
-/// Versions of the call that this program speaks.
+/// The version of the join protocol.
 pub const VERSION: u32 = 1;
 const REQUEST_MAX: usize = 8 << 10;
 const ANSWER_MAX: usize = 256 << 10;
-/// A request comes at once; its answer waits for an election and a commit.
+/// The timeout for the request. The response gets longer, because it may wait for an election and a commit.
 const REQUEST_WITHIN: Duration = Duration::from_secs(3);
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// What a machine says that wants to become a node.
+/// A machine's request to become a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
     pub version: u32,
     pub cluster_id: String,
-    /// The token's secret. It is the only thing that lets in.
+    /// The join token's secret, which is the request's only credential.
     pub secret: Vec<u8>,
     /// DER SubjectPublicKeyInfo of the key that the machine has made.
     pub public_key: Vec<u8>,
@@ -43,45 +43,45 @@ pub struct JoinRequest {
     pub program: String,
 }
 
-/// What a new node needs.
+/// The identity, secrets and membership that a new node receives.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     pub node: NodeId,
     pub certificate_pem: String,
     pub ca_pem: String,
-    /// The cluster key as it stands in its file.
+    /// The contents of the cluster key file.
     pub cluster_key: String,
     pub roster: Roster,
-    /// For members that have not heard of the node yet.
+    /// Proof of membership, for members that do not know the node yet.
     pub voucher: Voucher,
-    /// What the operator should know: for instance why the node stays a learner.
+    /// Notes for the operator, such as why the node stays a learner.
     pub notes: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinAnswer {
     Welcome(Box<Welcome>),
-    /// Why not, and what to do. `again`: the same request may succeed later, or through another node.
+    /// `why` gives the reason and the remedy. `again` is set if the request may succeed later, or through another node.
     Refused {
         why: String,
         again: bool,
     },
 }
 
-/// The part of a node that answers for the cluster's secrets. Handed over once they are open.
+/// Handles the requests that need the cluster's secrets. The node installs it once it has loaded them.
 #[async_trait]
 pub trait Desk: Send + Sync + 'static {
     async fn join(&self, request: JoinRequest) -> JoinAnswer;
-    /// Keeps a cluster key that another member has made.
+    /// Stores a cluster key that another member has generated.
     fn keep_key(&self, key: &str) -> Result<(), String>;
-    /// All cluster keys that this node has, a line each.
+    /// Returns all of this node's cluster keys, one per line.
     fn keys(&self) -> String;
 }
 
-/// Where the desk will stand.
+/// The shared cell for the join handler. It is empty while the node starts.
 pub type DeskSlot = Arc<OnceLock<Arc<dyn Desk>>>;
 
-/// Reads one request, answers it.
+/// Reads one join request and responds to it.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, desk: &DeskSlot) -> io::Result<()> {
     let request = timeout(REQUEST_WITHIN, receive(stream, REQUEST_MAX)).await??;
     let answer = match desk.get() {
@@ -99,13 +99,13 @@ fn refused(why: &str, again: bool) -> JoinAnswer {
     JoinAnswer::Refused { why: why.to_owned(), again }
 }
 
-/// Why a join has no answer of a cluster.
+/// The reason why a join request got no response from the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
     #[error("{address}: cannot be reached: {why}")]
     Unreachable { address: String, why: String },
     #[error(
-        "{address}: what answers there is not the cluster of this token (its CA has another fingerprint): \
+        "{address}: this is not the cluster of this token (its CA has another fingerprint): \
          check the address, or make a token on that cluster"
     )]
     OtherCluster { address: String },
@@ -113,7 +113,7 @@ pub enum JoinError {
     Broken { address: String, why: String },
 }
 
-/// Asks a node of the cluster whose CA has this fingerprint.
+/// Sends a join request to `address`. The server's CA must have the given fingerprint.
 pub async fn join(address: &str, ca_fingerprint: [u8; 32], request: &JoinRequest) -> Result<JoinAnswer, JoinError> {
     let unreachable = |why: String| JoinError::Unreachable { address: address.to_owned(), why };
     let broken = |why: String| JoinError::Broken { address: address.to_owned(), why };

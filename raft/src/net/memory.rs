@@ -1,7 +1,7 @@
-//! What this node remembers of its peers' stores: a store that was wiped or set back is recognised and refused.
+//! Remembers the peers' stores, in order to refuse one that was wiped or rolled back.
 //!
-//! Identity, start and nonce are kept in a file, so that they outlive this process; what a peer acknowledged is kept in
-//! memory, since only a leader that still counts on it must know.
+//! Each store's identity, start counter and nonce are saved in a file. Acknowledgements are held only in memory,
+//! because only a leader that still relies on them needs them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use crate::folder::{self, FolderError, Start};
 
 #[derive(Clone, Debug, Default)]
 struct Acknowledged {
-    /// In this term the peer acknowledged entries up to this index.
+    /// The latest term in which the peer acknowledged entries. `index` is the highest of those entries.
     term: u64,
     index: u64,
-    /// Up to here they are committed: no later leader can have removed them from the peer's log.
+    /// The highest acknowledged index that is committed. No later leader can have truncated it from the peer's log.
     committed: u64,
 }
 
@@ -32,8 +32,10 @@ impl Acknowledged {
     }
 }
 
-/// What one peer acknowledged. A hello may have been written before entries arrived by another connection: a start is judged by what
-/// earlier ones acknowledged, for no log falls back while its process runs.
+/// One peer's acknowledgements, split by start.
+///
+/// A hello may be older than entries that arrived on another connection. So it is checked only against earlier starts.
+/// That suffices, because a log is never rolled back while its process runs.
 #[derive(Clone, Debug, Default)]
 struct Log {
     earlier: Acknowledged,
@@ -54,15 +56,16 @@ struct Known {
     logs: BTreeMap<u64, Log>,
 }
 
+/// The last known start and the acknowledgements of each peer.
 pub struct PeerMemory {
     file: PathBuf,
     known: Mutex<Known>,
-    /// Held by who writes the file; nobody else changes the starts.
+    /// Held while the file is written. Only the holder changes the starts.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Known {
-    /// Whether the start that the peer shows is remembered already; why the peer is refused.
+    /// Validates a hello. Returns whether its start is already known, or the reason to refuse the peer.
     fn judge(&self, hello: &Hello) -> Result<bool, String> {
         let node = hello.node.0;
         let seen = self.starts.get(&node);
@@ -86,8 +89,8 @@ impl PeerMemory {
         self.known.lock().expect("no panic while the peers' memory is locked")
     }
 
-    /// Judges a peer's hello by what is known of it, and remembers a new start before anything else is said. The file is
-    /// written on a thread that may wait, to its end also when this future is dropped.
+    /// Validates a peer's hello, and saves a new start before returning. The write runs on the blocking pool, and
+    /// completes even if this future is dropped.
     pub async fn meet(self: &Arc<Self>, hello: &Hello) -> Result<(), String> {
         if self.known().judge(hello)? {
             return Ok(());
@@ -98,10 +101,11 @@ impl PeerMemory {
             let _writing = writing;
             memory.remember(&hello)
         });
-        remembered.await.map_err(|error| format!("what is known of it cannot be written: {error}"))?
+        remembered.await.map_err(|error| format!("the record of its start cannot be written: {error}"))?
     }
 
-    /// Judged again, since another connection may have been first. Known is only what stands in the file.
+    /// Saves a new start, to the file first and then in memory. Validates the hello again, because another connection
+    /// may have come first.
     fn remember(&self, hello: &Hello) -> Result<(), String> {
         let mut starts = {
             let known = self.known();
@@ -112,7 +116,7 @@ impl PeerMemory {
         };
         starts.insert(hello.node.0, hello.start.clone());
         folder::write_value(&self.file, &starts)
-            .map_err(|error| format!("what is known of it cannot be written: {error}"))?;
+            .map_err(|error| format!("the record of its start cannot be written: {error}"))?;
         let mut known = self.known();
         known.starts = starts;
         let log = known.logs.entry(hello.node.0).or_default();
@@ -120,8 +124,11 @@ impl PeerMemory {
         Ok(())
     }
 
-    /// A peer acknowledged entries of this leader's term; `committed` is what the cluster has committed. An error if that was another
-    /// start than the one known: the next one was let in without these entries, so they must not count.
+    /// Records that a peer acknowledged entries up to `index` in this leader's term. `committed` is the cluster's
+    /// commit index.
+    ///
+    /// Fails if `start` is not the peer's known start. A newer start was admitted without these entries, so they must
+    /// not count.
     pub fn acknowledged(
         &self,
         node: NodeId,
@@ -140,7 +147,7 @@ impl PeerMemory {
     }
 }
 
-/// Judges a start that a peer's store shows by one that is known of it.
+/// Validates the start that a peer presents against a start that was seen before.
 pub(super) fn judge_start(node: NodeId, seen: &Start, shown: &Start) -> Result<(), String> {
     compare_starts(seen, shown).map_err(|why| with_remedy(node, &why))
 }
@@ -175,7 +182,7 @@ fn judge_log(acknowledged: &Acknowledged, hello: &Hello) -> Result<(), String> {
     if hello.vote_term < acknowledged.term {
         return Err(format!("its vote is of term {}, but it has voted in {}", hello.vote_term, acknowledged.term));
     }
-    // In a later term a new leader may have removed what was not committed.
+    // In a later term a new leader may have truncated uncommitted entries.
     if hello.vote_term == acknowledged.term && hello.last_index < acknowledged.index {
         return Err(format!("its log ends at {}, but it acknowledged {}", hello.last_index, acknowledged.index));
     }
@@ -239,7 +246,7 @@ mod tests {
         assert!(memory.meet(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
     }
 
-    /// It was read behind the next start's first hello, which had nothing to show for it.
+    /// The acknowledgement is read after the next start's first hello, whose log lacked those entries.
     #[tokio::test]
     async fn what_an_earlier_start_acknowledged_does_not_count_once_the_next_is_known() {
         let (_dir, memory) = memory();

@@ -19,6 +19,7 @@ pub struct SnapshotHead {
     pub meta: SnapshotMeta,
 }
 
+/// A request to respond once the cuts up to `index` are effective.
 #[derive(Serialize, Deserialize)]
 pub struct EffectiveQuestion {
     pub index: LogIndex,
@@ -30,28 +31,29 @@ pub struct ProbeQuestion {
     pub sessions: Vec<SessionId>,
 }
 
-/// What operators ask of one node, by way of another.
+/// An administrative request for one node, usually relayed by another.
 #[derive(Serialize, Deserialize)]
 pub enum Manage {
-    /// To the leader: hand leadership over.
+    /// Makes the leader transfer its leadership.
     Transfer {
         to: Option<NodeId>,
         within_ms: u64,
     },
     Drain,
-    /// To keep a cluster key that will be in use.
+    /// Stores a cluster key that is about to be used.
     OfferKey(String),
-    /// To say which cluster keys it has.
+    /// Lists the node's cluster keys.
     Keys,
-    /// To say what its sessions read and write now.
+    /// Lists the active transfers of its sessions.
     Transfers,
-    /// To say when its sessions were asked for something last.
+    /// Lists the time of each session's last request.
     LastRequests,
-    /// To tell of the logins that it refused, and whom it holds off.
+    /// Queries the login monitor for refused logins and bans.
     Door(DoorQuestion),
     Storages(StorageRequest),
 }
 
+/// The response to a [`Manage`] request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Managed {
     Done,
@@ -59,27 +61,27 @@ pub enum Managed {
     Keys(String),
     Refused(String),
     Transfers(Vec<ActiveTransfer>),
-    /// It was begun, and may still happen.
+    /// The operation has started and may still take effect.
     Unknown(String),
     LastRequests(Vec<LastRequest>),
     Door(DoorAnswer),
     Storages(Vec<String>),
 }
 
-/// Metadata of an answer to appends: the start of the store that acknowledges.
+/// The metadata key under which an append response names the start of the acknowledging store.
 const START: &str = "flotilla-start-bin";
 
-/// Says which start of this node's store answers: what it acknowledges is that one's word (`net/memory.rs`).
+/// Adds this store's start to a response. The leader attributes the acknowledgements to it (see `PeerMemory`).
 pub fn of_start<T>(start: &Start, mut response: Response<T>) -> Response<T> {
     response.metadata_mut().insert_bin(START, MetadataValue::from_bytes(&codec::encode(start)));
     response
 }
 
-/// Which start of a peer's store answers.
+/// Returns the start of the peer's store from a response's metadata.
 pub fn start_of<T>(response: &Response<T>) -> Result<Start, String> {
     let value = response.metadata().get_bin(START).and_then(|value| value.to_bytes().ok());
-    let value = value.ok_or("an answer does not say which start of its store gave it")?;
-    codec::decode(&value).map_err(|error| format!("the start that an answer names: {error}"))
+    let value = value.ok_or("the response does not identify the start of its store")?;
+    codec::decode(&value).map_err(|error| format!("cannot decode the store's start in the response: {error}"))
 }
 
 pub fn frame<T: Serialize>(value: &T) -> Frame {

@@ -1,4 +1,5 @@
-//! The peers of this node with their connections: control (votes, heartbeats, renewals), append, bulk (snapshots, forwarding).
+//! The connections to this node's peers. Each peer has three: control (votes, heartbeats, renewals), append, and bulk
+//! (snapshots, forwarding).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -26,6 +27,7 @@ pub struct PeerChannels {
     pub bulk: Client,
 }
 
+/// The addresses of all peers, and lazily created connections to them.
 pub struct Peers {
     tls: Tls,
     us: Arc<Introduction>,
@@ -59,27 +61,27 @@ impl Peers {
         })
     }
 
-    /// Who is out of reach, as this node finds.
+    /// Locks the set of peers that this node cannot reach.
     pub fn away(&self) -> MutexGuard<'_, Away> {
-        self.away.lock().expect("no panic while it is locked who is away")
+        self.away.lock().expect("no panic while the outages are locked")
     }
 
     pub fn us(&self) -> &Introduction {
         &self.us
     }
 
-    /// The membership's address of a node replaces the configured one.
+    /// Sets a node's address from the membership, replacing the configured one.
     pub fn set_address(&self, node: NodeId, address: &str) {
         self.addresses.lock().expect("no panic while addresses are locked").insert(node, address.to_owned());
     }
 
-    /// Drops the connections to nodes that are no members any more.
+    /// Drops the connections to nodes that are no longer members.
     pub fn retain(&self, member: impl Fn(NodeId) -> bool) {
         self.channels.lock().expect("no panic while channels are locked").retain(|node, _| member(*node));
         self.addresses.lock().expect("no panic while addresses are locked").retain(|node, _| member(*node));
     }
 
-    /// The node's connections, made anew when its address has changed.
+    /// Returns the node's connections, recreated if its address has changed. Returns `None` if no address is known.
     pub fn channels(&self, node: NodeId) -> Option<PeerChannels> {
         let address = self.addresses.lock().expect("no panic while addresses are locked").get(&node)?.clone();
         let mut channels = self.channels.lock().expect("no panic while channels are locked");

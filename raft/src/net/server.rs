@@ -1,4 +1,4 @@
-//! Takes peer connections: TLS, the peer's name, the hello; what passes is served by tonic.
+//! Accepts peer connections. Those that pass TLS, the certificate check and the hello are served by tonic.
 
 use std::collections::VecDeque;
 use std::io;
@@ -31,10 +31,10 @@ use super::tls::{Shown, Tls};
 use super::wire::peer_server::PeerServer as WireServer;
 use crate::roster::Rosters;
 
-/// Connections that may be in TLS or hello at once. One more pushes out the oldest: a peer's takes some milliseconds, and who says
-/// nothing keeps nobody out.
+/// The maximum number of concurrent handshakes. A further one evicts the oldest. A real peer needs only milliseconds,
+/// so silent connections cannot lock it out.
 const HANDSHAKES: usize = 64;
-/// Machines that may be asking to join at once.
+/// The maximum number of concurrent join requests.
 const JOINS: usize = 4;
 const HELLO_WITHIN: Duration = Duration::from_secs(3);
 
@@ -46,11 +46,11 @@ pub struct PeerServer {
     pub stop: CancellationToken,
 }
 
-/// Which node is at the other end; every call finds it in its extensions.
+/// The authenticated peer of a connection. Every request carries it in its extensions.
 #[derive(Clone, Debug)]
 pub struct PeerNode {
     pub shown: Shown,
-    /// On whose word it was let in, if it was not known as a member.
+    /// The issuer of its voucher, if it was not a known member.
     pub vouched_by: Option<NodeId>,
 }
 
@@ -58,7 +58,7 @@ impl PeerNode {
     fn still_admitted(&self, rosters: &Rosters) -> Result<(), String> {
         let Shown { node, public_key } = &self.shown;
         let admitted = rosters.still_admits(*node, public_key, self.vouched_by);
-        admitted.then_some(()).ok_or_else(|| format!("node {node} is no member any more"))
+        admitted.then_some(()).ok_or_else(|| format!("node {node} is no longer a member"))
     }
 }
 
@@ -67,7 +67,7 @@ pub struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: PeerNode,
     rosters: Arc<Rosters>,
-    /// Wakes the reader when the peer's membership ends: nothing else may move on the connection by then.
+    /// Wakes the reader when the peer's membership ends, because the connection may be idle then.
     ended: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
@@ -82,7 +82,7 @@ impl PeerStream {
     }
 }
 
-/// Returns when the peer is no member any more.
+/// Waits until the peer is no longer a member.
 async fn ended(peer: PeerNode, rosters: Arc<Rosters>) {
     let mut changes = rosters.changes();
     while peer.still_admitted(&rosters).is_ok() {
@@ -92,7 +92,7 @@ async fn ended(peer: PeerNode, rosters: Arc<Rosters>) {
     }
 }
 
-/// Membership is checked for each request too: one may have been read before its sender was removed.
+/// Checks membership for each request, which may have been read before its sender was removed.
 fn members_only(rosters: Arc<Rosters>) -> impl Interceptor + Clone {
     move |request: tonic::Request<()>| match request.extensions().get::<PeerNode>() {
         Some(peer) => peer.still_admitted(&rosters).map(|()| request).map_err(Status::permission_denied),
@@ -128,7 +128,7 @@ impl PeerServer {
     }
 }
 
-/// What the first bytes of a connection are judged by.
+/// Performs the handshake of incoming connections.
 struct Greeter {
     tls: Tls,
     us: Arc<Introduction>,
@@ -178,12 +178,12 @@ impl Greeter {
         }
     }
 
-    /// A peer's stream; nothing if it is a machine that joins.
+    /// Performs TLS and the hello. Returns `None` for a client without a certificate, which may only join.
     async fn greet(self: Arc<Self>, tcp: TcpStream, from: SocketAddr) -> io::Result<Option<PeerStream>> {
         tcp.set_nodelay(true)?;
         let mut stream = timeout(HELLO_WITHIN, self.tls.acceptor.accept(tcp)).await??;
         let Some(certificates) = stream.get_ref().1.peer_certificates() else {
-            // Joins wait for a quorum: no handshake may push them out.
+            // A join waits for a quorum, so it gets its own task, which later handshakes cannot evict.
             tokio::spawn(self.join(stream, from));
             return Ok(None);
         };

@@ -1,4 +1,4 @@
-//! Answers the calls of peers.
+//! The server side of the peer calls.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use crate::manage::Manager;
 use crate::snapshot::SnapshotFile;
 use crate::types::SnapshotMeta;
 
-/// A question about cuts waits at most this long, whatever was asked.
+/// The upper bound on the timeout of a `CutsEffective` request.
 const LONGEST: Duration = Duration::from_secs(30);
-/// A login elsewhere waits 2 s for a probe (`docs/protocol.md` 2.5).
+/// The timeout of a probe, which itself takes up to 2 s (protocol rule 2.5).
 const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
-/// Size limit of a received snapshot: the folder's file system bounds it, this bounds nonsense.
+/// A sanity limit on the size of a received snapshot. The practical limit is the free disk space.
 const SNAPSHOT_MAX: u64 = 64 << 30;
 
 #[derive(Clone)]
@@ -55,24 +55,26 @@ fn failed(error: impl std::fmt::Display) -> Status {
     Status::internal(error.to_string())
 }
 
-/// The node whose certificate stands behind this call.
+/// Returns the node whose certificate authenticated this call.
 fn caller<T>(request: &Request<T>) -> Result<flotilla_model::NodeId, Status> {
     let peer = request.extensions().get::<PeerNode>().map(|peer| peer.shown.node);
     peer.ok_or_else(|| Status::unauthenticated("no peer certificate"))
 }
 
 impl PeerService {
-    /// Writes the stream to a file beside the snapshots, synced. Removed if anything fails or the sender goes away. A stream that ends well
-    /// need not be whole: its sender may have given it up, or have failed to read on.
+    /// Writes the stream to a synced file in the snapshot folder, and validates it. The file is removed if anything
+    /// fails or the sender disconnects.
+    ///
+    /// A stream that ends cleanly may still be incomplete, because its sender may have cancelled or failed to read.
     async fn receive(&self, meta: &SnapshotMeta, stream: &mut Streaming<Frame>) -> Result<SnapshotFile, Status> {
-        // Nothing was promised of it: the leader sends it again, into another file.
+        // This is not fatal. Nothing was acknowledged, and the leader resends the snapshot into a new file.
         let failed = |error: std::io::Error| {
             tracing::error!(event = "snapshot_not_received", %error, "a snapshot that was sent cannot be written to the data folder");
             failed(error)
         };
         let number = self.received.fetch_add(1, Ordering::Relaxed);
         let snapshot = SnapshotFile::receiving(&self.snapshot_dir, number);
-        // Not on another thread: it would make the file after a call that was given up has removed it.
+        // Create the file synchronously. Another thread could create it after a cancelled call has cleaned up.
         let mut file = tokio::fs::File::from_std(std::fs::File::create(&snapshot.path).map_err(failed)?);
         let (mut size, mut chunks) = (0, 0);
         while let Some(chunk) = stream.message().await? {
@@ -86,14 +88,14 @@ impl PeerService {
         file.sync_all().await.map_err(failed)?;
         snapshot.check(meta).await.map_err(|error| {
             tracing::error!(event = "snapshot_not_received", %error, bytes = size, "what a peer sent is no whole snapshot");
-            Status::data_loss(format!("what was received is no whole snapshot: {error}"))
+            Status::data_loss(format!("the received snapshot is incomplete or damaged: {error}"))
         })?;
         tracing::info!(event = "snapshot_received", bytes = size, chunks);
         Ok(snapshot)
     }
 }
 
-/// Decodes until the stream ends; one that cannot be read ends it, and its sender begins anew.
+/// Decodes a stream of frames. An unreadable frame ends it, and the sender then opens a new stream.
 fn decoded<T: DeserializeOwned + Send>(frames: Streaming<Frame>) -> impl Stream<Item = T> + Send {
     futures::stream::unfold(frames, |mut frames| async move {
         let decoded = match frames.message().await {

@@ -1,6 +1,7 @@
-//! TLS between nodes: both sides show a certificate of the cluster's CA, and its URI says which node speaks.
+//! Mutual TLS between nodes. Each side presents a certificate from the cluster's CA, whose URI identifies the node.
 //!
-//! A node's certificate can be replaced while it runs. Who joins has none yet: it pins the CA and is served `Join` only.
+//! A node's certificate can be replaced while it runs. A joining machine has none yet. It pins the CA, and may only
+//! call `Join`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,10 +22,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::pki;
 
-/// The name that a joining machine asks for: it does not know which node it will meet.
+/// The server name that a joining machine uses, because it does not know which node it will reach.
 const JOIN_NAME: &str = "join.flotilla.invalid";
 
-/// Why peer TLS could not be set up or a peer is not who it should be.
+/// A failure to set up TLS or to authenticate a peer.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("certificate or key: {0}")]
@@ -37,7 +38,7 @@ pub enum TlsError {
     NotAMember,
 }
 
-/// Who is at the other end, as its certificate says.
+/// The node id and public key in a peer's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
     pub node: NodeId,
@@ -45,7 +46,7 @@ pub struct Shown {
     pub public_key: Arc<[u8]>,
 }
 
-/// Both sides' settings.
+/// The server and client TLS configuration of a node.
 #[derive(Clone)]
 pub struct Tls {
     cluster_id: String,
@@ -66,7 +67,7 @@ struct Own {
 impl Own {
     fn certified(&self, certificate_pem: &str) -> Result<CertifiedKey, TlsError> {
         let mut chain = CertificateDer::pem_slice_iter(certificate_pem.as_bytes()).collect::<Result<Vec<_>, _>>()?;
-        // Who joins knows the CA by its fingerprint only, so it is shown.
+        // Include the CA, because a joining machine knows only its fingerprint.
         chain.extend(self.ca.iter().cloned());
         Ok(CertifiedKey::from_der(chain, self.key.clone_key(), &self.provider)?)
     }
@@ -125,7 +126,7 @@ impl Tls {
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::clone(&own) as _);
         server.alpn_protocols = vec![b"h2".to_vec()];
-        // A resumed session would show the certificate of its first connection.
+        // Disable resumption. A resumed session would present the certificate of its first connection.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -140,14 +141,14 @@ impl Tls {
         })
     }
 
-    /// New connections show this certificate; it must be of the same key.
+    /// Replaces the certificate for new connections. It must be for the same key.
     pub fn replace_certificate(&self, certificate_pem: &str) -> Result<(), TlsError> {
         self.own.now.store(Arc::new(self.own.certified(certificate_pem)?));
         self.own.pem.store(Arc::new(certificate_pem.to_owned()));
         Ok(())
     }
 
-    /// The certificate that is shown now.
+    /// Returns the current certificate, as PEM.
     pub fn certificate(&self) -> String {
         self.own.pem.load().to_string()
     }
@@ -156,7 +157,7 @@ impl Tls {
         ServerName::try_from(pki::node_dns(node.0)).expect("the name is a valid DNS name")
     }
 
-    /// The node that the peer's certificate names, if it is one of this cluster.
+    /// Extracts the peer's identity from its certificate. Fails if that names no node of this cluster.
     pub fn peer(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<Shown, TlsError> {
         let leaf = certificates.and_then(<[_]>::first).ok_or(TlsError::NotAMember)?;
         let (_, parsed) = x509_parser::parse_x509_certificate(leaf).map_err(|_| TlsError::NotAMember)?;
@@ -172,7 +173,7 @@ impl Tls {
     }
 }
 
-/// A connector without a certificate that believes the CA of this fingerprint (SHA-256) and no other.
+/// Returns a connector without a client certificate. It trusts only the CA with this SHA-256 fingerprint.
 pub fn join_connector(ca_fingerprint: [u8; 32]) -> Result<(TlsConnector, ServerName<'static>), TlsError> {
     let provider = provider();
     let pinned = PinnedCa { fingerprint: ca_fingerprint, provider: Arc::clone(&provider) };
@@ -185,8 +186,8 @@ pub fn join_connector(ca_fingerprint: [u8; 32]) -> Result<(TlsConnector, ServerN
     Ok((TlsConnector::from(Arc::new(client)), name))
 }
 
-/// Accepts what the pinned CA signed for any node. The validity is judged at a time within it: this machine's clock
-/// may be wrong, which the cluster will tell it (`Join` compares the clocks).
+/// Accepts any certificate that the pinned CA has signed. It ignores the current time, because this machine's clock may
+/// be wrong. `Join` compares the clocks and reports a difference.
 #[derive(Debug)]
 struct PinnedCa {
     fingerprint: [u8; 32],

@@ -1,4 +1,4 @@
-//! The way to a leader that is another node: commands gather while groups are under way on its connection.
+//! Forwards commands to a remote leader. Commands are batched while earlier groups are in flight.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,9 +12,9 @@ use super::{Forwarded, GROUP_BYTES, GROUP_COMMANDS, Outcome, size_of};
 use crate::net::{CallError, Calls};
 
 const QUEUE: usize = 4_096;
-/// Groups under way to one peer.
+/// The maximum number of groups in flight to one peer.
 const IN_FLIGHT: usize = 8;
-/// Longest wait for a group's answer; its commands are repeated under their ids.
+/// The longest wait for a group's response. Its commands are then retried under the same ids.
 const LONGEST: Duration = Duration::from_secs(10);
 
 struct Waiting {
@@ -23,7 +23,7 @@ struct Waiting {
     answer: oneshot::Sender<Outcome>,
 }
 
-/// One queue and task per peer that was ever asked as the leader.
+/// Forwards commands, with one queue and task for each peer that it has ever sent to.
 #[derive(Clone)]
 pub struct Forwarder {
     calls: Arc<dyn Calls>,
@@ -99,7 +99,7 @@ async fn send_group(calls: &dyn Calls, leader: NodeId, group: Vec<Waiting>) {
     let forwarded = Forwarded { commands, within_ms: within.as_millis() as u64 };
     let outcomes = match calls.propose(leader, &forwarded, within).await {
         Ok(outcomes) if outcomes.len() == answers.len() => outcomes,
-        Ok(_) => vec![Outcome::Unknown("the leader answered another number of commands".to_owned()); answers.len()],
+        Ok(_) => vec![Outcome::Unknown("the leader returned the wrong number of replies".to_owned()); answers.len()],
         Err(CallError::NotSent(why)) => vec![Outcome::NotAppended(why); answers.len()],
         Err(CallError::Unanswered(why)) => vec![Outcome::Unknown(why); answers.len()],
     };

@@ -1,4 +1,5 @@
-//! The leader's side: groups commands of all nodes into entries, stamps them with time, proposes them under its term.
+//! The leader's side of proposals. It batches the commands of all nodes into timestamped entries, and proposes them
+//! under its term.
 
 use std::sync::Arc;
 
@@ -15,22 +16,23 @@ use crate::metric;
 use crate::shared::{Shared, TermBase};
 use crate::types::{Payload, Raft, Replies};
 
-/// Commands that may wait for a place in an entry.
+/// The capacity of the command queue.
 const QUEUE: usize = 8_192;
-/// Entries proposed and not yet applied. While they are under way, commands gather: grouping without a timer.
+/// The maximum number of entries that are proposed but not applied. Commands accumulate meanwhile, so batching needs no
+/// timer.
 const IN_FLIGHT: usize = 16;
-/// A new leader applies its first entry within this time, or its commands are sent back.
+/// How long commands wait for a new leader to apply its first entry. After that they are refused.
 const BASE_WITHIN: Duration = Duration::from_millis(500);
 
 struct Proposal {
     envelope: Envelope,
-    /// Only under this term, for commands of the leader itself.
+    /// The only term in which the command may be proposed. It is set for the leader's own commands.
     term: Option<u64>,
     deadline: Instant,
     answer: oneshot::Sender<Outcome>,
 }
 
-/// Where commands wait for the leader's next entry. Cheap to clone.
+/// The queue of commands for the leader's next entry. Clones are cheap.
 #[derive(Clone)]
 pub struct LeaderQueue {
     queue: mpsc::Sender<Proposal>,
@@ -45,7 +47,7 @@ impl LeaderQueue {
         LeaderQueue { queue }
     }
 
-    /// Queues a command; the future is its outcome.
+    /// Queues a command immediately, and returns a future of its outcome.
     pub fn push(
         &self,
         envelope: Envelope,
@@ -67,7 +69,7 @@ struct Grouper {
     raft: Raft,
     shared: Arc<Shared>,
     proposals: mpsc::Receiver<Proposal>,
-    /// The first one that did not fit into the last entry.
+    /// The proposal that did not fit into the previous entry.
     kept: Option<Proposal>,
     permits: Arc<Semaphore>,
 }
@@ -92,14 +94,14 @@ impl Grouper {
             let now = Instant::now();
             let (group, late): (Vec<_>, Vec<_>) =
                 group.into_iter().partition(|one| one.deadline > now && one.term.is_none_or(|term| term == base.term));
-            refuse(late, "its time was over before it was proposed");
+            refuse(late, "the command expired before it was proposed");
             if !group.is_empty() {
                 self.propose(base, group, permit).await;
             }
         }
     }
 
-    /// Takes what waits, as far as it fits into one entry.
+    /// Takes as many queued proposals as fit into one entry.
     fn gather(&mut self, first: Proposal) -> Vec<Proposal> {
         let mut size = EntrySize::of(&first.envelope);
         let mut group = vec![first];
@@ -113,7 +115,7 @@ impl Grouper {
         group
     }
 
-    /// The base of the term that this node leads; waits shortly for it after an election.
+    /// Returns the time base of the term that this node leads, if any. Waits briefly for it after an election.
     async fn term_base(&self) -> Option<TermBase> {
         let term = self.raft.as_leader().ok()?.term();
         let mut base = self.shared.term_base.subscribe();

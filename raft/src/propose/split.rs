@@ -1,11 +1,11 @@
-//! How much goes into one entry: 256 commands, 1 MiB, 20,000 rows, one registration.
+//! The limits of one entry: 256 commands, 1 MiB, 20,000 rows and one registration.
 
 use flotilla_model::command::ENTRY_ROWS;
 use flotilla_model::{Command, Envelope};
 
 use super::{GROUP_BYTES, GROUP_COMMANDS, size_of};
 
-/// What an entry holds so far. Rows are what its commands may touch at most.
+/// The size of an entry so far. `rows` is an upper bound on the rows that its commands touch.
 pub struct EntrySize {
     commands: usize,
     bytes: usize,
@@ -14,12 +14,12 @@ pub struct EntrySize {
 }
 
 impl EntrySize {
-    /// An entry takes at least one command.
+    /// Starts an entry with its first command, which is always accepted.
     pub fn of(first: &Envelope) -> Self {
         EntrySize { commands: 1, bytes: size_of(first), rows: first.rows_at_most(), registers: is_registration(first) }
     }
 
-    /// Takes one more, if it fits.
+    /// Adds a command if it fits, and returns whether it did.
     pub fn takes(&mut self, next: &Envelope) -> bool {
         let (bytes, rows) = (self.bytes + size_of(next), self.rows + next.rows_at_most());
         // An epoch is its entry's index, so an entry takes one registration.
@@ -65,7 +65,7 @@ mod tests {
         envelope(Command::PutToken(token))
     }
 
-    /// How many of the same an entry takes, and the entry.
+    /// Fills an entry with copies of one command. Returns their number and the entry.
     fn filled(one: &Envelope) -> (usize, Entry) {
         let mut size = EntrySize::of(one);
         let mut commands = vec![one.clone()];

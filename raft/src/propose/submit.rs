@@ -1,4 +1,4 @@
-//! Submits a command from this node: finds the leader, repeats under the same id, waits until it is applied here.
+//! Submits this node's commands. It finds the leader, retries under the same id, and waits for the local apply.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,26 +16,27 @@ use crate::lease::Renewal;
 use crate::net::Calls;
 use crate::shared::Shared;
 
-/// Wait before the next attempt, unless the leader changes.
+/// The delay before the next attempt, unless the leader changes.
 const AGAIN: Duration = Duration::from_millis(50);
-/// For each of the others, of whom some may be away.
+/// The timeout of a command that is sent to all members, some of which may be unreachable.
 const ASKED_AROUND: Duration = Duration::from_secs(1);
-/// A leader that has been replaced answers within this time what it was sent before, or not at all: it may have been frozen.
+/// How long to keep waiting for the reply of a leader that has been replaced. It may be frozen and never reply.
 const LAST_WORD: Duration = Duration::from_millis(200);
 
-/// A node's way into the log. Cheap to clone.
+/// Submits a node's commands and renewals to the leader. Clones are cheap.
 #[derive(Clone)]
 pub struct Proposer {
     pub shared: Arc<Shared>,
     pub queue: LeaderQueue,
     pub forwarder: Forwarder,
     pub calls: Arc<dyn Calls>,
-    /// Renewals for this node's own leader duty.
+    /// The queue of this node's `LeaderDuty`.
     pub renewals: mpsc::Sender<Renewal>,
 }
 
 impl Proposer {
-    /// Proposes until it is applied here or the deadline is over. Definite only if no attempt is left unresolved.
+    /// Retries a command until it is applied locally or the time is up. An error is definite only if no attempt has an
+    /// unknown outcome.
     pub async fn submit(
         &self,
         id: CommandId,
@@ -65,7 +66,8 @@ impl Proposer {
                 Ok(Outcome::Unknown(why)) => unknown.insert(why).clone(),
                 Err(_) => unknown.insert("no answer in time".to_owned()).clone(),
             };
-            // The next attempt, behind the pause, must have time to be refused: one that is cut off leaves its outcome unknown.
+            // Retry only if time remains after the pause for a refusal. An attempt that times out has an unknown
+            // outcome.
             let has_left = |time| Instant::now() + time < deadline;
             if has_left(2 * AGAIN) {
                 self.pause().await;
@@ -78,7 +80,8 @@ impl Proposer {
         }
     }
 
-    /// Asks the leader. It is not waited for once another one is there: that one is asked next, under the same id.
+    /// Sends the command to the leader once. Gives up soon after the leader changes, so that the caller can retry at
+    /// the new one.
     async fn attempt(&self, envelope: Envelope, deadline: Instant) -> Outcome {
         if self.may_have_moved(&envelope.command) {
             return self.ask_around(&envelope, deadline).await;
@@ -95,13 +98,13 @@ impl Proposer {
         }
     }
 
-    /// A node at a new address hears from no leader before that one knows the address.
+    /// Returns whether this node may be announcing a new address. No leader can contact it before that is known.
     fn may_have_moved(&self, command: &Command) -> bool {
         let is_own = matches!(command, Command::PutNode(put) if put.node == self.shared.node);
         is_own && !self.shared.caught_up.load(Ordering::Acquire)
     }
 
-    /// Whoever does not lead appends nothing.
+    /// Sends the command to all members. This is safe because only the leader appends it.
     async fn ask_around(&self, envelope: &Envelope, deadline: Instant) -> Outcome {
         let until = deadline.min(Instant::now() + ASKED_AROUND);
         let members = self.shared.rosters.now().members.keys().copied().collect::<Vec<_>>();
@@ -121,7 +124,7 @@ impl Proposer {
         }
     }
 
-    /// Why nobody leads, as far as this node knows.
+    /// Returns the reason why this node knows no leader.
     fn why_no_leader(&self) -> String {
         match &*self.shared.failed.borrow() {
             Some(why) => format!("consensus has stopped on this node: {why}"),
@@ -151,7 +154,7 @@ impl Proposer {
         }
     }
 
-    /// Hands a renewal to the leader. Whether it has it.
+    /// Sends a renewal to the leader. Returns whether the leader accepted it.
     pub async fn renew(&self, renewal: Renewal, within: Duration) -> bool {
         match self.shared.leader() {
             None => false,
@@ -164,13 +167,13 @@ impl Proposer {
         self.calls.renew(leader, &renewal, within).await.unwrap_or(false)
     }
 
-    /// A renewal for this node as the leader.
+    /// Queues a renewal if this node leads. Returns whether it was queued.
     pub fn take_renewal(&self, renewal: Renewal) -> bool {
         self.shared.leader() == Some(self.shared.node) && self.renewals.try_send(renewal).is_ok()
     }
 }
 
-/// No entry is larger than a group, so no command may be.
+/// Returns a refusal if the command does not fit into an entry by itself.
 fn too_large(envelope: &Envelope) -> Option<Refusal> {
     let bytes = size_of(envelope);
     (bytes > GROUP_BYTES).then(|| {

@@ -1,8 +1,8 @@
-//! tokio for a seeded simulation: the numbers that openraft draws (election timeouts) come from the simulation's seed.
+//! The simulation's runtime. openraft's random numbers, such as election timeouts, come from the simulation's seed.
 //!
-//! All nodes of a simulation run on one thread, so the numbers are that thread's.
+//! All simulated nodes run on one thread, so the seed is thread-local.
 
-// The name is tokio's.
+// `tokio_unstable` is tokio's cfg name.
 #![allow(unexpected_cfgs)]
 
 use std::cell::Cell;
@@ -24,7 +24,7 @@ thread_local! {
     static SEED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// What is drawn on this thread from now on follows from this number.
+/// Seeds all later random numbers on this thread.
 pub fn set_seed(seed: u64) {
     SEED.set(seed);
 }

@@ -1,4 +1,5 @@
-//! The snapshot file: a magic, then frames of (length, CRC32, bytes): the engine's meta, the state's chunks, an empty last one.
+//! The snapshot file format: a magic number, then frames of length, CRC32 and bytes. The frames hold openraft's
+//! metadata and the state's chunks. An empty frame ends the file.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -11,7 +12,7 @@ use crate::store::format;
 use crate::types::SnapshotMeta;
 
 const MAGIC: &[u8; 8] = b"FLSNAP1\n";
-/// A frame is written by us and is never larger; a larger length is damage, not a reason to reserve memory.
+/// The maximum frame size. A larger length means corruption, so no memory is allocated for it.
 const FRAME_MAX: u32 = 64 << 20;
 
 /// Writes and syncs a whole snapshot.
@@ -41,11 +42,11 @@ pub fn read(path: &Path) -> io::Result<(SnapshotMeta, State)> {
     Ok((meta, state))
 }
 
-/// Reads it to its end: whether it is whole, and the snapshot that this meta names. Makes no state of it.
+/// Checks that the file is complete and matches `named`, without building a state.
 pub fn check(path: &Path, named: &SnapshotMeta) -> io::Result<()> {
     let (meta, mut input) = open(path)?;
     if meta.last_log_id != named.last_log_id {
-        return Err(damaged("it is another one than was named"));
+        return Err(damaged("it is not the announced snapshot"));
     }
     while !read_frame(&mut input)?.is_empty() {}
     if input.fill_buf()?.is_empty() { Ok(()) } else { Err(damaged("more follows its end")) }
@@ -56,7 +57,7 @@ fn open(path: &Path) -> io::Result<(SnapshotMeta, BufReader<File>)> {
     let mut magic = [0; MAGIC.len()];
     fill(&mut input, &mut magic)?;
     if &magic != MAGIC {
-        return Err(damaged("it does not begin like one"));
+        return Err(damaged("its magic number is wrong"));
     }
     let meta = format::decode(&read_frame(&mut input)?).map_err(|error| damaged(&error.to_string()))?;
     Ok((meta, input))

@@ -1,4 +1,4 @@
-//! The one place where a state becomes chunks of bytes and back: the model's own snapshot form.
+//! Converts a state to and from chunks of bytes, in the snapshot format of `flotilla_model`.
 
 use std::io;
 
@@ -8,7 +8,7 @@ pub fn chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     state.to_snapshot()
 }
 
-/// Restores chunk by chunk; a chunk that cannot be read ends it, and is the error that counts.
+/// Restores a state chunk by chunk. A read error ends it, and takes precedence over any decoding error.
 pub fn restore(chunks: &mut dyn Iterator<Item = io::Result<Vec<u8>>>) -> io::Result<State> {
     let mut failed = None;
     let readable = chunks.map_while(|chunk| chunk.map_err(|error| failed = Some(error)).ok());

@@ -1,4 +1,4 @@
-//! What an engine must do to keep the log. One writer (the IO thread), many readers.
+//! The interface of a storage engine for the log. It has one writer, the IO thread, and many readers.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -13,16 +13,16 @@ pub enum Op {
     /// Encoded entries at consecutive indexes.
     Append(Vec<(u64, Bytes)>),
     Vote(Vote),
-    /// Best effort: written with the next group, never synced for its own sake.
+    /// The commit index. It is written with the next group, and never causes a sync.
     Committed(Option<LogId>),
     /// Removes all entries above the index.
     TruncateAfter(Option<u64>),
-    /// Remembers the purge; the entries go in slices by `tidy`.
+    /// Records a purge. [`LogBackend::tidy`] later removes the entries in slices.
     Purged(LogId),
 }
 
 impl Op {
-    /// Whether somebody relies on it being on the disk.
+    /// Returns whether the operation must be durable before it is acknowledged.
     pub fn needs_sync(&self) -> bool {
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("no-sync") {
@@ -32,28 +32,30 @@ impl Op {
     }
 }
 
-/// What the store held when it was opened.
+/// The contents of the store when it was opened.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
     pub vote: Option<Vote>,
     pub committed: Option<LogId>,
     pub purged: Option<LogId>,
-    /// First and last index present, contiguous and with right checksums.
+    /// The first and last stored index. The entries are contiguous and have valid checksums.
     pub present: Option<(u64, u64)>,
 }
 
-/// The writing side; lives on the IO thread.
+/// The write half of a back end. The IO thread owns it.
 pub trait LogBackend: Send + 'static {
-    /// Writes a group atomically: after a crash all of it or nothing.
+    /// Writes a group atomically with respect to crashes.
     fn write(&mut self, ops: &[Op]) -> io::Result<()>;
-    /// Returns when everything written is on the disk, also after a power cut.
+    /// Makes all earlier writes durable, also against a power cut.
     fn sync(&mut self) -> io::Result<()>;
-    /// A short turn of what can wait: removing purged entries, giving room back. Whether there is more to do.
+    /// Does one short step of maintenance, such as removing purged entries or reclaiming space. Returns whether more
+    /// remains.
     fn tidy(&mut self) -> io::Result<bool>;
 }
 
-/// The reading side.
+/// The read half of a back end.
 pub trait LogReads: Send + Sync + 'static {
-    /// Encoded entries of the range, checked, without a gap, from the first that is there, up to about `max_bytes`.
+    /// Returns contiguous encoded entries of the range with verified checksums. Starts at the first stored one, and
+    /// stops at about `max_bytes`.
     fn entries(&self, range: RangeInclusive<u64>, max_bytes: usize) -> io::Result<Vec<(u64, Bytes)>>;
 }

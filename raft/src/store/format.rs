@@ -1,12 +1,15 @@
-//! What lies on the disk: format 1 of a node's consensus data.
+//! The on-disk format of a node's consensus data, version 1.
 //!
 //! | file in the data folder | content |
 //! |---|---|
-//! | `VERSION`, `CLUSTER`, `START` | CRC, then postcard: the format's number; cluster and node; the store's identity and start counter |
-//! | `ROSTER`, `PEERS` | CRC, then postcard: the members with their keys; what is remembered of their stores |
+//! | `VERSION` | CRC, then postcard: the format's number |
+//! | `CLUSTER` | CRC, then postcard: the cluster id and node id |
+//! | `START` | CRC, then postcard: the store's identity and start counter |
+//! | `ROSTER` | CRC, then postcard: the members with their keys |
+//! | `PEERS` | CRC, then postcard: the last seen start of each peer's store |
 //! | `log/sled.N/` | a sled store. The highest N that holds the file `COMPLETE` is the log. |
 //! | `log/log.redb` | a redb store, in place of sled's |
-//! | `snapshots/INDEX.fls` | `FLSNAP1\n`, then frames of length, CRC and bytes: a [`SnapshotHead`], the state's chunks, an empty frame |
+//! | `snapshots/INDEX.fls` | `FLSNAP1\n`, then frames: a [`SnapshotHead`], the state's chunks, an empty frame |
 //!
 //! | record | key in sled | table and key in redb | value |
 //! |---|---|---|---|
@@ -14,10 +17,11 @@
 //! | [`LogId`], last committed | `c` | `rest`, `committed` | CRC, record |
 //! | [`LogId`], last purged | `p` | `rest`, `purged` | CRC, record |
 //! | [`Entry`] | | `entries`, index | CRC, record |
-//! | [`Entry`] | `e`, index (8 bytes), chunk (2 bytes), big-endian | | length, CRC, record, cut into chunks of 4,032 bytes |
+//! | [`Entry`] | `e`, index (8 bytes), chunk (2 bytes), big-endian | | length, CRC, record, in chunks of 4,032 bytes |
 //!
-//! A length and a CRC (CRC32) have four bytes, little-endian. A record is a version byte, then postcard, which writes fields and
-//! variants by position: their order below is the format. Commands and the state's chunks belong to `flotilla_model`.
+//! A length and a CRC (CRC32) have four bytes, little-endian. A frame is a length, a CRC and the bytes. A record is a
+//! version byte, then postcard. Postcard writes fields and variants by position, so their order below is the format.
+//! Commands and the state's chunks belong to `flotilla_model`.
 
 #[cfg(test)]
 mod released;
@@ -42,7 +46,7 @@ pub struct LogId {
 #[derive(Serialize, Deserialize)]
 pub struct Vote {
     term: u64,
-    /// Always there.
+    /// Always `Some`.
     node: Option<u64>,
     committed: bool,
 }
@@ -64,7 +68,7 @@ enum Content {
 pub struct Members {
     /// Two sets while the voters change.
     voters: Vec<BTreeSet<u64>>,
-    /// Of voters and learners.
+    /// The addresses of voters and learners.
     addresses: BTreeMap<u64, String>,
 }
 
@@ -77,7 +81,7 @@ pub struct SnapshotHead {
     name: String,
 }
 
-/// A type of the engine that has a record on the disk.
+/// Converts an openraft type to and from its on-disk record.
 pub trait Stored: Sized {
     type Record: Serialize + DeserializeOwned;
 

@@ -1,4 +1,5 @@
-//! The one thread that writes the log: it takes what is queued, writes it as one group, syncs once, answers in order.
+//! The only thread that writes the log. It writes all queued operations as one group, syncs once, and completes them in
+//! order.
 
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
@@ -7,18 +8,18 @@ use std::time::{Duration, Instant};
 use super::backend::{LogBackend, Op};
 use crate::{metric, priority};
 
-/// Requests that may wait; beyond it callers are refused, and openraft bounds what it has in flight far below.
+/// The capacity of the queue. Further requests are refused, but openraft keeps far fewer in flight.
 const QUEUE: usize = 16_384;
-/// Requests written as one group at most.
+/// The maximum number of requests in one group.
 const GROUP: usize = 512;
-/// Groups after which there is a turn of tidying in any case.
+/// Maintenance runs at least once per this many groups.
 const TIDY_EVERY: u64 = 64;
-/// Shortest wait between turns of tidying while nothing is written.
+/// The pause between maintenance steps while no request arrives.
 const TIDY_AGAIN: Duration = Duration::from_millis(5);
-/// A disk that takes longer for one group holds up elections and renewals; it is worth a line in the log.
+/// A group that takes longer is logged as slow, because it delays elections and renewals.
 const SLOW: Duration = Duration::from_millis(500);
 
-/// Called on the IO thread when the operation is where it has to be.
+/// A callback that runs on the IO thread once the operation is written, and synced if required.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 struct Request {
@@ -26,7 +27,7 @@ struct Request {
     done: Done,
 }
 
-/// Where operations queue on their way to the back end.
+/// A queue of operations for the back end.
 pub trait Writer: Send + Sync + 'static {
     /// Queues an operation. Operations are written and answered in the order of these calls.
     fn push(&self, op: Op, done: Done) -> io::Result<()>;
@@ -38,7 +39,7 @@ pub struct IoThread {
 }
 
 impl IoThread {
-    /// `guard` is dropped when the back end is closed: what it locks stays locked until then.
+    /// Starts the thread. It holds `guard`, such as the folder's lock, until the back end is closed.
     pub fn spawn(backend: impl LogBackend, guard: impl Send + 'static) -> io::Result<Self> {
         let (queue, requests) = sync_channel(QUEUE);
         std::thread::Builder::new().name("flotilla-log".to_owned()).spawn(move || {
@@ -91,7 +92,7 @@ fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
             }
         }
     }
-    // A clean stop: what was written without a sync (the committed index) is kept too.
+    // On a clean stop, also sync the writes that needed no sync, such as the commit index.
     let _ = backend.sync();
 }
 
@@ -112,7 +113,7 @@ fn write_group(backend: &mut impl LogBackend, group: Vec<Request>) -> io::Result
     result
 }
 
-/// After a failed write nothing is known of the disk's content: nothing is written any more.
+/// Fails all further requests. After a failed write the disk's content is unknown.
 fn refuse_all(requests: &Receiver<Request>, error: &io::Error) {
     tracing::error!(%error, "log store failed; this node stops writing");
     while let Ok(request) = requests.recv() {

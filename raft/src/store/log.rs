@@ -23,9 +23,9 @@ use crate::blocking;
 use crate::config::StoreChoice;
 use crate::types::{LogId, RaftEntry, TypeConfig, Vote};
 
-/// Bytes of entries handed out at once.
+/// The size limit of one `limited_get_log_entries` call, in bytes.
 const READ_BYTES: usize = 2 << 20;
-/// Everything the range names, for `try_get_log_entries`.
+/// The size limit of `try_get_log_entries`, which must return the whole range.
 const NO_LIMIT: usize = usize::MAX;
 
 struct Known {
@@ -37,7 +37,7 @@ struct Known {
 }
 
 struct Disk {
-    /// Dropped first: the writer unlocks the folder when it ends.
+    /// Must be dropped before `io`, which unlocks the folder when it ends.
     reads: Box<dyn LogReads>,
     io: Box<dyn Writer>,
 }
@@ -49,8 +49,10 @@ struct Inner {
 }
 
 impl Known {
-    /// The log reaches at least as far as what is purged. By index: ids compare by term first, and what is left of a leader that
-    /// nobody followed may be of a higher term than a snapshot that reaches further.
+    /// Advances `last` to at least the purge point.
+    ///
+    /// This compares indexes, not log ids, which order by term first. A deposed leader's uncommitted entries may have a
+    /// higher term than a snapshot with a higher index.
     fn reaches_purged(&mut self) {
         if self.last.map(|last| last.index) <= self.purged.map(|purged| purged.index) {
             self.last = self.purged;
@@ -62,14 +64,14 @@ impl Known {
     }
 }
 
-/// Cheap to clone; all clones are one store.
+/// The Raft log and vote. Clones are cheap and refer to the same store.
 #[derive(Clone)]
 pub struct LogStore {
     inner: Arc<Inner>,
 }
 
 impl LogStore {
-    /// Opens the store with the engine that is chosen; another one's is refused.
+    /// Opens the store with the chosen engine. Fails if the folder holds the other engine's log.
     pub fn open_chosen(choice: StoreChoice, dir: &Path, guard: impl Send + 'static) -> io::Result<Self> {
         match choice {
             StoreChoice::Sled => Self::open_sled(dir, guard),
@@ -77,7 +79,7 @@ impl LogStore {
         }
     }
 
-    /// Opens the store on redb; `guard` (the folder's lock) is kept until its writer has closed it.
+    /// Opens the store on redb. `guard`, the folder's lock, is held until the writer has closed the store.
     pub fn open_redb(dir: &Path, guard: impl Send + 'static) -> io::Result<Self> {
         if sled_backend::is_there(dir) {
             return Err(other_engine(dir, "sled", "redb"));
@@ -87,12 +89,12 @@ impl LogStore {
         Self::open(Box::new(io), Box::new(reader), recovered)
     }
 
-    /// Opens the store; `guard` (the folder's lock) is kept until its writer has closed it.
+    /// Opens the store on sled. `guard`, the folder's lock, is held until the writer has closed the store.
     pub fn open_sled(dir: &Path, guard: impl Send + 'static) -> io::Result<Self> {
         Self::open_sled_within(dir, guard, Space::default())
     }
 
-    /// The same with another bound on the disk that it takes.
+    /// Like [`Self::open_sled`], with a custom bound on disk space.
     pub fn open_sled_within(dir: &Path, guard: impl Send + 'static, space: Space) -> io::Result<Self> {
         if dir.join(redb_backend::FILE).exists() {
             return Err(other_engine(dir, "redb", "sled"));
@@ -102,7 +104,7 @@ impl LogStore {
         Self::open(Box::new(io), Box::new(reader), recovered)
     }
 
-    /// A store over anything that writes and reads.
+    /// Creates a store from any writer and reader.
     pub fn open(io: Box<dyn Writer>, reads: Box<dyn LogReads>, recovered: Recovered) -> io::Result<Self> {
         let last = match recovered.present {
             Some((_, last)) => Some(read_one(&*reads, last)?.log_id),
@@ -119,19 +121,20 @@ impl LogStore {
         Ok(LogStore { inner: Arc::new(Inner { disk, known: Mutex::new(known) }) })
     }
 
-    /// Without one, the store closes with its last clone.
+    /// Returns a guard that closes the store. Without one, the store closes with its last clone.
     pub fn closer(&self) -> Closer {
         Closer(self.clone())
     }
 
-    /// A snapshot reaches further than the log: a kill came between its installation and the purge behind it. What this node
-    /// shows its peers must not fall back behind what it acknowledged on the snapshot.
+    /// Purges the log up to `snapshot` if it ends before that. This happens after a kill between a snapshot's
+    /// installation and its purge. The log end in this node's hello must not fall below the snapshot that it
+    /// acknowledged.
     pub async fn covered_by(&mut self, snapshot: LogId) -> io::Result<()> {
         let behind = self.known().last.is_none_or(|last| last.index < snapshot.index);
         if behind { RaftLogStorage::purge(self, snapshot).await } else { Ok(()) }
     }
 
-    /// A view for hellos that does not keep the store open.
+    /// Returns a view for hellos and append streams that does not keep the store open.
     pub fn shown(&self) -> Shown {
         Shown(Arc::downgrade(&self.inner))
     }
@@ -154,8 +157,7 @@ impl LogStore {
         written.await.map_err(|_| io::Error::other("the log's writer has ended"))?
     }
 
-    /// Entries from `from` below `to`, as far as there are and about `max_bytes`. Those that only the disk has are read on
-    /// a thread that may wait.
+    /// Reads the available entries in `from..to`, up to about `max_bytes`. Disk reads run on the blocking pool.
     async fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<RaftEntry>> {
         if let Some(entries) = self.read_tail(from, to, max_bytes) {
             return Ok(entries);
@@ -164,7 +166,7 @@ impl LogStore {
         blocking::run(move || store.read_stored(from, to, max_bytes)).await
     }
 
-    /// `None` if the newest entries do not begin where the range does.
+    /// Reads from memory. Returns `None` if the range begins before the tail.
     fn read_tail(&self, from: u64, to: u64, max_bytes: usize) -> Option<Vec<RaftEntry>> {
         let known = self.known();
         let Some(last) = known.last else { return Some(Vec::new()) };
@@ -192,7 +194,7 @@ impl LogStore {
         };
         let disk_end = tail_first.map_or(to, |tail| tail.min(to));
         let stored = match self.disk()?.reads.entries(from..=disk_end - 1, max_bytes) {
-            // Of what is purged meanwhile a part may have been seen.
+            // A concurrent purge may have exposed a partly removed entry.
             Err(_) if self.known().is_purged(from) => return self.read_stored(from, to, max_bytes),
             stored => stored?,
         };
@@ -207,7 +209,7 @@ impl LogStore {
     }
 }
 
-/// Closes the store when it is dropped, whoever still holds a clone. What is queued is still written.
+/// Closes the store on drop, even if clones remain. Queued operations are still written.
 pub struct Closer(LogStore);
 
 impl Drop for Closer {
@@ -216,7 +218,7 @@ impl Drop for Closer {
     }
 }
 
-/// What this node can show its peers.
+/// A weak, read-only view of the log's vote and bounds.
 #[derive(Clone)]
 pub struct Shown(Weak<Inner>);
 
@@ -234,7 +236,7 @@ impl Shown {
         !needs_snapshot && known.vote.is_none_or(|vote| vote.leader_id.term <= request.vote.leader_id.term)
     }
 
-    /// The term of the vote and the index of the last entry; `None` when the store is gone.
+    /// Returns the vote's term and the last entry's index, or `None` if the store is dropped.
     pub fn now(&self) -> Option<(u64, u64)> {
         let inner = self.0.upgrade()?;
         let known = inner.known.lock().expect("no panic while the log's bookkeeping is locked");
@@ -246,7 +248,7 @@ fn other_engine(dir: &Path, found: &str, asked: &str) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidInput,
         format!(
-            "the log in {} was begun with {found}, but `[raft] store` says {asked}: set it to {found}, or remove this node from the \
+            "the log in {} was created with {found}, but `[raft] store` says {asked}: set it to {found}, or remove this node from the \
              cluster, empty its data folder and join anew",
             dir.display()
         ),
@@ -259,7 +261,7 @@ fn read_one(reads: &dyn LogReads, index: u64) -> io::Result<RaftEntry> {
     decode(bytes)
 }
 
-/// A range as first and one past the last.
+/// Converts a range to a half-open pair.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(from) => *from,
@@ -287,11 +289,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(self.known().vote)
     }
 
-    /// None where the range begins before the log does. After a failed append the engine may take up the command again with which it
-    /// once began to replicate; what is left of such a range does not follow what the request names, and would make a hole in a follower's log.
+    /// Returns no entries if the range begins before the log does.
+    ///
+    /// After a failed append, openraft may resume its original replication command. The unpurged rest of that range
+    /// would not follow the request's previous log id, and would leave a gap in the follower's log.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         let mut found = self.read(start, end, READ_BYTES).await?;
-        // Judged by what was read: a purge may come while it is.
+        // Check the result, not the purge point, because a purge may run concurrently.
         let follows = found.iter().zip(start..).take_while(|(entry, index)| entry.log_id.index == *index).count();
         found.truncate(follows);
         Ok(found)
@@ -367,12 +371,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
         }
         self.write(Op::TruncateAfter(index)).await?;
-        // An append that was still being written when this was called may have noted more as written.
+        // An append that was in flight may have advanced the tail's written index meanwhile.
         self.known().tail.truncate_after(index);
         Ok(())
     }
 
-    /// Nobody relies on a purge being on the disk, and the engine does nothing else while this is awaited: it is queued.
+    /// Queues the purge without waiting. It need not be durable, and openraft blocks while it awaits this call.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         {
             let mut known = self.known();

@@ -1,8 +1,10 @@
-//! The log on redb: one file `log.redb`, one table of entries, one of the rest.
+//! The log on redb. The file `log.redb` has one table for entries and one for metadata.
 //!
-//! What is written stays in one open transaction until `sync` commits it: one `fdatasync` per group, and all of it or nothing after
-//! a crash. The file is made under another name and gets its own once it is whole; redb syncs the file, never the folder. Freed pages
-//! are used again and the file is cut when it can be: nothing has to be moved. After a kill redb walks the file as it opens.
+//! Writes stay in one open transaction until `sync` commits it. So each group is atomic and costs one `fdatasync`. The
+//! file is created under a temporary name and renamed when complete. redb syncs the file, but never its folder.
+//!
+//! redb reuses freed pages and truncates the file when it can, so the log never has to move. After a kill, redb walks
+//! the file when it opens.
 
 use std::fs;
 use std::io;
@@ -19,7 +21,7 @@ use super::sealed::{damaged, is_told, opened, sealed};
 use crate::folder::sync_dir;
 use crate::metric;
 
-/// Entries by index, each sealed with a checksum of our own.
+/// Entries by index, each with its own checksum.
 const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 const REST: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("rest");
 const VOTE: &str = "vote";
@@ -28,14 +30,14 @@ const PURGED: &str = "purged";
 
 pub const FILE: &str = "log.redb";
 const MAKING: &str = "log.redb.new";
-/// Pages kept in memory: the newest entries are in the tail already.
+/// The size of the page cache, in bytes. The tail already caches the newest entries.
 const CACHE: usize = 64 << 20;
-/// Purged entries removed per turn.
+/// The number of purged entries removed per maintenance step.
 const PURGE_SLICE: usize = 2_048;
 
 pub struct RedbWriter {
     db: Arc<Database>,
-    /// What was written since the last sync.
+    /// The transaction with all writes since the last sync.
     open: Option<WriteTransaction>,
     purged: Option<u64>,
 }
@@ -44,7 +46,7 @@ pub struct RedbReader {
     db: Arc<Database>,
 }
 
-/// Opens or makes the store and checks what it holds.
+/// Opens or creates the store, and validates its contents.
 pub fn open(dir: &Path) -> io::Result<(RedbWriter, RedbReader, Recovered)> {
     let fresh = !dir.exists();
     fs::create_dir_all(dir)?;
@@ -72,7 +74,7 @@ fn builder() -> redb::Builder {
     builder
 }
 
-/// Makes an empty store; one that a crash left half made goes.
+/// Creates an empty store, replacing any partial one that a crash left.
 fn make(path: &Path) -> io::Result<()> {
     if path.exists() {
         fs::remove_file(path)?;
@@ -113,7 +115,7 @@ fn recover(db: &Database) -> Result<Recovered, redb::Error> {
     Ok(recovered)
 }
 
-/// The entry's own bytes.
+/// Verifies an entry's checksum and returns the bytes after it.
 fn check(index: u64, bytes: &[u8]) -> io::Result<&[u8]> {
     opened(bytes).ok_or_else(|| damaged(format!("entry {index} does not match its checksum")))
 }
@@ -169,7 +171,7 @@ impl RedbWriter {
         Ok(())
     }
 
-    /// Removes a slice of what is purged. Whether there may be more.
+    /// Removes one slice of purged entries. Returns whether more may remain.
     fn purge_slice(&mut self) -> Result<bool, redb::Error> {
         let Some(purged) = self.purged else { return Ok(false) };
         let write = self.begin()?;
@@ -207,7 +209,7 @@ impl LogBackend for RedbWriter {
         Ok(())
     }
 
-    /// Removes what is purged; it is on the disk with the next group.
+    /// Removes purged entries. The removal becomes durable with the next sync.
     fn tidy(&mut self) -> io::Result<bool> {
         self.purge_slice().map_err(to_io)
     }

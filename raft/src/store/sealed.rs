@@ -1,4 +1,4 @@
-//! Values of a store under a checksum of our own.
+//! Checksums for stored values, and the errors for a damaged store.
 
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -11,13 +11,13 @@ pub fn damaged(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{DAMAGED}: {what}; {remedy}"))
 }
 
-/// Whether an error is one of `damaged` already.
+/// Returns whether the error was created by [`damaged`].
 pub fn is_told(error: &io::Error) -> bool {
     error.to_string().starts_with(DAMAGED)
 }
 
-/// Opens the store in a folder, which an error names. The libraries below panic over some damaged files, which is an error like any
-/// other damage.
+/// Runs `open` and adds the folder to its error. The storage libraries panic on some damaged files, so a panic is
+/// reported as damage.
 pub fn opening<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let opened = std::panic::catch_unwind(AssertUnwindSafe(open));
     let opened = opened.unwrap_or_else(|panic| {
@@ -27,7 +27,7 @@ pub fn opening<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Resul
     opened.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", dir.display())))
 }
 
-/// CRC32, then the value.
+/// Prefixes a value with its CRC32.
 pub fn sealed(body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(4 + body.len());
     bytes.extend_from_slice(&crc32fast::hash(body).to_le_bytes());
@@ -35,7 +35,7 @@ pub fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The value, if its checksum is right.
+/// Strips the checksum. Returns `None` if it does not match.
 pub fn opened(bytes: &[u8]) -> Option<&[u8]> {
     let (sum, body) = bytes.split_first_chunk::<4>()?;
     (u32::from_le_bytes(*sum) == crc32fast::hash(body)).then_some(body)

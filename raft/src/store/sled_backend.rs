@@ -1,8 +1,9 @@
-//! The log on sled 0.34.7, under the rules that make it durable.
+//! The log on sled 0.34.7, with the workarounds that make it durable.
 //!
-//! Plain `flush` never calls fsync: acknowledged entries were lost in eight power cuts of eight. So each group is one
-//! batch on one tree, then `flush`, then `fdatasync` of our own descriptor of sled's file. Values stay below 4 KiB, else
-//! sled writes blob files that nobody syncs. sled's file never shrinks, so the log moves into a new one now and then.
+//! Plain `flush` never calls fsync, and lost acknowledged entries in eight of eight power cuts. So each group is one
+//! batch on one tree, then `flush`, then `fdatasync` on a separate descriptor of sled's file. Values stay below 4 KiB,
+//! or sled would write blob files that it never syncs. sled's file never shrinks, so the log periodically moves into a
+//! new store.
 
 mod entries;
 mod files;
@@ -28,11 +29,12 @@ use crate::types::{LogId, Vote};
 const KEY_VOTE: &[u8] = b"v";
 const KEY_COMMITTED: &[u8] = b"c";
 const KEY_PURGED: &[u8] = b"p";
-/// Keys of purged entries removed per turn: a purge of 10,000 entries blocked the writer for 82 to 138 ms.
+/// The number of purged keys removed per maintenance step. Purging 10,000 entries at once blocked the writer for 82 to
+/// 138 ms.
 const PURGE_SLICE: usize = 512;
 
-/// How far a store may grow before the log moves on: `factor` times what it held when it was begun, and `floor` bytes.
-/// That room is written in advance (`Files::lay_runway`), and the log moves when a quarter of it is left.
+/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes. `Files::lay_runway`
+/// preallocates it. The log moves into a new store when a quarter is left.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
     pub floor: u64,
@@ -41,14 +43,14 @@ pub struct Space {
 
 impl Default for Space {
     fn default() -> Self {
-        // A copy takes 1.55 times its entries in sled. With a factor of 2 a large log would be due again as soon as it has moved.
+        // A copy takes 1.55 times its entries' size. With a factor of 2, a large log would move again immediately.
         Space { floor: 16 << 20, factor: 4 }
     }
 }
 
 pub struct SledWriter {
     dir: PathBuf,
-    /// Stands before the store, which is unlocked when it has ended.
+    /// Must be dropped before `files`, so that the store stays locked until the removal has finished.
     leaving: Leaving,
     files: Files,
     readers: Arc<ArcSwap<Tree>>,
@@ -59,7 +61,7 @@ pub struct SledWriter {
     /// Bytes of entries written since the last move was begun.
     appended: u64,
     moving: Option<Moving>,
-    /// Bytes of entries written since the last turn of tidying.
+    /// Bytes of entries written since the last slice was copied.
     written: usize,
 }
 
@@ -67,12 +69,12 @@ pub struct SledReader {
     tree: Arc<ArcSwap<Tree>>,
 }
 
-/// Whether the folder holds a log of this engine, or the beginning of one.
+/// Returns whether the folder holds a sled log, even a partly created one.
 pub fn is_there(dir: &Path) -> bool {
     files::is_there(dir)
 }
 
-/// Opens or makes the store and checks what it holds.
+/// Opens or creates the store, and validates its contents.
 pub fn open(dir: &Path, space: Space) -> io::Result<(SledWriter, SledReader, Recovered)> {
     let files = files::open_current(dir)?;
     let (recovered, live) = recover(&files.tree)?;
@@ -99,7 +101,7 @@ pub fn open(dir: &Path, space: Space) -> io::Result<(SledWriter, SledReader, Rec
     Ok((writer, reader, recovered))
 }
 
-/// What the tree holds, and the bytes of its entries.
+/// Validates the tree. Returns its contents and the total size of its entries.
 fn recover(tree: &Tree) -> io::Result<(Recovered, u64)> {
     let vote = read_key::<Vote>(tree, KEY_VOTE)?;
     let committed = read_key::<LogId>(tree, KEY_COMMITTED)?;
@@ -166,7 +168,7 @@ impl SledWriter {
         Ok(())
     }
 
-    /// Removes a slice of what is purged. Whether there may be more.
+    /// Removes one slice of purged entries. Returns whether more may remain.
     fn purge_slice(&mut self) -> io::Result<bool> {
         let Some(purged) = self.purged else { return Ok(false) };
         let mut batch = Batch::default();
@@ -175,12 +177,13 @@ impl SledWriter {
         Ok(removed == PURGE_SLICE)
     }
 
-    /// Bytes that are laid out in advance.
+    /// Returns the number of bytes to preallocate.
     fn runway(&self) -> u64 {
         self.live * self.space.factor + self.space.floor
     }
 
-    /// Begins a move if most of the runway is used up (or sled has cut it off) and enough was written since the last time.
+    /// Begins a move if enough was written since the last one, and most of the preallocated space is used or was
+    /// truncated by sled.
     fn move_if_large(&mut self) -> io::Result<bool> {
         let (used, left) = self.files.extent()?;
         metrics::gauge!("flotilla_raft_log_bytes").set((used + left) as f64);
@@ -199,8 +202,10 @@ impl SledWriter {
         Ok(self.moving.is_some())
     }
 
-    /// Tried again when as much has been written once more. Fails if the new store may still count as the log at the next start:
-    /// then nothing may be written to this one any more, and the new one holds all of it.
+    /// Aborts a move. It is retried after enough further writes.
+    ///
+    /// Fails if the new store may still be chosen as the log at the next start. It then holds the whole log, and the
+    /// old store must accept no more writes.
     fn give_up_moving(&mut self, error: &io::Error) -> io::Result<()> {
         tracing::warn!(event = "log_move_failed", %error, "the log stays in its file, which is larger than it needs to be");
         self.moving = None;
@@ -211,7 +216,7 @@ impl SledWriter {
         Ok(())
     }
 
-    /// Copies a slice; whether there is more to do. A failure costs the new store, not the old one.
+    /// Copies a slice, and returns whether more work remains. A failure discards only the new store.
     fn move_slice(&mut self, mut moving: Moving) -> io::Result<bool> {
         let from = self.purged.map_or(0, |purged| purged + 1);
         match moving.slice(&self.files.tree, from, std::mem::take(&mut self.written)) {
@@ -239,7 +244,7 @@ impl SledWriter {
 }
 
 impl LogBackend for SledWriter {
-    /// A truncation and what follows it go into batches of their own, since it looks at what is stored.
+    /// Writes a group. A truncation gets its own batch, because it reads the stored keys.
     fn write(&mut self, ops: &[Op]) -> io::Result<()> {
         let mut batch = Batch::default();
         for op in ops {

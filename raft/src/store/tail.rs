@@ -1,4 +1,5 @@
-//! The newest entries in memory: what is not on the disk yet, and what followers and apply are about to read.
+//! An in-memory cache of the newest entries. It holds all unwritten entries, and those that followers and apply will
+//! read soon.
 
 use std::collections::VecDeque;
 
@@ -7,7 +8,7 @@ use bytes::Bytes;
 use super::format;
 use crate::types::RaftEntry;
 
-/// Kept at most, once on the disk: entries and bytes.
+/// The cache's limit, in entries and in bytes. Only written entries are evicted.
 const KEEP_ENTRIES: usize = 4_096;
 const KEEP_BYTES: usize = 16 << 20;
 
@@ -16,7 +17,7 @@ pub struct Tail {
     first: u64,
     entries: VecDeque<(RaftEntry, usize)>,
     bytes: usize,
-    /// Everything up to here is in the back end.
+    /// The index up to which the back end has all entries.
     written: Option<u64>,
 }
 
@@ -38,7 +39,7 @@ impl Tail {
         encoded
     }
 
-    /// The back end holds everything up to `index`: older entries may go.
+    /// Records that the back end has all entries up to `index`, and evicts old ones.
     pub fn written(&mut self, index: u64) {
         self.written = Some(self.written.map_or(index, |written| written.max(index)));
         while (self.entries.len() > KEEP_ENTRIES || self.bytes > KEEP_BYTES) && Some(self.first) <= self.written {
@@ -67,7 +68,7 @@ impl Tail {
         (!self.entries.is_empty()).then_some(self.first)
     }
 
-    /// Entries from `from` below `to`, as far as they are held and about `max_bytes`.
+    /// Returns the cached entries in `from..to`, up to about `max_bytes`.
     pub fn range(&self, from: u64, to: u64, max_bytes: usize) -> Vec<RaftEntry> {
         let Some(skip) = from.checked_sub(self.first) else { return Vec::new() };
         let count = to.saturating_sub(from) as usize;

@@ -15,7 +15,7 @@ use flotilla_raft::{Config, FolderError, Handle, PeerAddress, RaftNode, StartErr
 
 pub const LONG: Duration = Duration::from_secs(30);
 
-/// What a test needs to start and restart nodes.
+/// The folders, addresses and certificates with which a test starts and restarts nodes.
 pub struct Testbed {
     pub dir: tempfile::TempDir,
     pub ca: pki::Identity,
@@ -31,7 +31,7 @@ impl Testbed {
         Self::tuned(nodes, |_| {})
     }
 
-    /// With a network that can be cut.
+    /// Creates a testbed whose network links can be cut.
     pub async fn linked(nodes: u64, tune: fn(&mut Config)) -> (Self, Arc<Links>) {
         let mut bed = Self::tuned(nodes, tune);
         let links = Links::start(&bed.peers).await;
@@ -106,7 +106,7 @@ impl Testbed {
         panic!("the port of node {node} stays in use");
     }
 
-    /// Why a node does not start, once its folder is free.
+    /// Returns the error with which a node fails to start, once its folder is unlocked.
     pub async fn start_error(&self, node: u64) -> String {
         loop {
             let listener = self.bind_again(node).await;
@@ -149,7 +149,7 @@ impl Running {
     }
 }
 
-/// The position in `nodes` of the one that leads, as all living ones say, once the cluster takes commands.
+/// Waits until all live nodes have a lease and agree on a leader. Returns its position in `nodes`.
 pub async fn leader(nodes: &[Running]) -> usize {
     for node in nodes.iter().filter(|node| node.alive()) {
         node.handle.wait_for_lease(LONG).await.expect("a lease");
@@ -182,12 +182,12 @@ pub fn put_token(name: &str) -> Command {
     })
 }
 
-/// A request id of a test's own.
+/// Returns a new request id.
 pub fn request() -> CommandId {
     CommandId::Request(flotilla_cluster::new_request_id())
 }
 
-/// An agent that notes what it was called with.
+/// Node callbacks that record their calls.
 #[derive(Default)]
 pub struct Recorder {
     pub everything: Mutex<Vec<u64>>,
@@ -208,14 +208,14 @@ impl Agent for Recorder {
     }
 }
 
-/// An agent that reconciles states of one kind only once the test has let go.
+/// Node callbacks that block on matching states until the test releases them.
 pub struct Held {
     which: Box<dyn Fn(&State) -> bool + Send + Sync>,
     held: Mutex<Receiver<()>>,
 }
 
 impl Held {
-    /// The sender lets go when it is dropped.
+    /// Blocks on states that match `which`, until the returned sender is dropped.
     pub fn at(which: impl Fn(&State) -> bool + Send + Sync + 'static) -> (Arc<Held>, Sender<()>) {
         let (holds, held) = channel();
         (Arc::new(Held { which: Box::new(which), held: Mutex::new(held) }), holds)
@@ -235,7 +235,7 @@ impl Agent for Held {
     }
 }
 
-/// What this machine lacks is a failure, unless the caller of the tests said that such tests may be left out.
+/// Fails the test for a missing prerequisite, unless `FLOTILLA_MAY_SKIP` is set.
 pub fn lacks(what: &str) {
     let may_skip = std::env::var_os("FLOTILLA_MAY_SKIP").is_some();
     assert!(may_skip, "{what}: set FLOTILLA_MAY_SKIP=1 to leave such tests out");

@@ -55,7 +55,7 @@ async fn who_connects_and_says_nothing_keeps_nobody_out() {
     for _ in 0..64 {
         silent.push(TcpStream::connect(address).await.expect("it is taken"));
     }
-    // Each of them has 3 s to say something; who speaks is answered at once, if only with an alert.
+    // Each silent connection has 3 s. One that sends data is answered immediately, if only with an alert.
     let mut speaks = TcpStream::connect(address).await.expect("it is taken");
     speaks.write_all(b"no TLS at all").await.expect("sent");
     let answered = tokio::time::timeout(Duration::from_secs(2), speaks.read(&mut [0; 64])).await;

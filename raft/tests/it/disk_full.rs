@@ -1,4 +1,4 @@
-//! A full disk under the log: the node says so, acknowledges nothing more, and loses nothing when there is room again.
+//! Tests a full disk under the log. The node reports it, stops acknowledging, and has lost nothing once space is freed.
 
 use std::fs::File;
 use std::io::Write;
@@ -37,7 +37,7 @@ async fn a_node_whose_disk_is_full_stops_with_a_reason_and_loses_nothing() {
     assert!(output.status.success(), "{out}\n{err}");
 }
 
-/// Taken or refused, it lies in the log.
+/// Returns a large command. It uses log space whether it is accepted or refused.
 fn large() -> Change {
     let permissions = (0..200).map(|number| format!("{number:0200}")).collect();
     Change::PutToken(PutToken { name: "large".into(), hash: [0; 32], permissions, expires_at: 0, replace: true })

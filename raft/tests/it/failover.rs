@@ -1,4 +1,4 @@
-//! Leaders that die or hand over, commands that are repeated.
+//! Tests of leader failure, leadership transfer and repeated commands.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ async fn the_cluster_goes_on_when_its_leader_dies() {
     }
 }
 
-/// The node asks the next leader itself, under the same id.
+/// The node itself retries at the next leader, under the same id.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_and_reads_in_flight_at_a_leader_that_freezes_are_answered_by_the_next_one() {
     let (bed, links) = Testbed::linked(3, |_| {}).await;

@@ -1,4 +1,4 @@
-//! Data folders that must be refused: in use, another cluster's, a newer program's, set back.
+//! Tests of data folders that must be refused: in use, of another cluster, of a newer version, or rolled back.
 
 use std::path::Path;
 
@@ -62,7 +62,7 @@ fn copy(from: &Path, to: &Path) {
             copy(&found.path(), &target);
         } else {
             match std::fs::copy(found.path(), target) {
-                // The log's last thread may still be removing what it needs no more.
+                // The log's last thread may still be removing old files.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 copied => _ = copied.expect("copying"),
             }

@@ -1,8 +1,8 @@
-//! The checked-in code of `proto/peer.proto` is what the generator makes now.
+//! Checks that the generated code for `raft/proto/peer.proto` is up to date.
 
 use std::path::Path;
 
-/// Set to anything, the test writes the files instead of comparing them.
+/// If this variable is set, the test writes the files instead of comparing them.
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 
 #[test]

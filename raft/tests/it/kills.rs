@@ -1,4 +1,4 @@
-//! A process that writes the log is killed at random, again and again: what it acknowledged is there.
+//! Repeatedly kills a log writer at random times, and checks that all acknowledged writes survive.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -9,7 +9,8 @@ use flotilla_raft::StoreChoice;
 use crate::writer::{ARGUMENTS, Dice, Promises, command, stores};
 
 const ROUNDS: u64 = 50;
-/// On a busy machine few processes live long enough to move the log: it goes on until one has, and one was killed within a move.
+/// The bound on extra rounds. The test needs one complete move of the log and one kill during a move, which are rare on
+/// a busy machine.
 const MOST_ROUNDS: u64 = 4 * ROUNDS;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +44,7 @@ async fn kill(engine: StoreChoice) -> (u64, u64) {
             .spawn()
             .expect("the writer");
         let mut lines = BufReader::new(writer.stdout.take().expect("its output")).lines();
-        // Not before it has opened the store, except now and then.
+        // In nine rounds of ten, wait until the writer has opened the store.
         if !round.is_multiple_of(10) {
             let first = lines.by_ref().map_while(Result::ok).find(|line| line.starts_with("V "));
             promises.hear(&first.expect("its first vote"));

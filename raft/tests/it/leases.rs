@@ -1,4 +1,4 @@
-//! Leases over the real engine: expiry, registrations that replace, cuts before extensions.
+//! Tests of leases on real nodes: expiry, replacement by a registration, and cuts before extensions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use flotilla_raft::Config;
 
 use crate::cluster::{Held, LONG, Recorder, Running, Testbed, leader, request, soon};
 
-/// Waits until the state at a node shows what is asked for.
+/// Waits until a node's state satisfies a predicate.
 async fn until(node: &Running, what: impl Fn(&flotilla_model::State) -> bool) {
     let mut applied = node.handle.applied();
     let seen = async {
@@ -69,7 +69,7 @@ async fn a_node_whose_epoch_was_replaced_drops_its_lease_for_good_and_registers_
     assert!(lease.is_dead(), "broken promise P1: dead before the index moved");
 }
 
-/// Its registration has no answer in time, is applied, and is seen in the state before the lease is there.
+/// The registration times out but is applied. It appears in the state before the lease does.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_does_not_register_in_place_of_an_epoch_whose_lease_is_on_its_way() {
     let bed = Testbed::new(3);
@@ -135,7 +135,8 @@ impl Clock for Skewed {
     }
 }
 
-/// A tenth between node 1 and the others: far more than the promises assume, and still within what the times bear.
+/// Makes node 1's clocks a tenth slower than the others. That far exceeds the assumed 1 %, but the timeouts still cover
+/// it.
 fn skew(config: &mut Config) {
     let per_mille = if config.node == NodeId(1) { 950 } else { 1_045 };
     config.clock = Arc::new(Skewed { began: SystemClock.now(), per_mille });

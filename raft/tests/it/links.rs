@@ -16,17 +16,17 @@ type Link = (NodeId, NodeId);
 pub struct Links {
     proxies: BTreeMap<Link, SocketAddr>,
     cut: watch::Sender<BTreeSet<Link>>,
-    /// Of these nodes connections stay open, and carry nothing any more.
+    /// The nodes whose connections stay open but carry no data.
     frozen: watch::Sender<BTreeSet<NodeId>>,
     /// Connections that were tried.
     tried: Arc<AtomicU64>,
     open: Open,
 }
 
-/// Connections that something may pass, per link.
+/// The number of connections that can still carry data, per link.
 type Open = watch::Sender<BTreeMap<Link, usize>>;
 
-/// One of them.
+/// A guard that counts one connection in [`Open`].
 struct Passing(Open, Link);
 
 impl Passing {
@@ -60,7 +60,7 @@ impl Links {
         Arc::new(Links { proxies, cut, frozen, tried, open })
     }
 
-    /// The way that a node's own connections take.
+    /// Returns the route that sends a node's outgoing connections through the proxies.
     pub fn route(self: &Arc<Self>, from: NodeId) -> Route {
         let links = Arc::clone(self);
         Arc::new(move |to, address| {
@@ -73,12 +73,12 @@ impl Links {
         self.cut_all(|link| link.0 == node || link.1 == node);
     }
 
-    /// Makes a node look to the others as one that is stopped (SIGSTOP): its connections stay open. For good.
+    /// Permanently makes a node appear stopped, as by SIGSTOP. Its connections stay open.
     pub fn freeze(&self, node: NodeId) {
         self.frozen.send_modify(|frozen| _ = frozen.insert(node));
     }
 
-    /// Cuts one direction of connecting: what runs over connections that `from` made.
+    /// Cuts the connections that `from` opens to `to`.
     pub fn cut(&self, from: NodeId, to: NodeId) {
         self.cut_all(|link| *link == (from, to));
     }
@@ -87,7 +87,7 @@ impl Links {
         self.cut.send_modify(|cut| cut.extend(self.proxies.keys().filter(|link| which(link))));
     }
 
-    /// Returns once nothing that is sent from now on passes a link that is cut.
+    /// Waits until all connections on cut links are closed.
     pub async fn broken(&self) {
         let cut = self.cut.borrow().clone();
         let passes = |open: &BTreeMap<Link, usize>| cut.iter().any(|link| open.get(link).is_some_and(|open| *open > 0));

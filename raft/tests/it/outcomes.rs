@@ -1,4 +1,4 @@
-//! Definite and unknown: what a proposer is told when leaders change under it, and what a repeat under the same id does.
+//! Tests of definite and unknown outcomes across leader changes, and of retries under the same id.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use flotilla_model::{Command, NodeId};
 
 use crate::cluster::{LONG, Running, Testbed, leader, put_token, request};
 
-/// Waits until the living majority beside `alone` has a leader of its own.
+/// Waits until the nodes other than `alone` have elected a leader.
 async fn other_leader(nodes: &[Running], alone: usize) -> usize {
     let others = || nodes.iter().enumerate().filter(|(position, _)| *position != alone);
     for _ in 0..600 {
@@ -35,7 +35,7 @@ async fn an_entry_that_a_new_leader_overwrites_is_unknown_to_its_proposer_and_a_
     let before = last_index(&nodes[old]).await;
     links.isolate(handle.node());
     links.broken().await;
-    // At once, while it still takes itself for the leader: appended there and nowhere else.
+    // Propose while the node still considers itself the leader, so that only its log gets the entry.
     let (proposer, command) = (handle.clone(), put_token("lost"));
     let waiting = tokio::spawn(async move { proposer.submit(id, "test", command, Duration::from_secs(2)).await });
     let new = other_leader(&nodes, old).await;
@@ -121,9 +121,9 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
     let (asking, other) = ((first + 1) % 3, (first + 2) % 3);
     let (handle, id) = (nodes[asking].handle.clone(), request());
     let (from, to): (NodeId, NodeId) = (handle.node(), nodes[first].handle.node());
-    // Until one is caught on the way: applied at the leader, while its proposer has lost the connection.
+    // Repeat until the leader applies a command whose proposer has lost the connection.
     let told = 'caught: {
-        // Follows this machine's pace: longer after a cut that came too early, shorter after one that came too late.
+        // The pause adapts to the machine. It grows after an early cut, and shrinks after a late one.
         let mut pause = Duration::ZERO;
         for round in 0..200 {
             let id = if round == 0 { id } else { request() };
@@ -169,7 +169,7 @@ async fn a_drain_that_is_heard_and_not_answered_in_time_is_unknown() {
     for round in 0..4_000 {
         let micros = 50 * (round % 40 + 1);
         let told = asking.drain(asked.node(), Duration::from_micros(micros)).await;
-        // Answered behind it, on the same connection.
+        // These calls use the same connection, so they are answered after it.
         asking.transfers(asked.node(), LONG).await.expect("an answer");
         asking.last_requests(asked.node(), LONG).await.expect("an answer");
         match told {
@@ -211,7 +211,7 @@ async fn a_peer_that_is_out_of_reach_is_dialled_at_a_measured_pace() {
     let away = (first + 1) % 3;
     links.isolate(nodes[away].handle.node());
     let (before, began) = (links.tried(), std::time::Instant::now());
-    // Appends, heartbeats, renewals and reads all want to go there meanwhile.
+    // Meanwhile appends, heartbeats, renewals and reads all try to connect.
     let id = nodes[away].handle.node();
     let mut applied = nodes[first].handle.applied();
     let gone = applied.wait_for(|_| nodes[first].handle.state().node(id).is_some_and(|row| !row.alive));

@@ -1,5 +1,5 @@
-//! Power cuts: what was not synced is gone, or torn, or there. The calls of a real process on the real store are recorded by
-//! strace; then the store is opened on the disks that a power cut at each telling moment may have left.
+//! Tests of power cuts, in which each unsynced write is lost, torn or intact. strace records a real process that writes
+//! the real store. The store is then opened on the disk images that a power cut could leave at each significant moment.
 
 mod enumerate;
 mod recording;
@@ -12,14 +12,14 @@ use flotilla_raft::StoreChoice;
 use self::recording::{CALLS, Fate, Recording};
 use crate::writer::{ARGUMENTS, Dice, ENGINES, Promises, command};
 
-/// Disks looked at per test, besides those around the moves of the log.
+/// The number of disk images checked per test, in addition to those around moves of the log.
 const DISKS: usize = 160;
-/// Moments looked at before and after the mark of each move: the mark's own syncs, the removal of the former store.
+/// The number of moments checked on each side of a move's marker. They cover its syncs and the old store's removal.
 const AROUND: usize = 10;
-/// Moves looked at so closely.
+/// The number of moves that are checked so closely.
 const MOVES: usize = 4;
 
-/// `None` where processes cannot be traced and the caller of the tests said that such tests may be left out.
+/// Returns `None` if strace is unusable and the test may be skipped.
 fn strace() -> Option<()> {
     let works = Command::new("strace").args(["-o", "/dev/null", "true"]).status().is_ok_and(|status| status.success());
     if !works {
@@ -28,10 +28,10 @@ fn strace() -> Option<()> {
     works.then_some(())
 }
 
-/// Seed and turns of three processes after each other.
+/// The seed and number of turns of three successive processes.
 const LIVES: [(u64, u64); 3] = [(11, 60), (12, 80), (13, 40)];
 
-/// Processes after each other on one folder, each killed by itself.
+/// Records successive processes on one folder. Each kills itself.
 fn record(engine: StoreChoice, dir: &Path, lives: &[(u64, u64)]) -> Recording {
     let log = dir.join("log");
     let mut recording = Recording::of(&log);
@@ -48,7 +48,7 @@ fn record(engine: StoreChoice, dir: &Path, lives: &[(u64, u64)]) -> Recording {
     recording
 }
 
-/// Why the store that a power cut leaves does not hold what was promised.
+/// Checks that the store retains all acknowledged writes after a power cut at `line`.
 async fn check(
     engine: StoreChoice,
     recording: &Recording,

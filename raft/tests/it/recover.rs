@@ -1,4 +1,4 @@
-//! A survivor makes itself a cluster of one only where nobody else is there.
+//! Tests that a survivor becomes a one-node cluster only if no quorum is reachable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::cluster::{LONG, Running, Testbed, leader, request};
 
-/// The outcome, once the node that was killed has closed its folder.
+/// Runs `recover` once the killed node has unlocked its folder.
 async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<Recovered, RecoverError> {
     loop {
         match recover(&bed.config(node)).await {
@@ -27,7 +27,7 @@ fn refusal(outcome: Result<Recovered, RecoverError>) -> String {
     error.to_string()
 }
 
-/// A cluster of three whose third node knows what the others know.
+/// Starts three nodes and waits until the third has caught up.
 async fn cluster(bed: &Testbed) -> Vec<Running> {
     let nodes = bed.start_all().await;
     leader(&nodes).await;
@@ -35,7 +35,7 @@ async fn cluster(bed: &Testbed) -> Vec<Running> {
     nodes
 }
 
-/// Kills a node and waits until nobody takes connections there.
+/// Kills a node and waits until its port is closed.
 async fn kill(bed: &Testbed, nodes: &mut [Running], node: u64) {
     nodes[node as usize - 1].kill();
     let address = &bed.peers[&NodeId(node)].peer;
@@ -91,7 +91,7 @@ async fn whoever_takes_the_connection_counts_as_there() {
     assert!(why.contains("node 2 is there, but does not welcome this node (") && !why.contains("node 1 is"), "{why}");
     closing.abort();
     let _ = closing.await;
-    // It takes connections, and never says a word.
+    // This listener accepts connections but never responds.
     let silent = TcpListener::bind(&bed.peers[&NodeId(2)].peer).await.expect("the port again");
     let why = tokio::time::timeout(Duration::from_secs(20), recover_when_closed(&bed, 3)).await.expect("in time");
     let why = refusal(why);

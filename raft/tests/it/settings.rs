@@ -1,4 +1,4 @@
-//! The engine's safety switches are what they must be, read back from the running engine.
+//! Checks the safety-relevant settings of a running openraft instance.
 
 use crate::cluster::Testbed;
 

@@ -1,4 +1,4 @@
-//! Snapshots: a follower that was away catches up by one, a restart goes on from one.
+//! Tests of snapshots: catching up a follower, and restarting a node.
 
 use std::io::Read;
 use std::os::unix::fs::FileExt;
@@ -16,7 +16,7 @@ fn often(config: &mut Config) {
     config.keep_entries = 10;
 }
 
-/// Each in an entry of its own.
+/// Creates tokens, one per log entry.
 async fn put_tokens(node: &Running, from: usize, to: usize) {
     for number in from..to {
         let name = format!("token-{number}");
@@ -32,7 +32,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_snapshot_and_reconciles
     nodes[first].handle.wait_for_lease(LONG).await.expect("a lease");
     let away = (first + 1) % 3;
     nodes[away].handle.barrier(LONG).await.expect("it takes part");
-    // The leader purges in its own time: where the log still reaches back, the follower catches up from it and is away once more.
+    // The leader purges asynchronously. If the follower can still catch up from the log, try another round.
     for round in 1..=6 {
         let left_at = nodes[away].handle.state().applied_index();
         nodes[away].kill();
@@ -71,7 +71,8 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed_however_long_th
     soon(|| handle.status().caught_up).await;
 }
 
-/// Of the only node. No further one is due then: a shutdown does not wait for one that is being built.
+/// Waits until the only node has one recent snapshot, so that no other is due. A shutdown does not wait for a running
+/// build.
 async fn until_one_recent_snapshot_is_kept(bed: &Testbed, node: &Running) {
     let is_recent = |index: u64| index + 45 > node.handle.state().applied_index();
     let index_of = |name: &str| name.strip_suffix(".fls")?.parse().ok();
@@ -115,7 +116,7 @@ async fn a_damaged_snapshot_keeps_the_node_from_starting() {
     assert!(why.contains("damaged"), "{why}");
 }
 
-/// In the leader's folder, while it runs: it does not read it again before it sends it.
+/// Damages the running leader's newest snapshot. The leader does not validate it before sending it.
 fn damage(bed: &Testbed, node: usize, how: impl Fn(&mut Vec<u8>)) {
     let open_newest = |_| {
         let name = snapshots_of(bed, node).into_iter().filter(|name| name.ends_with(".fls")).max()?;
@@ -148,7 +149,7 @@ async fn a_snapshot_that_comes_damaged_or_in_part_is_refused_and_the_next_one_ta
         count += 300;
         damage(&bed, first, how);
         nodes[away] = bed.start(away as u64 + 1).await;
-        // The second one that arrives shows that the first was refused. Where the log still reaches back, none is sent.
+        // A second incoming snapshot proves that the first was refused. None is sent if the log suffices.
         let until = tokio::time::Instant::now() + LONG;
         let second = |name: &String| name.strip_prefix("receiving-").is_some_and(|number| number != "0");
         let mut refused = false;
@@ -176,7 +177,7 @@ fn large(number: usize) -> Command {
     Command::PutToken(PutToken { name: format!("token-{number}"), hash, permissions, expires_at: 0, replace: true })
 }
 
-/// What there is in a node's folder of snapshots.
+/// Lists a node's snapshot folder.
 fn snapshots_of(bed: &Testbed, node: usize) -> Vec<String> {
     let found = std::fs::read_dir(bed.dir.path().join(format!("node{}/snapshots", node + 1)));
     let names = found.into_iter().flatten().filter_map(Result::ok).map(|found| found.file_name());
@@ -227,7 +228,7 @@ async fn a_node_that_is_killed_while_it_receives_or_installs_a_snapshot_starts_a
     let (index, hash) = (nodes[away].handle.state().applied_index(), nodes[away].handle.state().hash());
     let leader = nodes[first].handle.state();
     assert!(leader.applied_index() != index || leader.hash() == hash, "broken promise P6: one state");
-    // One that the leader still sends is given up or taken; none stays.
+    // A snapshot that is still in flight is aborted or installed. No temporary file stays.
     let left = || snapshots_of(&bed, away).into_iter().filter(|name| name.starts_with("receiving")).collect::<Vec<_>>();
     let until = tokio::time::Instant::now() + LONG;
     while !left().is_empty() && tokio::time::Instant::now() < until {

@@ -1,4 +1,4 @@
-//! The disk that the log takes is bounded by what it holds, however much has passed through it.
+//! Tests that the log's disk usage is bounded by its live entries, however many were written.
 
 use std::path::Path;
 
@@ -11,10 +11,10 @@ use openraft::vote::RaftLeaderId;
 const SPACE: Space = Space { floor: 8 << 20, factor: 4 };
 const ENTRY: usize = 2_000;
 const BATCH: u64 = 64;
-/// Entries kept behind a purge, and bytes that this is.
+/// The number of entries that a purge retains.
 const KEPT: u64 = 500;
 const LIVE: u64 = (KEPT + 16 * BATCH) * ENTRY as u64;
-/// What is laid out in advance, and what may come on top of it before the log moves.
+/// The preallocated size, plus the possible growth before the log moves.
 const STORE: u64 = SPACE.floor + SPACE.factor * LIVE + SPACE.floor;
 /// While the log moves it lies in two stores.
 const BOUND: u64 = 2 * STORE;
@@ -59,7 +59,7 @@ async fn open(dir: &Path, space: Space) -> LogStore {
     panic!("the store stays locked");
 }
 
-/// Appends and purges so many bytes; returns the most that the folder had.
+/// Appends and purges `bytes` bytes. Returns the folder's peak size.
 async fn pass_through(dir: &Path, space: Space, bytes: u64) -> u64 {
     pass_through_store(open(dir, space).await, dir, bytes).await
 }
@@ -101,7 +101,7 @@ async fn a_log_through_which_much_has_passed_stays_small_and_whole() {
     assert!(found == (first..=last).map(entry).collect::<Vec<_>>(), "the same after a reopen");
 }
 
-/// Each move copies all of it, so each must make room for a good part more.
+/// Each move copies the whole log, so it must leave space in proportion to the log's size.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_only_grows_moves_seldom() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -112,19 +112,19 @@ async fn a_log_that_only_grows_moves_seldom() {
         store.blocking_append((last + 1..=last + BATCH).map(entry)).await.expect("the entries");
         moves.push(stores(&log).iter().filter_map(|name| name.strip_prefix("sled.")?.parse::<u64>().ok()).max());
     }
-    // While it doubled.
+    // Count the moves while the log doubled.
     let mut moves = moves.split_off(moves.len() / 2);
     moves.dedup();
     assert!(moves.len() <= 3, "{moves:?}");
 }
 
-/// It would be the log at the next start, without what the old one was given since.
+/// The new store would become the log at the next start, and lack the later writes to the old one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_whose_new_store_may_stay_marked_takes_nothing_any_more() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let log = dir.path().join("log");
     let mut store = open(&log, SPACE).await;
-    // Can be made by nobody and taken back by nobody.
+    // A folder at this path makes both creating and removing the marker fail.
     let mark = log.join("sled.2/COMPLETE");
     let marking = std::thread::spawn(move || while std::fs::create_dir(&mark).is_err() {});
     let mut last = 0;
@@ -138,7 +138,7 @@ async fn a_log_whose_new_store_may_stay_marked_takes_nothing_any_more() {
     assert_eq!(store.get_log_state().await.expect("the state").last_log_id, Some(log_id(last)), "all is there");
 }
 
-/// redb uses freed pages again: no more than a few times of what is live, by the pages that two transactions hold.
+/// redb reuses freed pages. Two transactions hold pages, so the file stays within a few times the live size.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_on_redb_through_which_much_has_passed_stays_small_too() {
     let dir = tempfile::tempdir().expect("a temporary folder");

@@ -1,4 +1,4 @@
-//! The log store by itself: what is there after a crash, and damage that is noticed.
+//! Tests of the log store alone: crash recovery and the detection of damage.
 
 use std::path::Path;
 
@@ -48,7 +48,7 @@ async fn filled(dir: &Path) -> LogStore {
     store
 }
 
-/// Copies the files as they are while the store is open: what a crash would leave.
+/// Copies the files of an open store, as a crash would leave them.
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("the copy's folder");
     for found in std::fs::read_dir(from).expect("the folder") {
@@ -104,7 +104,7 @@ async fn truncation_and_purge_are_there_after_a_reopen() {
     assert_eq!(found.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), (11..=30).collect::<Vec<_>>());
 }
 
-/// A follower that is sent what is left of such a range has a hole in its log.
+/// Sending the unpurged rest of such a range would leave a gap in the follower's log.
 #[tokio::test]
 async fn a_range_that_begins_before_the_log_has_no_entries_to_replicate() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -115,7 +115,7 @@ async fn a_range_that_begins_before_the_log_has_no_entries_to_replicate() {
     assert_eq!(found.first().map(|entry| entry.log_id.index), Some(11));
 }
 
-/// A replication to a slow follower may read what a purge removes; sled's iterators see both.
+/// Replication to a slow follower may read entries during their purge. sled's iterators see the removals.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_purged_while_it_is_read_is_no_damage() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -143,7 +143,7 @@ async fn what_is_purged_while_it_is_read_is_no_damage() {
     assert!(reading.await.expect("it reads on") > 10);
 }
 
-/// What is left of a leader that nobody followed, under the snapshot of one that was followed.
+/// The log holds a deposed leader's uncommitted entries, and a snapshot of a lower term covers them.
 #[tokio::test]
 async fn a_log_reaches_as_far_as_its_purge_whatever_the_terms() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -156,7 +156,7 @@ async fn a_log_reaches_as_far_as_its_purge_whatever_the_terms() {
     assert_eq!(store.shown().now(), Some((0, 10)), "what its peers are told");
 }
 
-/// Changes the store behind its back, through the engine.
+/// Modifies the store directly through sled.
 async fn tamper(dir: &Path, change: impl Fn(&sled::Tree)) {
     drop(filled(dir).await);
     drop(open(dir).await.expect("closed and opened again"));
@@ -222,8 +222,8 @@ fn files_of(dir: &Path) -> Vec<std::path::PathBuf> {
     files
 }
 
-/// What was flipped may harm nothing, or only be seen by peers, for it took the log's end. What the store notices it tells, without a
-/// panic, and with what is to be done.
+/// A flipped bit may be harmless, or drop the log's end, which only peers notice. Any damage that the store detects
+/// must give an error with a remedy, not a panic.
 #[tokio::test]
 async fn flipped_bits_in_any_file_of_the_store_are_told_with_what_to_do() {
     flipped("db", StoreChoice::Sled).await;
@@ -307,9 +307,9 @@ async fn a_log_of_one_engine_is_not_opened_with_the_other() {
     drop(filled(&sled).await);
     drop(open_redb(&redb).await.expect("a new store"));
     let error = open_redb(&sled).await.err().expect("it is refused").to_string();
-    assert!(error.contains("was begun with sled, but `[raft] store` says redb"), "{error}");
+    assert!(error.contains("was created with sled, but `[raft] store` says redb"), "{error}");
     let error = open(&redb).await.err().expect("it is refused").to_string();
-    assert!(error.contains("was begun with redb, but `[raft] store` says sled"), "{error}");
+    assert!(error.contains("was created with redb, but `[raft] store` says sled"), "{error}");
 }
 
 #[tokio::test]

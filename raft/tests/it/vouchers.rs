@@ -1,4 +1,4 @@
-//! A node that is let in on a member's word.
+//! Tests of a node that is admitted by a member's voucher.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::cluster::{LONG, Testbed, leader, request};
 const STRANGER: NodeId = NodeId(99);
 const ASKED: NodeId = NodeId(1);
 
-/// Has a key that it gives to whoever may ask.
+/// A join handler that returns a key to every caller that reaches it.
 struct KeyDesk;
 
 #[async_trait]
@@ -38,7 +38,7 @@ async fn call(stranger: &Handle, within: Duration) -> bool {
     stranger.cuts_effective(&[ASKED], 0, within).await.is_empty()
 }
 
-/// Starts node 99, for which node 3 has given its word, and nobody else.
+/// Starts node 99, which has only a voucher from node 3.
 async fn start_stranger(bed: &Testbed) -> (RaftNode, Handle) {
     let identity = pki::make_node(&bed.ca, "test", STRANGER.0).expect("a certificate");
     let public_key = pki::public_key(&identity.key_pem).expect("its key");

@@ -1,7 +1,10 @@
-//! A process that writes a log store and says what was acknowledged, to be killed, and the check of what it left.
+//! A child process that writes a log store until it is killed, and the check of the store that it leaves.
 //!
-//! The process is this test binary again, told by the environment what to do. Each line that it says stands for a promise:
-//! `A first last term` entries, `V term` a vote, `T index` a truncation is about to happen, `P index` a purge is.
+//! The child is this test binary, configured by an environment variable. It prints one line per event:
+//!
+//! - `A first last term`: entries were acknowledged.
+//! - `V term`: a vote was acknowledged.
+//! - `T index`, `P index`: a truncation or a purge is about to start.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,7 +39,7 @@ pub fn command(
 /// The arguments that make this binary run nothing but the writer.
 pub const ARGUMENTS: [&str; 3] = ["--exact", "writer::process", "--nocapture"];
 
-/// The writer process. Without its task in the environment this is an ordinary test: the writer's promises hold undisturbed.
+/// The writer process. Without the environment variable, it is an ordinary test of a writer that is not killed.
 #[tokio::test]
 async fn process() {
     let Ok(task) = std::env::var(TASK) else {
@@ -61,7 +64,7 @@ async fn process() {
     rustix::process::kill_process(me, rustix::process::Signal::KILL).expect("killing itself");
 }
 
-/// xorshift64*: the same seed writes the same.
+/// A seeded xorshift64* generator.
 pub struct Dice(u64);
 
 impl Dice {
@@ -82,7 +85,7 @@ fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: leader.to_committed(), index }
 }
 
-/// Its content follows from term and index: mostly small, now and then many chunks.
+/// Derives an entry from its term and index. Most are small, and some span many chunks.
 fn entry(term: u64, index: u64) -> RaftEntry {
     let mut dice = Dice::new(term << 32 | index);
     let size = if dice.below(16) == 0 { 20_000 } else { 300 };
@@ -163,7 +166,7 @@ pub fn stores(dir: &Path) -> Vec<u64> {
     numbers
 }
 
-/// What a writer has acknowledged, as far as it must still be there.
+/// The acknowledged writes that the store must still hold.
 #[derive(Clone, Default)]
 pub struct Promises {
     engine: StoreChoice,
@@ -188,7 +191,7 @@ impl Promises {
             ("V", &[term]) => self.term = term,
             ("T", &[index]) => drop(self.entries.split_off(&(index + 1))),
             ("P", &[index]) => self.purging = index,
-            // The test harness says things, too.
+            // Ignore the test harness's own output.
             _ => {}
         }
     }

@@ -1,5 +1,5 @@
-//! What stands above the core on each node: sessions with their lease, opened, served, cut and closed by the rules of
-//! `docs/protocol.md` 2, and a little of the ledger.
+//! A simplified session layer and ledger for each node. It opens, serves, cuts and closes sessions under the node's
+//! lease (protocol section 2).
 
 mod ledger;
 
@@ -87,7 +87,7 @@ impl Sessions {
         with(&mut self.rng.lock().expect("no panic while the numbers are locked"))
     }
 
-    /// What is served now, whatever its lease.
+    /// Returns the sessions that are being served, regardless of their lease.
     pub fn serving(&self) -> Vec<(SessionId, Held)> {
         self.held().iter().filter(|(_, held)| held.serving).map(|(id, held)| (*id, held.clone())).collect()
     }

@@ -1,7 +1,7 @@
-//! Seed after seed, each run in a process of its own.
+//! Runs a sequence of seeds, each in its own process.
 //!
-//! What ran before in a process changes a run: tokio keeps a runtime's tasks in four shards by their ids, which count on through the
-//! whole process, and a runtime that is dropped (a killed node) drops them shard by shard.
+//! An earlier run in the same process would change the result. tokio assigns tasks to four shards by process-wide ids,
+//! and a killed node's runtime drops its tasks shard by shard.
 
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
@@ -15,12 +15,12 @@ use crate::run::{self, Options, Outcome};
 
 /// The subcommand of a process that is one run.
 pub const ONE: &str = "one";
-/// The name of the bug that is none.
+/// The argument that selects no planted bug.
 pub const NO_BUG: &str = "none";
-/// A run takes a second. One that takes so long hangs.
+/// The timeout of a run, which normally takes a second.
 const LONGEST_RUN: Duration = Duration::from_secs(300);
 
-/// What many runs came to.
+/// The totals of many runs.
 #[derive(Default)]
 pub struct Sum {
     pub runs: u64,
@@ -97,7 +97,7 @@ impl Sum {
         Duration::from_millis(self.processor_ms)
     }
 
-    /// What too little of happened to prove anything.
+    /// Returns the kinds of event that occurred too rarely to prove anything.
     pub fn vacuous(&self) -> Vec<&'static str> {
         let least = [
             ("sessions", self.opened, self.runs),
@@ -121,7 +121,7 @@ impl Sum {
 #[derive(Clone, Copy)]
 pub enum Bound {
     Clock(Duration),
-    /// The time of the processor, so that a busy machine finds as much.
+    /// CPU time, so that a busy machine covers as many seeds.
     Processor(Duration),
     /// Exactly this many seeds.
     Seeds(u64),

@@ -1,4 +1,5 @@
-//! Administration from outside: requests to any node, repeated under their id when nobody knows what became of them, and reads.
+//! Simulated admin clients. They send reads and commands to any node, and retry a command under its id if the outcome
+//! is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -15,17 +16,17 @@ use crate::rng::Rng;
 
 /// Users that the clients know of.
 const USERS: u64 = 6;
-/// Requests under way at most.
+/// The maximum number of requests in flight.
 const FLIGHTS: usize = 24;
 
 #[derive(Clone)]
 struct Request {
     id: CommandId,
     command: Command,
-    /// Some attempt may have been taken.
+    /// Whether an attempt may have been applied.
     uncertain: bool,
     tries: u64,
-    /// It was answered: this only asks again.
+    /// Whether the request was already answered, so that this is a deliberate duplicate.
     answered: bool,
 }
 
@@ -54,7 +55,7 @@ pub struct Clients {
     made: u64,
     /// Shortest and longest pause between requests, in ms.
     pace: (u64, u64),
-    /// Nodes that stood still at the last ms.
+    /// The nodes that were paused in the previous millisecond.
     standing: BTreeSet<u64>,
 }
 
@@ -94,7 +95,7 @@ impl Clients {
         }
     }
 
-    /// Who waited for a node that stood still asks it at once.
+    /// Sends reads to each node that has just resumed, as waiting clients would.
     fn ask_who_stood(&mut self, nodes: &[Node]) {
         let standing = nodes.iter().filter(|node| node.paused.is_some()).map(|node| node.id).collect();
         let stood = std::mem::replace(&mut self.standing, standing);
@@ -123,7 +124,7 @@ impl Clients {
     }
 
     fn read(&mut self, node: &Node, core: Core) {
-        // Several at a time: who comes while a round is under way must not share it.
+        // Send several, because a read that arrives during a round must not share it.
         let count = if self.rng.permille(500) { self.rng.between(2, 5) } else { 1 };
         for _ in 0..count {
             self.read_one(node, core.clone());
@@ -145,7 +146,7 @@ impl Clients {
         });
     }
 
-    /// A request through every node, to see that each can have one answered. Their numbers.
+    /// Sends a request through every node, to check that each can commit one. Returns their numbers.
     pub fn last_words(&mut self, now: u64, nodes: &[Node]) -> Vec<u64> {
         let mut numbers = Vec::new();
         for node in nodes {

@@ -1,5 +1,5 @@
-//! A node's disk in memory, under the product's own log store: groups that are written but not synced are lost in a power cut,
-//! in part or whole; a sync may be slow or fail.
+//! An in-memory disk under the product's log store. A power cut loses some or all unsynced groups. A sync may be slow
+//! or fail.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 use crate::rng::Rng;
 
-/// As many operations are one group at most, as in the product's writer.
+/// The maximum number of operations in a group, as in the product's writer.
 const GROUP: usize = 512;
 
-/// What a disk holds.
+/// The contents of a disk.
 #[derive(Clone, Default)]
 struct Image {
     vote: Option<Vote>,
@@ -46,9 +46,9 @@ impl Image {
 }
 
 struct Inner {
-    /// What outlives a power cut.
+    /// The contents that survive a power cut.
     durable: Image,
-    /// What the process reads: everything written.
+    /// The contents that the process reads, including unsynced writes.
     current: Image,
     /// Written and not synced, in order.
     unsynced: Vec<Vec<Op>>,
@@ -96,7 +96,7 @@ impl Disk {
         self.inner().lost_groups
     }
 
-    /// The power goes: of what was not synced, some prefix is on the disk.
+    /// Simulates a power cut. A random prefix of the unsynced groups survives.
     pub fn power_cut(&self) {
         let inner = &mut *self.inner();
         let kept = if inner.rng.permille(500) { 0 } else { inner.rng.below(inner.unsynced.len() as u64 + 1) };
@@ -109,7 +109,7 @@ impl Disk {
         inner.fail = false;
     }
 
-    /// The process is killed: what it wrote is in the kernel's cache and stays.
+    /// Simulates a kill. All writes survive in the kernel's cache.
     pub fn process_ended(&self) {
         self.inner().fail = false;
     }
@@ -205,7 +205,7 @@ impl Writer for QueueWriter {
     }
 }
 
-/// The product's writer without its thread: what is queued becomes one group, one write, one sync, then the answers in order.
+/// Mirrors the product's IO thread. It writes the queue as one group, syncs once, and completes the requests in order.
 async fn write_all(disk: Arc<Disk>, queue: Arc<Queue>) {
     let mut backend = Backend(Arc::clone(&disk));
     loop {

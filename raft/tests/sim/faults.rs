@@ -1,4 +1,4 @@
-//! What goes wrong, and when, by the seed: processes, power, links, disks, pauses, and what operators do at the wrong moment.
+//! The seeded fault schedule: kills, power cuts, link and disk faults, pauses, and badly timed operator actions.
 
 use flotilla_model::{Epoch, LogIndex};
 use serde::{Deserialize, Serialize};
@@ -8,16 +8,16 @@ use crate::node::{Node, Pause};
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 
-/// What is to be undone.
+/// A scheduled step that ends or continues a fault.
 enum Undo {
     Start(usize),
     Resume(usize),
     Links,
-    /// A node hears again.
+    /// Reconnects an isolated node.
     Hear(usize),
-    /// It is cut off again once it has applied so much, or at this time.
+    /// Isolates the node again once it has applied this index, or at this time.
     CutAgain(usize, LogIndex, u64),
-    /// It is back, with the epoch that it held when it was cut off.
+    /// Reconnects the node. The epoch is the one that it held when it was isolated.
     Back(usize, Option<Epoch>),
     Disk(usize),
 }
@@ -107,7 +107,7 @@ impl Faults {
         self.net.heal();
     }
 
-    /// A process whose disk failed ends itself and is started again, as systemd does. What was not synced is gone.
+    /// Restarts each process whose disk has failed, as systemd would. Unsynced writes are lost.
     pub fn restart_failed(&mut self, now: u64, nodes: &mut [Node], oracle: &Oracle) {
         if !now.is_multiple_of(20) {
             return;
@@ -242,11 +242,11 @@ impl Faults {
             for to in ids.iter().filter(|to| *to != from) {
                 let side = |id: &u64| order.iter().position(|one| one == id).is_some_and(|at| at < half);
                 let link = match kind {
-                    // Halves; one alone; one that only hears or is only heard.
+                    // Two halves, one isolated node, or one node cut in one direction.
                     0 if side(from) != side(to) => cut,
                     1 if *from == one || *to == one => cut,
                     2 if (incoming && *to == one) || (!incoming && *from == one) => cut,
-                    // A bridge: everybody sees only the first of the order.
+                    // A bridge: all nodes reach only the first in the order.
                     3 if *from != order[0] && *to != order[0] => cut,
                     4 => lost,
                     5 => slow,
@@ -259,7 +259,7 @@ impl Faults {
         self.undo.push((now + after, Undo::Links));
     }
 
-    /// A node is cut off, or only hears nothing, hears late what it missed, and is cut off as soon as it has.
+    /// Cuts a node's links, or only its incoming ones. Later lets it catch up, and then isolates it again immediately.
     fn flap(&mut self, now: u64, nodes: &[Node], oracle: &Oracle) {
         let at = self.victim(nodes);
         self.counts.flaps += 1;
@@ -271,7 +271,7 @@ impl Faults {
         self.undo.push((back, Undo::Hear(at)));
     }
 
-    /// What belongs together is not disturbed by other links.
+    /// Returns whether a flap is running. Other link faults must not disturb it.
     fn is_flapping(&self) -> bool {
         self.undo.iter().any(|(_, undo)| matches!(undo, Undo::Hear(_) | Undo::CutAgain(..) | Undo::Back(..)))
     }

@@ -1,8 +1,8 @@
-//! The seeded simulation: the real engine, log store, state machine, leases, proposals and reads of three or five nodes on one
-//! thread, with a network, disks and clocks that come from a seed. Run by `make sim`.
+//! The seeded simulation, run by `make sim`. Three or five nodes run on one thread, with the real openraft, log store,
+//! state machine, leases, proposals and reads. A seed drives the network, disks and clocks.
 //!
-//! Each node has a runtime of its own whose time the simulation moves millisecond by millisecond, so that a kill takes all
-//! tasks of a node at once and a pause really lets it stand. Same seed, same trace: `replay` prints it.
+//! Each node has its own runtime, whose time advances one millisecond at a time. So a kill drops all of a node's tasks
+//! at once, and a pause really stops them. A seed always gives the same trace, which `replay` prints.
 
 mod agent;
 mod batch;
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
         ["hunt", bug, seed, seconds] => score::hunt(bug, number(seed).unwrap_or(1), number(seconds).unwrap_or(120)),
         ["score"] => score::score(120, &[]),
         ["score", seconds, bugs @ ..] => score::score(number(seconds).unwrap_or(120), bugs),
-        // What `cargo test` hands to every test binary.
+        // The test runner passes this to every test binary.
         ["--list", ..] => ExitCode::SUCCESS,
         _ => {
             eprintln!("{USAGE}");
@@ -90,7 +90,7 @@ fn gate(first: u64) -> ExitCode {
     soak_until(Bound::Seeds(GATE_SEEDS), first)
 }
 
-/// The trace in a process of its own, as `make sim-replay` prints it. An error is the last thing that the process said.
+/// Replays a seed in a child process and returns its trace. An error holds the child's last line of output.
 fn replayed(seed: u64) -> Result<String, String> {
     let itself = std::env::current_exe().expect("this program");
     let output = std::process::Command::new(itself).args(["replay", &seed.to_string()]).output().expect("a replay");

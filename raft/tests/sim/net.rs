@@ -1,7 +1,7 @@
-//! The network between the nodes: one queue of packets, each with the millisecond at which it arrives.
+//! The simulated network: a queue of packets, each with its arrival time in milliseconds.
 //!
-//! A packet may be late, lost (its caller waits in vain), arrive twice where the protocol allows it, or not pass a cut link,
-//! in one direction or both. Streams of appends keep their order, as a connection does; other calls may overtake each other.
+//! A packet may be delayed, lost, or duplicated where the protocol allows it. A link may be cut in one or both
+//! directions. Append streams keep their order, as a connection does. Other calls may overtake each other.
 
 mod client;
 mod stream;
@@ -55,7 +55,7 @@ pub enum Packet {
         call: u64,
         question: Question,
     },
-    /// Nobody listens there.
+    /// The target has no running process.
     Refused {
         call: u64,
     },
@@ -92,9 +92,9 @@ pub enum Packet {
 #[derive(Clone, Copy, Default)]
 pub struct Link {
     pub cut: bool,
-    /// Of a thousand packets.
+    /// The loss rate, per thousand packets.
     pub lost: u64,
-    /// Longest extra time on the way, in ms.
+    /// The maximum extra delay, in ms.
     pub slow_ms: u64,
 }
 
@@ -113,7 +113,7 @@ struct Inner {
     waiting: BTreeMap<u64, Waiting>,
     sent: u64,
     calls: u64,
-    /// Of a thousand calls that may come twice.
+    /// The duplication rate, per thousand calls that may be duplicated.
     twice: u64,
     pub streams: Streams,
 }
@@ -159,7 +159,7 @@ impl Net {
         self.inner().sent
     }
 
-    /// What arrives at a node by now, in order.
+    /// Removes and returns the packets that have reached a node, in order.
     pub fn arrivals(&self, node: u64) -> Vec<Packet> {
         let inner = &mut *self.inner();
         let Some(flying) = inner.flying.get_mut(&node) else { return Vec::new() };
@@ -167,7 +167,7 @@ impl Net {
         std::mem::replace(flying, later).into_values().collect()
     }
 
-    /// The process of a node has ended: what flies to it finds nobody, who waits for it learns that, mostly.
+    /// Resets the calls and streams of a node whose process has ended. The resets can be lost like any packet.
     pub fn process_ended(&self, node: u64) {
         let inner = &mut *self.inner();
         let reset: Vec<(u64, u64)> =
@@ -182,7 +182,7 @@ impl Net {
         inner.flying.remove(&node);
     }
 
-    /// Nobody listens at the node: whoever asked is told.
+    /// Refuses a packet for a node without a process, and notifies its sender.
     pub fn refuse(&self, node: u64, packet: Packet) {
         let inner = &mut *self.inner();
         match packet {
@@ -206,7 +206,7 @@ impl Net {
         self.inner().send(from, to, Packet::Reply { call, answer: Box::new(answer) });
     }
 
-    /// Hands an answer, or what became of it, to who waits.
+    /// Delivers a response or a failure to the waiting caller.
     pub fn take(&self, packet: Packet) {
         let (call, answer) = match packet {
             Packet::Reply { call, answer } => match *answer {
@@ -260,8 +260,8 @@ impl Inner {
     }
 }
 
-/// Raft's own calls and renewals. Not commands: a call on a connection arrives once, and an answer that nothing was appended is taken to
-/// be for good. Commands come again by their sender, under their number, where it heard nothing.
+/// Returns whether the network may duplicate a call. Proposals are excluded, because a connection delivers a call once
+/// and `NotAppended` is final. Their sender retries them under the same id if it gets no response.
 fn may_come_twice(question: &Question) -> bool {
     match question {
         Question::Append(_) | Question::Vote(_) | Question::PreVote(_) | Question::Renew(_) | Question::ReadIndex => {

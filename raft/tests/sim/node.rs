@@ -1,7 +1,7 @@
-//! A simulated node: the product's core on a runtime of its own, whose time the simulation moves.
+//! A simulated node: the product's core on its own runtime, whose time the simulation advances.
 //!
-//! A kill drops the runtime with all its tasks, as the kernel drops a process. A pause lets it stand while the others run on;
-//! afterwards its time jumps, and everything that was due happens at once.
+//! A kill drops the runtime with all its tasks. A pause stops it while the other nodes run. Afterwards its time jumps,
+//! and all due timers fire at once.
 
 mod deliver;
 mod start;
@@ -30,7 +30,7 @@ use crate::rng::Rng;
 /// 2026-11-26, in ms: where the simulated wall clocks begin.
 pub const WALL: u64 = 1_795_000_000_000;
 
-/// How a node stands still.
+/// The way in which a node is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     /// SIGSTOP: its clocks go on.
@@ -56,7 +56,7 @@ impl Clock for SimClock {
     }
 }
 
-/// What all nodes share.
+/// The environment that all nodes share.
 #[derive(Clone)]
 pub struct World {
     pub net: Net,
@@ -66,7 +66,7 @@ pub struct World {
     pub keep_entries: u64,
 }
 
-/// What a running process has.
+/// A node's running process.
 struct Process {
     runtime: Runtime,
     core: Arc<Mutex<Option<Core>>>,
@@ -85,11 +85,11 @@ pub struct Node {
     rng: Rng,
     /// Parts per million that its clocks run faster than the simulation.
     rate: i64,
-    /// Its own ms, as its runtime counts them, and what the others are ahead of that.
+    /// The node's time in ms, as its runtime counts it. The next two fields are the offsets of its other clocks.
     local: u64,
     boot_ahead: u64,
     wall_ahead: i64,
-    /// Global ms that count for it: stands during a suspend.
+    /// The global milliseconds in which the node was not suspended.
     lived: u64,
     starts: u64,
     identity: u128,
@@ -150,12 +150,12 @@ impl Node {
         self.process.as_ref()?.core.lock().expect("no panic while the core is set").clone()
     }
 
-    /// Looks at the core without keeping it.
+    /// Calls a function with the core, without cloning it.
     pub fn with_core<T>(&self, look: impl FnOnce(&Core) -> T) -> Option<T> {
         self.process.as_ref()?.core.lock().expect("no panic while the core is set").as_ref().map(look)
     }
 
-    /// The term in which it says that it leads.
+    /// Returns the term in which the node considers itself the leader.
     pub fn leads(&self) -> Option<u64> {
         let leads = |core: &Core| {
             let leadership = core.shared.leadership.borrow();
@@ -193,7 +193,7 @@ impl Node {
         config
     }
 
-    /// Starts a process on what its disk holds.
+    /// Starts a process on the node's disk.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "one process per node");
         self.starts += 1;
@@ -225,7 +225,7 @@ impl Node {
         self.process = Some(Process { runtime, core, sessions, began, started: self.local });
     }
 
-    /// SIGKILL: everything of the process is gone at once, what it wrote stays.
+    /// Simulates SIGKILL. All tasks end at once, and all writes survive.
     pub fn kill(&mut self) {
         let Some(process) = self.process.take() else { return };
         drop(process.core.lock().expect("no panic while the core is set").take());
@@ -236,7 +236,6 @@ impl Node {
         self.world.net.process_ended(self.id);
     }
 
-    /// The power goes.
     pub fn power_cut(&mut self) {
         self.kill();
         self.disk.power_cut();
@@ -259,7 +258,7 @@ impl Node {
         let passed = self.local - before;
         match self.paused {
             Some(Pause::Stop) => return self.owed += passed,
-            // Nothing reaches a machine that sleeps, and nobody keeps it.
+            // Packets for a suspended machine are lost.
             Some(Pause::Suspend) => return drop(self.world.net.arrivals(self.id)),
             None => {}
         }

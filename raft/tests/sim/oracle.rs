@@ -1,4 +1,4 @@
-//! What must hold, judged at each entry that any node applies, at each answer that a client gets, and at each millisecond.
+//! The simulation's invariants. They are checked at each applied entry, each reply to a client, and each millisecond.
 
 mod promises;
 
@@ -16,7 +16,7 @@ const STATES: usize = 1_024;
 /// Every so many entries a node's whole state is compared, not only its hash.
 const WHOLE_EVERY: u64 = 32;
 
-/// Every so many entries the events' chain of hashes is followed from its beginning: what is broken there stays broken.
+/// The number of entries between checks of the events' whole hash chain. A broken chain stays broken.
 const ALL_EVERY: u64 = 16;
 
 /// All invariants but the events' chain.
@@ -33,7 +33,7 @@ fn most_invariants(state: &State) -> Result<(), invariant::Violation> {
     invariant::epochs_belong_to_nodes(state)
 }
 
-/// What the first node that applied an index saw there.
+/// An entry and its results, from the first node that applied it.
 struct Row {
     term: u64,
     entry: Option<Vec<u8>>,
@@ -51,7 +51,7 @@ struct Inner {
     starts: BTreeMap<u64, u64>,
     /// The first answer of each command that is to be taken once.
     answers: BTreeMap<CommandId, (LogIndex, Reply)>,
-    /// Commands of which a client was told that they did nothing and never will.
+    /// The commands that were reported as definite failures.
     never: BTreeSet<CommandId>,
     acknowledged: LogIndex,
     leaders: BTreeMap<u64, u64>,
@@ -62,7 +62,7 @@ struct Inner {
     counts: Counts,
 }
 
-/// How much happened: a run in which nothing did proves nothing.
+/// Event counts, which show whether a run did enough to prove anything.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Counts {
     pub entries: u64,
@@ -103,7 +103,7 @@ impl Oracle {
         self.inner().counts
     }
 
-    /// Notes something that happened; two runs of one seed must note the same.
+    /// Appends to the trace. Two runs of one seed must have the same trace.
     pub fn note(&self, what: impl FnOnce() -> String) {
         self.inner().note(what);
     }
@@ -112,12 +112,12 @@ impl Oracle {
         self.inner().fail(what);
     }
 
-    /// The first thing that did not hold.
+    /// Returns the first violation.
     pub fn violation(&self) -> Option<String> {
         self.inner().violation.clone()
     }
 
-    /// A hash of everything that was noted.
+    /// Returns a hash of the trace.
     pub fn trace(&self) -> String {
         let inner = self.inner();
         let hash = inner.trace.clone().finalize();
@@ -206,7 +206,7 @@ impl Inner {
         self.note(|| format!("node {node} applied {index} of {term}: {:02x}{:02x}{:02x}", hash[0], hash[1], hash[2]));
     }
 
-    /// An index that nobody has applied yet.
+    /// Checks and records an index that no node has applied before.
     fn first(&mut self, node: u64, id: LogId, entry: Option<&[u8]>, replies: &[Reply], state: &State) {
         let index = id.index;
         let last = self.rows.last_key_value().map(|(last, row)| (*last, row.term));
@@ -278,7 +278,7 @@ impl Inner {
     }
 }
 
-/// What a node's state machine calls.
+/// Reports a node's applied entries and snapshots to the oracle.
 pub struct NodeWitness {
     pub node: u64,
     pub start: u64,

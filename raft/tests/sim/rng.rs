@@ -1,4 +1,4 @@
-//! Numbers from a seed (SplitMix64): everything that a run decides comes from here.
+//! A seeded generator (SplitMix64), the source of all of a run's random choices.
 
 #[derive(Clone)]
 pub struct Rng(u64);
@@ -8,7 +8,7 @@ impl Rng {
         Rng(seed)
     }
 
-    /// A generator of its own for one purpose: what one draws does not move the others.
+    /// Returns an independent generator, whose draws do not affect this one.
     pub fn fork(&mut self) -> Rng {
         Rng(self.number())
     }

@@ -1,4 +1,5 @@
-//! One run of one seed: nodes, clients and faults, a millisecond after the other, then a calm in which all must be well again.
+//! One run of one seed. Nodes, clients and faults advance one millisecond at a time. Then the faults stop, and the
+//! cluster must recover.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,13 +20,13 @@ use crate::node::{Node, World};
 use crate::oracle::{Counts, Oracle};
 use crate::rng::Rng;
 
-/// Within this time after the last fault everything must be well.
+/// The time within which the cluster must recover after the last fault, in ms.
 const CALM: u64 = 40_000;
-/// How often sessions and leases are looked at, in ms.
+/// The interval between checks of sessions and leases, in ms.
 const LOOK: u64 = 3;
 
 thread_local! {
-    /// A run is one thread, and so are its panics.
+    /// The panics of the run on this thread.
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -47,12 +48,12 @@ pub struct Outcome {
     pub packets: u64,
     pub lost_groups: u64,
     pub simulated_ms: u64,
-    /// What it took of the processor; 0 where nobody measures it.
+    /// The CPU time of the run, or 0 if it was not measured.
     pub processor_ms: u64,
     pub nodes: u64,
 }
 
-/// Panics of tasks are violations too. Once per process.
+/// Installs a hook that records panics as violations. Call it once per process.
 pub fn catch_panics() {
     let usual = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -120,7 +121,7 @@ pub fn run(options: Options) -> Outcome {
 }
 
 impl Run {
-    /// The cluster's first records, before anything goes wrong.
+    /// Runs without faults until the cluster is bootstrapped.
     fn found(&mut self) {
         while !self.oracle.has_nodes(self.nodes.len()) && self.oracle.violation().is_none() {
             self.tick(false);
@@ -138,7 +139,7 @@ impl Run {
         }
     }
 
-    /// No faults any more: a leader, a lease on every node, every node's word taken, and the same state everywhere.
+    /// Ends all faults. Waits for a leader, a lease and a committed request on every node, and equal states.
     fn calm(&mut self) {
         if self.oracle.violation().is_some() {
             return;
@@ -216,7 +217,7 @@ impl Run {
         }
     }
 
-    /// Nothing of an epoch that the log has ended may be served, and of a user no more than its limit.
+    /// Checks that no ended epoch is served, and that no user exceeds the session limit.
     fn look_at_leases(&self) {
         let mut users: BTreeMap<(Username, LogIndex), (u32, Vec<SessionId>)> = BTreeMap::new();
         for node in self.nodes.iter().filter(|node| node.runs()) {

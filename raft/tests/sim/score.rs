@@ -1,13 +1,13 @@
-//! It can fail: bugs planted one at a time must be found, each within the time, in the median of five seeds.
+//! Tests that the simulation finds planted bugs, one at a time. The median of five seeds must be within the time limit.
 //!
-//! Times are the processor's: what a run takes on a machine that does nothing else.
+//! Times are CPU times, so they do not depend on the machine's load.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use crate::batch::{Batch, Bound};
 
-/// Bugs that live below the sessions' and storages' code: what this ring is to find.
+/// The planted bugs that the simulation must find: those below the session and storage layers.
 pub const BUGS: [&str; 11] = [
     "no-sync",
     "vote-not-written",

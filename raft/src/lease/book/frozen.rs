@@ -1,4 +1,5 @@
-//! A book taken out of time, for model checks: to be compared and hashed, and thawed on a clock of theirs.
+//! A plain-data copy of a [`LeaseBook`] for model checking. It can be compared, hashed, and restored with another
+//! clock.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use flotilla_model::{Epoch, NodeId};
 
 use super::{Carried, LeaseBook, Note, Registration};
 
-/// A lease as sessions see it: its epoch, when it ends, whether it was found ended.
+/// A lease as sessions see it: its epoch, its deadline, and whether it is latched dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FrozenLease {
     pub epoch: Epoch,
@@ -16,22 +17,22 @@ pub struct FrozenLease {
     pub dead: bool,
 }
 
-/// All that a book holds between two batches.
+/// The contents of a [`LeaseBook`] between two batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Frozen {
     pub lease: Option<FrozenLease>,
-    /// By the epoch that is replaced: the first send, and whether an attempt is unresolved.
+    /// For each registration: the replaced epoch, the first send time, and whether an attempt is unresolved.
     pub registrations: Vec<(Epoch, Clocks, bool)>,
     /// First sends of renewals, by number.
     pub sends: Vec<(u64, Clocks)>,
     pub next_number: u64,
-    /// Term, the leader's count in ms, own first send.
+    /// The last applied renewal: its term, the leader's clock in ms, and its first send time.
     pub carried: Option<(u64, u64, Clocks)>,
     pub notes: Vec<(NodeId, Note)>,
 }
 
 impl FrozenLease {
-    /// Does what every check does.
+    /// Performs the same check as [`Lease::is_dead`].
     pub fn is_dead(&self, now: Clocks) -> bool {
         self.dead || is_over(self.deadline, now)
     }

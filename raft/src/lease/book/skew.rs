@@ -1,4 +1,4 @@
-//! A holder and a leader whose clocks run at different rates, jump and stop: no lease is ended before its holder's own end.
+//! Tests that the leader never expires a lease before its holder does, although their clocks drift, jump and stop.
 
 use std::sync::Mutex;
 
@@ -10,7 +10,8 @@ use proptest::prelude::*;
 use super::*;
 
 const MS: u64 = 1_000_000;
-/// The holder counts TTL(1 - rho), the leader TTL(1 + 2 rho) + margin: 6,620 to 5,940, so rates may differ by a ninth.
+/// The safe difference of clock rates, a ninth. The holder waits TTL(1 - rho) = 5,940 ms, and the leader TTL(1 + 2
+/// rho) + margin = 6,620 ms.
 const SAFE_PER_MILLE: u64 = 111;
 
 /// Both clocks of one machine: rates in parts per thousand of true time.
@@ -41,7 +42,7 @@ impl Clock for Machine {
     }
 }
 
-/// One replica's book on its own machine's clocks.
+/// A replica that runs on its own machine's clocks.
 struct Replica {
     book: LeaseBook,
     state: State,
@@ -65,7 +66,7 @@ impl Replica {
     }
 }
 
-/// What happens to the clocks on the way.
+/// The clock faults and network delays of one run.
 #[derive(Clone, Copy, Debug)]
 struct Weather {
     holder: (u64, u64),
@@ -100,7 +101,8 @@ fn first_commands() -> [Command; 3] {
     ]
 }
 
-/// Runs until the leader may end the lease; returns by how many true ms the holder had ended before, `Err` if it had not.
+/// Runs until the leader may expire the lease. Returns how many true ms earlier the holder's lease died, or `Err` if it
+/// is still alive.
 fn run(weather: Weather) -> Result<u64, u64> {
     let (holder_clock, leader_clock) = (Machine::new(weather.holder), Machine::new(weather.leader));
     let mut holder = Replica::new(1, Arc::clone(&holder_clock));

@@ -1,4 +1,4 @@
-//! The book over a clock of the tests' own and the real state machine.
+//! Tests of `LeaseBook` with a manual clock and the real state machine.
 
 use std::sync::Mutex;
 
@@ -77,7 +77,7 @@ impl Bench {
         self.lease.borrow().clone().expect("a lease")
     }
 
-    /// Another member, which registers.
+    /// Adds and registers another member.
     fn join(&mut self, node: u64) {
         let (name, peer_address) = (format!("node{node}"), format!("127.0.0.1:{node}"));
         let (admin_address, sftp_address) = (String::new(), String::new());

@@ -1,4 +1,5 @@
-//! Data folders of the releases open whole, and today's records are the same bytes. `raft/tests/released/make.sh` made them.
+//! Tests that the data folders of earlier releases still open, and that records still encode to the same bytes.
+//! `raft/tests/released/make.sh` generated the folders.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ use crate::store::{LogStore, redb_backend};
 
 const FIRST_RELEASE: &str = "format-1.tar.gz";
 
-/// Node 1 has a snapshot and a purged log on sled, node 2 its whole log on redb, node 3 a snapshot and a purged log on redb.
+/// Unpacks three data folders. Nodes 1 (sled) and 3 (redb) have a snapshot and a purged log. Node 2 (redb) has its
+/// whole log.
 fn unpacked(archive: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(archive);
@@ -98,7 +100,7 @@ fn votes_log_ids_and_snapshot_heads_are_written_as_the_first_release_wrote_them(
 
     let snapshot = std::fs::read_dir(dir.path().join("3/snapshots"))?.next().expect("a snapshot")?;
     let snapshot = std::fs::read(snapshot.path())?;
-    // Behind the magic, the frame's length and its CRC.
+    // Skip the magic number, the frame's length and its CRC.
     let head = &snapshot[16..][..usize::from(snapshot[8])];
     assert_eq!(encode(&decode::<types::SnapshotMeta>(head)?), head);
     Ok(())

@@ -1,4 +1,5 @@
-//! How entries lie in a tree: chunks below 4 KiB under (index, chunk number), the first with length and checksum of the whole.
+//! The layout of entries in a sled tree. Each is split into chunks below 4 KiB, keyed by index and chunk number. The
+//! first chunk starts with the entry's length and checksum.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -8,10 +9,10 @@ use sled::{Batch, Tree};
 
 use super::{damaged, to_io};
 
-/// A leaf holds up to 16 values, some more while it splits or merges, and is moved out of the log into a file that nobody
-/// syncs once it has 128 KiB (seen in a test with values of 16 KiB).
+/// The maximum size of a value. A sled leaf holds up to 16 values, and more while it splits or merges. At 128 KiB it
+/// moves to a blob file that is never synced, as a test with 16 KiB values showed.
 const CHUNK: usize = 4 * 1024 - 64;
-/// Entries: this byte, the index and the chunk's number, both big-endian.
+/// The key prefix of entries. The index and the chunk number follow, both big-endian.
 const ENTRY: u8 = b'e';
 /// Length and CRC32 of the whole entry, before the first chunk's bytes.
 const HEADER: usize = 8;
@@ -52,7 +53,7 @@ pub fn remove(tree: &Tree, batch: &mut Batch, from: u64, to: u64, limit: usize) 
     Ok(removed)
 }
 
-/// Puts entries together from their chunks and checks length and CRC.
+/// An iterator that reassembles entries from their chunks and verifies length and CRC.
 pub struct EntryScan {
     keys: std::iter::Peekable<sled::Iter>,
 }

@@ -1,4 +1,4 @@
-//! The store's folders `sled.N`. The highest that holds the file `COMPLETE` is the log; any other is left over and removed.
+//! The store folders `sled.N`. The highest one that contains the file `COMPLETE` is the log. All others are removed.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,14 +11,14 @@ use super::{damaged, recover, to_io};
 use crate::folder::sync_dir;
 use crate::metric;
 
-/// Its presence says that the folder holds the whole log. Made last, synced with the folder.
+/// The marker file of a folder that holds the whole log. It is created last, and synced with the folder.
 const COMPLETE: &str = "COMPLETE";
 
-/// In the folder of the stores while the first one is made, from before it is begun until it is complete: nobody has been
-/// promised anything yet, whatever a power cut leaves of it.
+/// The marker file in the parent folder while the first store is created. Nothing has been acknowledged while it
+/// exists, so any remains of a power cut can be discarded.
 const MAKING: &str = "MAKING";
 
-/// sled's segments. One that was never used begins with zeros.
+/// The size of a sled segment. An unused one begins with zeros.
 const SEGMENT: u64 = 512 << 10;
 const SEGMENT_HEADER: usize = 20;
 
@@ -37,13 +37,13 @@ impl Files {
         fs::create_dir_all(&dir)?;
         remove_generating(&dir)?;
         trim_runway(&dir)?;
-        // A killed process leaves writes that no power cut has tested. sled syncs a snapshot of them while it opens: they go
-        // first, or a power cut in between leaves a snapshot of what is not there.
+        // A killed process leaves unsynced writes, and sled syncs a snapshot of them when it opens. Sync the writes
+        // first, or a power cut could leave a snapshot that refers to lost data.
         sync_files(&dir)?;
         let db = sled::Config::new().path(&dir).flush_every_ms(None).cache_capacity(64 << 20).open().map_err(to_io)?;
         let tree = db.open_tree(b"raft").map_err(to_io)?;
         db.flush().map_err(to_io)?;
-        // sled never syncs its `conf`, without which it takes the store for damaged.
+        // sled never syncs its `conf` file, but reports damage if it is missing.
         sync_files(&dir)?;
         sync_dir(&dir)?;
         sync_dir(parent)?;
@@ -52,7 +52,7 @@ impl Files {
         Ok(Files { number, dir, db, tree, file })
     }
 
-    /// Makes an empty store that is not the log yet.
+    /// Creates an empty store that is not the log yet.
     pub fn make(parent: &Path, number: u64) -> io::Result<Self> {
         let dir = folder(parent, number);
         if dir.exists() {
@@ -61,9 +61,11 @@ impl Files {
         Self::open(parent, number)
     }
 
-    /// Writes zeros behind what sled has used, so that it overwrites where it would let the file grow. An `fdatasync` of a file that
-    /// has grown waits for the journal, and that for every process with a change of names or sizes under way on the same file
-    /// system: 23 s on a machine busy with other things, where overwriting took 37 ms. Only while nobody else uses the store.
+    /// Preallocates space by appending zeros, so that sled overwrites instead of growing the file. The store must not
+    /// be in use.
+    ///
+    /// An `fdatasync` of a grown file waits for the journal, and so for other processes' metadata changes on that file
+    /// system. On a busy machine this took 23 s, where overwriting took 37 ms.
     pub fn lay_runway(&self, bytes: u64) -> io::Result<()> {
         self.db.flush().map_err(to_io)?;
         let file = fs::OpenOptions::new().write(true).open(self.dir.join("db"))?;
@@ -77,7 +79,7 @@ impl Files {
                 return Err(error);
             }
             at += piece as u64;
-            // A commit may have to wait for what one sync writes.
+            // Sync in pieces, because a commit may have to wait for one whole sync.
             if (at - begin).is_multiple_of(32 << 20) {
                 file.sync_data()?;
             }
@@ -89,7 +91,7 @@ impl Files {
         self.number
     }
 
-    /// Returns when everything written is on the disk, also after a power cut.
+    /// Makes all earlier writes durable, also against a power cut.
     pub fn sync(&self) -> io::Result<()> {
         self.db.flush().map_err(to_io)?;
         self.file.sync_data()?;
@@ -97,14 +99,14 @@ impl Files {
         Ok(())
     }
 
-    /// From here on this store is the log.
+    /// Durably marks this store as the log.
     pub fn complete(&self) -> io::Result<()> {
         self.sync()?;
         File::create(self.dir.join(COMPLETE))?.sync_all()?;
         sync_dir(&self.dir)
     }
 
-    /// Bytes of the file that sled has used, the rest of its last segment included, and bytes laid out beyond.
+    /// Returns the used bytes of the file, rounded up to a segment, and the preallocated bytes after them.
     pub fn extent(&self) -> io::Result<(u64, u64)> {
         let used = used(&self.file)?;
         Ok((used, self.file.metadata()?.len().saturating_sub(used)))
@@ -127,13 +129,13 @@ pub fn open_current(parent: &Path) -> io::Result<Files> {
         if making.exists() {
             fs::remove_file(&making)?;
         }
-        // Behind the lock of the store: who holds it may still be leaving another one.
+        // Take the store's lock first. Its previous holder may still be removing an old store.
         let files = Files::open(parent, number)?;
         remove_others(parent, number)?;
         return Ok(files);
     }
     if making.exists() {
-        // The number of no store: all go.
+        // No store has the number 0, so this removes all.
         remove_others(parent, 0)?;
     } else {
         refuse_unmarked(parent, &numbers)?;
@@ -152,7 +154,7 @@ pub fn is_there(parent: &Path) -> bool {
     parent.join(MAKING).exists() || numbers(parent).is_ok_and(|numbers| !numbers.is_empty())
 }
 
-/// A store without a mark that holds something has lost it.
+/// Fails if an unmarked store holds a vote or entries, which means that it has lost its marker.
 fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
         let files = Files::open(parent, *number)?;
@@ -165,7 +167,7 @@ fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes back the mark of a store that did not become the log, if it has one: on the disk too.
+/// Durably removes the marker, if any, of a store that did not become the log.
 pub fn disown(parent: &Path, number: u64) -> io::Result<()> {
     let dir = folder(parent, number);
     match fs::remove_file(dir.join(COMPLETE)) {
@@ -223,7 +225,8 @@ fn used(file: &File) -> io::Result<u64> {
     Ok(end)
 }
 
-/// sled takes the segments of the runway for free ones, overwrites each and cuts them off one by one, each with a sync.
+/// Truncates the preallocated space before sled opens the file. sled would treat it as free segments, and overwrite,
+/// truncate and sync them one by one.
 fn trim_runway(dir: &Path) -> io::Result<()> {
     let file = match fs::OpenOptions::new().read(true).write(true).open(dir.join("db")) {
         Ok(file) => file,
@@ -234,7 +237,8 @@ fn trim_runway(dir: &Path) -> io::Result<()> {
     if file.metadata()?.len() > used { file.set_len(used) } else { Ok(()) }
 }
 
-/// A crash while opening leaves such files, and the next open then reports damage; without them all data is right.
+/// Removes sled's unfinished snapshots. A crash during an open leaves them, and the next open would report damage
+/// although the data is intact.
 fn remove_generating(dir: &Path) -> io::Result<()> {
     for found in fs::read_dir(dir)? {
         let path = found?.path();
@@ -247,7 +251,8 @@ fn remove_generating(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Values are chunked so that sled never writes a blob. One that is there is a bug of ours; its entries pass their checksums.
+/// Reports sled's blob files. Chunking should prevent them, so one indicates a bug. It is not fatal while the entries
+/// pass their checksums.
 fn report_blobs(dir: &Path) -> io::Result<()> {
     match fs::read_dir(dir.join("blobs")) {
         Ok(found) => {

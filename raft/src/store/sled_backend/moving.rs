@@ -1,4 +1,5 @@
-//! Moves the live log into a new store, slice by slice between the groups of the writer, which go to the old one meanwhile.
+//! Copies the live log into a new store, one slice at a time between write groups. Writes go to the old store until the
+//! copy is complete.
 
 use std::io;
 use std::path::Path;
@@ -11,10 +12,11 @@ use super::entries::{self, EntryScan};
 use super::files::{self, Files};
 use super::{KEY_COMMITTED, KEY_PURGED, KEY_VOTE, to_io};
 
-/// Entries and bytes copied per turn. Bytes written meanwhile count twice, so that the copy catches up.
+/// The entries and bytes copied per step. Twice the bytes written meanwhile are added, so that the copy catches up.
 const SLICE_ENTRIES: usize = 2_048;
 const SLICE_BYTES: usize = 512 << 10;
 
+/// A running copy of the log into a new store.
 pub struct Moving {
     new: New,
     /// The next entry to copy.
@@ -22,7 +24,7 @@ pub struct Moving {
     copied: u64,
 }
 
-/// The new store is made on a thread of its own: its file grows, and the log must not wait for that.
+/// The new store. A separate thread creates it, because the log must not wait while its file grows.
 enum New {
     Coming(Coming),
     Here(Files),
@@ -31,7 +33,7 @@ enum New {
 struct Coming(Receiver<io::Result<Files>>);
 
 impl Drop for Coming {
-    /// Whoever removes or locks the folder next finds nobody at work in it.
+    /// Waits for the thread, so that the folder can safely be removed or locked afterwards.
     fn drop(&mut self) {
         let _ = self.0.recv();
     }
@@ -48,7 +50,7 @@ impl Moving {
         Ok(Moving { new: New::Coming(Coming(coming)), next: 0, copied: 0 })
     }
 
-    /// `None` while it is being made.
+    /// Returns the new store, or `None` while it is being created.
     fn files(&mut self) -> io::Result<Option<&Files>> {
         if let New::Coming(coming) = &self.new {
             match coming.0.try_recv() {
@@ -60,12 +62,12 @@ impl Moving {
         Ok(if let New::Here(files) = &self.new { Some(files) } else { None })
     }
 
-    /// Entries from here on are gone from the old store; the next slice removes them from the new one before it copies.
+    /// Records that the old store was truncated at `from`. The next slice truncates the new store before it copies.
     pub fn truncated(&mut self, from: u64) {
         self.next = self.next.min(from);
     }
 
-    /// Copies what comes next. Whether that was all.
+    /// Copies the next slice. Returns whether the copy has caught up.
     pub fn slice(&mut self, old: &Tree, first: u64, written: usize) -> io::Result<bool> {
         let mut next = self.next.max(first);
         let Some(files) = self.files()? else { return Ok(false) };
@@ -90,7 +92,7 @@ impl Moving {
         Ok(all)
     }
 
-    /// Copies the rest that is not entries and makes the new store the log. Returns it with the bytes that were copied.
+    /// Copies the metadata and marks the new store as the log. Returns it with the number of copied bytes.
     pub fn finish(self, old: &Tree) -> io::Result<(Files, u64)> {
         let New::Here(files) = self.new else { return Err(io::Error::other("the new store is not there yet")) };
         let mut batch = Batch::default();
@@ -105,8 +107,8 @@ impl Moving {
     }
 }
 
-/// Closes and removes the store that the log has left, on a thread of its own: removing a file waits for the journal, and the
-/// log must not.
+/// Closes and removes the old store on a separate thread. Removing a file waits for the journal, which must not block
+/// the log.
 #[derive(Default)]
 pub struct Leaving(Option<JoinHandle<()>>);
 
@@ -131,7 +133,7 @@ impl Leaving {
 }
 
 impl Drop for Leaving {
-    /// Whoever makes, removes or locks a store next finds nobody at work in the folder.
+    /// Waits for the thread, so that stores can safely be created, removed or locked afterwards.
     fn drop(&mut self) {
         let _ = self.0.take().map(JoinHandle::join);
     }

@@ -1,4 +1,5 @@
-//! The crash-point enumerator: short recordings, cut at every point, with every subset of what was not synced where those are few.
+//! The crash-point enumerator. It cuts short recordings at every point, and tries every subset of the unsynced writes
+//! if they are few.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
@@ -20,14 +21,14 @@ fn traces() -> u64 {
     std::env::var("FLOTILLA_CRASH_TRACES").ok().and_then(|text| text.parse().ok()).unwrap_or(TRACES)
 }
 
-/// In memory where there is some: what a sync does is played by the enumerator, not by this disk.
+/// Returns a temporary folder, in memory if possible. The enumerator simulates the syncs.
 fn place() -> tempfile::TempDir {
     let memory = PathBuf::from("/dev/shm");
     let made = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
     made.expect("a temporary folder")
 }
 
-/// Three short processes after each other, each killed by itself; a second opens what the first left, a third what that left.
+/// Records three short successive processes. Each opens its predecessor's store and kills itself.
 fn short(engine: StoreChoice, seed: u64) -> Recording {
     let dir = tempfile::tempdir().expect("a temporary folder");
     record(engine, dir.path(), &[(seed * 3 + 1, 14), (seed * 3 + 2, 10), (seed * 3 + 3, 4)])
@@ -42,7 +43,7 @@ fn lay(disk: &Disk, root: &str, log: &Path) {
     }
 }
 
-/// Opens every disk; the first that lacks something that was promised ends it.
+/// Opens every disk image, and stops at the first that lacks an acknowledged write.
 fn sweep(engine: StoreChoice, recording: &Recording, ignored: Ignored, seed: u64) -> (Count, Result<(), String>) {
     let failure: Arc<Mutex<Option<String>>> = Arc::default();
     let (queue, disks) = sync_channel::<(Disk, Promises)>(WORKERS);
@@ -114,7 +115,7 @@ fn no_cut_at_any_point_of_a_short_life_on_redb_does() {
     cut_everywhere(StoreChoice::Redb);
 }
 
-/// Each kind of sync is there for a reason, and the enumerator would see it missing.
+/// Each kind of sync is necessary, and the enumerator detects its absence.
 #[test]
 fn a_store_that_leaves_a_kind_of_sync_out_is_caught() {
     let Some(()) = strace() else { return };

@@ -1,4 +1,4 @@
-//! What a process wrote and synced, as strace saw it, and the disks that a power cut at any moment may leave.
+//! Parses a process's writes and syncs from strace, and derives the disk images that a power cut may leave.
 
 pub mod crash;
 
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::writer::Dice;
 
-/// Sector size: what is torn, is torn at its borders.
+/// The sector size. Writes tear only at sector boundaries.
 const SECTOR: usize = 512;
 pub const CALLS: &str =
     "openat,write,pwrite64,ftruncate,fsync,fdatasync,rename,renameat,renameat2,unlink,unlinkat,mkdir,mkdirat,rmdir";
@@ -32,7 +32,7 @@ struct Step {
     act: Act,
 }
 
-/// One or more processes after each other on one folder.
+/// The system calls of one or more successive processes on one folder.
 #[derive(Default)]
 pub struct Recording {
     root: String,
@@ -44,12 +44,12 @@ pub struct Recording {
     written: BTreeMap<usize, usize>,
 }
 
-/// What a power cut does to what was not synced.
+/// The effect of a power cut on unsynced changes.
 #[derive(Clone, Copy, Debug)]
 pub enum Fate {
     /// All of it is gone.
     Lost,
-    /// Each write is there, gone or torn, by chance, and the last changes of names may be gone.
+    /// Each write is randomly intact, lost or torn. The last changes of names may be lost.
     Chance(u64),
 }
 
@@ -107,7 +107,7 @@ impl Recording {
                 Some(Act::Renamed { from: from.clone(), to: to.clone() })
             }
             "unlink" | "unlinkat" => {
-                // Names given from an open folder: the folder stands before them.
+                // A relative name follows its folder's descriptor in the trace.
                 let folder = strings(arguments, '<', '>').first().map(|bytes| text(bytes));
                 let path = paths.first()?;
                 let path = if path.starts_with('/') { path.clone() } else { format!("{}/{path}", folder?) };
@@ -153,7 +153,7 @@ impl Recording {
         &self.root
     }
 
-    /// The lines at which something was promised or became durable: power cuts around them tell most.
+    /// Returns the lines at which something was acknowledged or became durable. Power cuts there reveal the most.
     pub fn moments(&self) -> Vec<usize> {
         let telling = self.steps.iter().filter(|step| !matches!(step.act, Act::Wrote { .. }));
         let mut lines: Vec<usize> = telling.flat_map(|step| [step.began, step.ended]).collect();
@@ -163,7 +163,7 @@ impl Recording {
         lines
     }
 
-    /// The lines at which the log had moved into a later store: it was marked as the log.
+    /// Returns the lines at which a later store was marked as the log.
     pub fn moves(&self) -> Vec<usize> {
         let marked = |step: &&Step| match &step.act {
             Act::Made { path, .. } => path.ends_with("/COMPLETE") && !path.ends_with("/sled.1/COMPLETE"),
@@ -172,13 +172,13 @@ impl Recording {
         self.steps.iter().filter(marked).map(|step| step.began).collect()
     }
 
-    /// What was said up to a line.
+    /// Returns the writer's output up to a trace line.
     pub fn said(&self, line: usize) -> impl Iterator<Item = &str> {
         let steps = self.steps.iter().take_while(move |step| step.began <= line);
         steps.filter_map(|step| if let Act::Said(said) = &step.act { Some(said.as_str()) } else { None })
     }
 
-    /// All that was said, with the lines.
+    /// Returns all of the writer's output, with trace line numbers.
     pub fn all_said(&self) -> std::iter::Peekable<impl Iterator<Item = (usize, &str)>> {
         let said = self.steps.iter().filter_map(|step| match &step.act {
             Act::Said(said) => Some((step.began, said.as_str())),
@@ -187,7 +187,7 @@ impl Recording {
         said.peekable()
     }
 
-    /// The files after a power cut at a line. `ignoring_fdatasync`: as if nobody had called it.
+    /// Returns the files after a power cut at `line`. `ignoring_fdatasync` treats those calls as no-ops.
     pub fn disk(&self, line: usize, fate: Fate, ignoring_fdatasync: bool) -> BTreeMap<String, Vec<u8>> {
         let mut dice = Dice::new(if let Fate::Chance(seed) = fate { seed } else { 0 });
         let names = self.names_at(self.names_reach(line, fate, &mut dice));
@@ -259,7 +259,7 @@ fn put(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// Each sector is there or not.
+/// Writes a random subset of the sectors.
 fn torn(content: &mut Vec<u8>, at: usize, bytes: &[u8], dice: &mut Dice) {
     let mut done = 0;
     while done < bytes.len() {
@@ -283,7 +283,7 @@ fn strings(text: &str, left: char, right: char) -> Vec<Vec<u8>> {
     found
 }
 
-/// The bytes that stand there as `\xHH`. Without iterators: there are hundreds of megabytes, and this is not optimised.
+/// Decodes `\xHH` escapes. It avoids iterators, because it handles hundreds of megabytes in a debug build.
 fn unescaped(mut text: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len() / 4);
     loop {

@@ -1,4 +1,4 @@
-//! A little of a node's ledger: it asks for room, spends a part, gives the rest back.
+//! A minimal ledger. It requests a grant, spends a part and returns the rest.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl Sessions {
         self.submit(&core, &lease, lease.number(), Command::Account(command)).await;
     }
 
-    /// Nothing lay there: the account may give room from here on.
+    /// Reports the account's root as empty, so that it can give grants.
     async fn inspect(&self, core: &Core, account: &Account) {
         let command = Inspected { account: account.id, found: Amount::ZERO, uncounted: false };
         let command = Command::Account(AccountCommand::Inspected(command));

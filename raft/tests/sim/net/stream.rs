@@ -1,5 +1,5 @@
-//! Pipelined appends, as the product's: requests go out without waiting, in order, and so come the answers. What a connection
-//! loses breaks it: a request or an answer out of turn ends the stream.
+//! Pipelined appends, as in the product. Requests are sent without waiting, and both directions keep their order. A
+//! lost packet breaks the stream, because the next one arrives out of sequence.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Net, Packet};
 
-/// Requests under way at most, as in the product.
+/// The maximum number of requests in flight, as in the product.
 const IN_FLIGHT: usize = 64;
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -47,7 +47,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// When a packet arrives so that none of its stream overtakes another.
+    /// Delays a packet's arrival time so that it overtakes no earlier packet of its stream.
     pub fn in_order(&mut self, packet: &Packet, due: u64) -> u64 {
         let key = match packet {
             Packet::StreamAsk { stream, .. } | Packet::StreamClose { stream } => (*stream, true),
@@ -80,7 +80,7 @@ impl Streams {
         self.receiving.remove(&stream);
     }
 
-    /// Both ends at a node vanish; returns the streams whose leaders notice, with those.
+    /// Drops all stream ends at a node. Returns the streams that must be reset, each with its leader.
     pub fn process_ended(&mut self, node: u64) -> Vec<(u64, u64)> {
         let own: Vec<u64> = self.sending.iter().filter(|(_, one)| one.from == node).map(|(id, _)| *id).collect();
         for stream in own {
@@ -150,7 +150,7 @@ struct State<S> {
     ends: (u64, u64),
     stream: u64,
     sent: u64,
-    /// When what is under way was sent.
+    /// The send times of the requests in flight.
     under_way: VecDeque<Instant>,
     input: Option<S>,
     answers: UnboundedReceiver<Appended>,

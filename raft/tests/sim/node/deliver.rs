@@ -1,4 +1,4 @@
-//! What a node does with what arrives: hands it to its core and sends the answer back.
+//! Passes incoming packets to a node's core, and sends the responses.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a starting process does before it serves.
+//! The startup of a simulated process.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ impl Starting {
     }
 }
 
-/// What `bootstrap` does, with request ids that do not come from the machine's random numbers.
+/// Mirrors `bootstrap`, with deterministic request ids.
 async fn found(core: &Core, config: &Config) -> Result<(), String> {
     let member = |(node, address): (&NodeId, &PeerAddress)| (node.0, BasicNode::new(&address.peer));
     let members: BTreeMap<u64, BasicNode> = config.peers.iter().map(member).collect();

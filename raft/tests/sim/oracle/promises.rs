@@ -1,4 +1,4 @@
-//! What clients were told, against what was applied.
+//! Checks the replies that clients received against the applied log.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ fn forgotten(reply: &Reply) -> bool {
 }
 
 impl Inner {
-    /// A command stands in an entry. Taken once: a repeat answers the same.
+    /// Records an applied command, and checks that a repeat gets the same reply.
     pub(super) fn taken(&mut self, index: LogIndex, envelope: &Envelope, reply: &Reply) {
         let key = once(envelope.id);
         let Some(key) = key else { return };
@@ -46,7 +46,7 @@ impl Inner {
     }
 }
 
-/// The id without what a repeat may say differently.
+/// Returns the id without the fields that may differ in a repeat.
 fn once(id: CommandId) -> Option<CommandId> {
     match id {
         CommandId::Unnumbered => None,
@@ -77,7 +77,7 @@ impl Oracle {
         inner.check(at >= index, || format!("node {node} answered {index} before it applied it, at {at}"));
     }
 
-    /// A client was told that nothing happened and nothing will.
+    /// Records that a client received a definite failure.
     pub fn never(&self, id: CommandId) {
         let inner = &mut *self.inner();
         inner.counts.definite += 1;
@@ -96,7 +96,7 @@ impl Oracle {
         inner.note(|| "unknown outcome".to_owned());
     }
 
-    /// What a read that begins now must have seen.
+    /// Returns the index that a read starting now must observe.
     pub fn read_begins(&self) -> LogIndex {
         self.inner().acknowledged
     }
@@ -111,7 +111,7 @@ impl Oracle {
         inner.check(applied >= index, || format!("node {node} answers a read at {index} having applied {applied}"));
     }
 
-    /// Who says that it leads, in which term.
+    /// Records that a node leads a term, and checks that no other does.
     pub fn leads(&self, node: u64, term: u64) {
         let inner = &mut *self.inner();
         match inner.leaders.get(&term).copied() {
@@ -152,7 +152,7 @@ impl Oracle {
 }
 
 impl Oracle {
-    /// A node's lease is alive by its own clocks: nobody may have ended its epoch.
+    /// Checks that the log has not ended the epoch of a lease that is alive by its node's clocks.
     pub fn lease_lives(&self, node: u64, epoch: Epoch) {
         let inner = &mut *self.inner();
         let Some((index, state)) = inner.states.last_key_value() else { return };

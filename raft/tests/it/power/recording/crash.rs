@@ -1,5 +1,6 @@
-//! Every point at which a recording can be cut, and the disks that a power cut there may leave: any subset of what was not
-//! synced, and of the last changes of names any beginning. All of them where they are few, else the telling ones and a seeded choice.
+//! Enumerates the disk images that a power cut may leave at each point of a recording. An image has any subset of the
+//! unsynced writes, and any prefix of the unsynced name changes. If there are many, it picks the edge cases and a
+//! seeded sample.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,10 +9,10 @@ use std::sync::Arc;
 use super::{Act, Recording, put, set_length, torn};
 use crate::writer::Dice;
 
-/// Disks looked at per point at most.
+/// The maximum number of disk images per point.
 pub const PER_POINT: usize = 48;
 
-/// Syncs taken for not made: what the enumerator must notice.
+/// The kinds of sync to treat as no-ops, to test the enumerator itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ignored {
     pub fdatasync: bool,
@@ -22,22 +23,22 @@ pub struct Ignored {
 /// A disk after a power cut: paths with contents.
 #[derive(Clone)]
 pub struct Disk {
-    /// The recording was cut behind this line.
+    /// The recording was cut after this line.
     pub line: usize,
     pub what: String,
     pub files: BTreeMap<String, Arc<Vec<u8>>>,
 }
 
-/// What was enumerated.
+/// The statistics of an enumeration.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Count {
     pub points: usize,
-    /// Points of which every disk was looked at.
+    /// The points at which every disk image was checked.
     pub whole: usize,
     /// Most changes of contents that were not synced at one point.
     pub most_pending: usize,
     pub disks: usize,
-    /// Disks that were looked at before, with the same promises.
+    /// The images that were already checked with the same acknowledged writes.
     pub repeated: usize,
 }
 
@@ -49,30 +50,30 @@ struct Pending<'a> {
     act: &'a Act,
 }
 
-/// The disk at a point: what is durable and what may be.
+/// The durable and the pending changes at one point.
 #[derive(Default)]
 struct Point<'a> {
     contents: BTreeMap<usize, Arc<Vec<u8>>>,
-    /// By file: the changes in its content, in a number.
+    /// A fingerprint of the changes in each file's content.
     versions: BTreeMap<usize, u64>,
     pending: Vec<Pending<'a>>,
     names: BTreeMap<String, usize>,
-    /// Changes of names since the last sync of a folder, in order: the journal keeps a beginning of them.
+    /// The name changes since the last sync of a folder, in order. The journal retains a prefix of them.
     renames: Vec<(usize, &'a Act)>,
-    /// By sync under way: what it makes durable once it returns.
+    /// The changes that each running sync will make durable.
     covers: BTreeMap<usize, BTreeSet<usize>>,
 }
 
-/// One choice among what a power cut may leave.
+/// The pending changes that survive one power cut.
 enum Choice {
-    /// These of the pending changes, by place.
+    /// One flag for each pending change.
     These(Vec<bool>),
-    /// Each there, gone or torn.
+    /// Each change is intact, lost or torn, according to this seed.
     Torn(u64),
 }
 
 impl Recording {
-    /// Calls `look` with each disk; stops at the first that it does not like and returns why.
+    /// Calls `look` with each disk image, and stops at the first error.
     pub fn enumerate<E>(
         &self,
         ignored: Ignored,
@@ -169,7 +170,8 @@ impl<'a> Point<'a> {
         }
     }
 
-    /// What a power cut here may leave: how many changes of names, which changes of contents. Whether that is all.
+    /// Returns outcomes of a power cut here, and whether the list is exhaustive. Each has a number of name changes and
+    /// a set of writes.
     fn choices(&self, dice: &mut Dice) -> (Vec<(usize, Choice)>, bool) {
         let (changes, names) = (self.pending.len(), self.renames.len());
         let of = |bits: u64| Choice::These((0..changes).map(|at| bits >> at & 1 == 1).collect());
@@ -196,7 +198,7 @@ impl<'a> Point<'a> {
         kept
     }
 
-    /// The same for two disks that were made by the same changes, with the same promises.
+    /// Returns a key that is equal for images with the same changes and the same acknowledged writes.
     fn key(&self, promises: usize, names: usize, choice: &Choice) -> u64 {
         let applied: Vec<usize> = match choice {
             Choice::These(there) => {
