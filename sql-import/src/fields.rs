@@ -1,6 +1,6 @@
-//! The fields that a mapping can fill, and the names that their columns have elsewhere.
+//! The user fields that a mapping can fill, and their usual column names in other products.
 
-/// How a cell is read.
+/// The way in which a cell is parsed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
     Name,
@@ -27,7 +27,7 @@ pub(crate) enum Type {
 pub(crate) struct Field {
     pub name: &'static str,
     pub read_as: Type,
-    /// As `plain` makes them, the likeliest first.
+    /// Other column names for the field, normalized by [`plain`]. The most likely comes first.
     other_names: &'static str,
 }
 
@@ -35,7 +35,7 @@ const fn field(name: &'static str, read_as: Type, other_names: &'static str) -> 
     Field { name, read_as, other_names }
 }
 
-/// In the order in which they are read.
+/// All fields, in the order in which they are read.
 pub(crate) static FIELDS: [Field; 28] = [
     field("username", Type::Name, "login loginname user userid account name"),
     field("deleted", Type::Deleted, "deletedat isdeleted"),
@@ -72,23 +72,24 @@ pub(crate) static FIELDS: [Field; 28] = [
 ];
 
 impl Field {
-    /// Whether these close an account depends on the old server's settings, so only the operator can say it.
+    /// Returns whether only the operator may map this field. It depends on the old server's settings whether a shell or
+    /// an expired password disables an account.
     pub fn is_never_guessed(&self) -> bool {
         matches!(self.name, "shell" | "password_expires")
     }
-    /// The column that this field is likeliest to be in.
+    /// Returns the column that most likely holds this field.
     pub fn guess<'a>(&self, columns: &'a [String]) -> Option<&'a String> {
         let mut names = [self.name].into_iter().chain(self.other_names.split_whitespace());
         names.find_map(|name| columns.iter().find(|column| plain(column) == plain(name)))
     }
 }
 
-/// `Home Dir`, `home_dir` and `homeDir` are one name.
+/// Normalizes a column name, so that `Home Dir`, `home_dir` and `homeDir` are equal.
 pub(crate) fn plain(column: &str) -> String {
     column.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }
 
-/// The unit that a column of sizes names.
+/// Returns the size unit at the end of a column's name, if any.
 pub(crate) fn unit_in(column: &str) -> Option<&'static str> {
     let units = [("bytes", "B"), ("kb", "KiB"), ("mb", "MiB"), ("gb", "GiB")];
     units.into_iter().find(|(end, _)| plain(column).ends_with(end)).map(|(_, unit)| unit)

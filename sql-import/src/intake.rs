@@ -1,4 +1,4 @@
-//! Where a source hands in its table: binds the mapping to the columns, then passes each row on.
+//! Receives a source's table. It binds the mapping to the columns, and then converts and forwards each row.
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -8,21 +8,21 @@ use crate::row::{Bound, Mapper, Outcome, Row};
 use crate::unused::UnusedColumn;
 use crate::value::{keys, number};
 
-/// How a source was read.
+/// The mapping and the findings that result from reading a source.
 #[derive(Debug, Default)]
 pub struct Layout {
-    /// With all that was guessed.
+    /// The effective mapping, including guessed columns.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
-    /// What the operator must say about unused columns before a plan is made.
+    /// The questions about unused columns that the operator must answer before a plan is made.
     pub questions: Vec<String>,
     /// The first row whose quota puts the unit of the whole column in doubt.
     pub doubtful_quota: Option<u64>,
-    /// What the source holds beside its users.
+    /// Notes about data in the source that is not imported.
     pub notes: Vec<String>,
 }
 
-/// None of these columns is known to hold the names.
+/// The error that none of these columns is known to hold the user names.
 #[derive(Debug)]
 pub(crate) struct NoNames(pub Vec<String>);
 
@@ -44,12 +44,13 @@ impl<'a> Intake<'a> {
         Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), unused: Vec::new(), take }
     }
 
-    /// `known`: what is known of such a source; the operator's word goes before it.
+    /// Binds the mapping to the columns. `known` holds the defaults for this kind of source, which the operator's
+    /// mapping overrides.
     pub fn begin(&mut self, columns: &[impl AsRef<str>], known: Mapping) -> Result<()> {
         let columns: Vec<String> = columns.iter().map(|column| column.as_ref().to_owned()).collect();
         let mut mapping = std::mem::take(&mut self.layout.mapping).over(known);
         if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
-            bail!("{unknown:?} is no field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
+            bail!("{unknown:?} is not a field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
         check_left_behind(&mapping, &columns)?;
         mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
@@ -78,7 +79,7 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
-    /// A cell for each column; NULL is empty.
+    /// Converts and forwards a row. It has one cell for each column, and NULL is an empty cell.
     pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
         let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
         self.unused.iter_mut().for_each(|column| column.note(cells[column.at]));
@@ -92,9 +93,9 @@ impl<'a> Intake<'a> {
         Layout { questions: self.unused.iter().filter_map(UnusedColumn::question).collect(), ..self.layout }
     }
 
-    /// A row that its source has judged already. Only its name is read, where it has one.
+    /// Forwards a row that the source has already refused or skipped. Only its name is read, if it has one.
     pub fn left(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
-        // A line that did not split may hold a password.
+        // A line without separators may contain a password, so it is not shown as a name.
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
         (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
     }
@@ -114,7 +115,7 @@ fn is_left_on_purpose(mapping: &Mapping, columns: &[String], column: &String) ->
         || FIELDS.iter().filter(is_replaced).any(|field| field.guess(columns) == Some(column))
 }
 
-/// A misspelt one would bring along what was meant to stay behind.
+/// Validates the names in `without`. A misspelt one would import data that was meant to be excluded.
 fn check_left_behind(mapping: &Mapping, columns: &[String]) -> Result<()> {
     let known =
         Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));
@@ -128,7 +129,7 @@ fn check_left_behind(mapping: &Mapping, columns: &[String]) -> Result<()> {
     }
 }
 
-/// `None`: the source has nothing for this field.
+/// Completes a field's rule by guessing its column and unit. Returns `None` if the source has nothing for the field.
 fn completed(field: &Field, said: Option<&Rule>, columns: &[String]) -> Option<Rule> {
     let mut rule = said.cloned().unwrap_or_default();
     if rule.column.is_none() && rule.value.is_none() {

@@ -1,7 +1,8 @@
-//! Reads users out of other servers' tables and files, and keeps the plan of what becomes of them. Knows no cluster.
+//! Reads users from other servers' tables and files, and stores the import plan. It does not access the cluster.
 //!
-//! Each `source` is read as a table. A `mapping` says which column is which field, and `row` makes a user of each row. The `survey` finds
-//! rows that are in each other's way. A node judges the rest, and the `plan` holds all verdicts.
+//! Each [`source`] is read as a table. A [`mapping`] assigns columns to fields, and [`row`] converts each row to a
+//! user. [`survey`] finds rows that conflict with each other. A node validates the rest, and the [`plan`] holds all
+//! verdicts.
 
 mod fields;
 mod intake;

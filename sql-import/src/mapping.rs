@@ -1,4 +1,4 @@
-//! A mapping: which rows are read, which column is which field, and what the values mean. A TOML file, a preset and options each give one.
+//! Mappings from a source's columns to user fields. They come from TOML files, presets and command line options.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,45 +7,46 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use serde::{Deserialize, Deserializer, Serialize};
 
+/// Selects the rows to read, assigns columns to fields, and defines how their values are interpreted.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Mapping {
-    /// A table or a view; `schema.table` too.
+    /// The table or view to read, optionally as `schema.table`.
     pub table: Option<String>,
     pub query: Option<String>,
-    /// Of a file that is neither UTF-8 nor UTF-16.
+    /// The encoding of a file that is neither UTF-8 nor UTF-16.
     pub encoding: Option<String>,
     pub date_order: Option<DateOrder>,
-    /// A file or a folder with further public keys of `%username%`.
+    /// The file or folder with a user's additional public keys. `%username%` stands for the name.
     pub keys: Option<String>,
-    /// What the password texts are that do not say it themselves.
+    /// The formats to assume for passwords that do not identify their own.
     pub password_formats: Vec<PasswordFormat>,
-    /// A user whose password cannot be taken over comes without one.
+    /// Whether to import a user without a password if the password cannot be imported.
     pub no_password_for_unknown: bool,
-    /// Columns with settings that have no effect here. A row with one of them set is refused.
+    /// The columns with unsupported settings. A row that sets one of them is refused.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unserved: Vec<String>,
-    /// Columns that are known to restrict nobody. The source need not have them.
+    /// The columns that are known not to restrict users. The source need not have them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub harmless: Vec<String>,
-    /// Fields, `filters.NAME` and columns that are left behind.
+    /// The fields, `filters.NAME` entries and columns to exclude.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// A field that is not named here is looked for under its usual names.
+    /// The rule for each field. The column of an unlisted field is guessed from its usual names.
     #[serde(deserialize_with = "columns_or_rules", skip_serializing)]
     pub fields: BTreeMap<String, Rule>,
-    /// Folders at the source, and where they are here.
+    /// Maps folders at the source to folders on the nodes.
     pub homes: BTreeMap<String, String>,
 }
 
-/// Where a field comes from.
+/// The source of a field's value.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
     pub column: Option<String>,
-    /// For all rows, or for those whose cell is empty. `%username%` in a home stands for the name.
+    /// The value for all rows, or for those whose cell is empty. In a home, `%username%` stands for the name.
     pub value: Option<String>,
-    /// Of bare numbers.
+    /// The unit of numbers that have none.
     pub unit: Option<String>,
     /// The values that mean yes; all others mean no.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -55,18 +56,18 @@ pub struct Rule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum PasswordFormat {
-    /// A text that can be no hash is the password itself
+    /// A value that cannot be a hash is a clear-text password
     Clear,
-    /// Every text that contains no known hash is the password itself
+    /// Every value that contains no known hash is a clear-text password
     AllClear,
-    /// Digests without salt, in hexadecimal digits, base64 or bytes; likewise those below
+    /// Unsalted digests in hexadecimal, base64 or raw bytes; likewise the formats below
     Md5,
     Sha1,
     Sha256,
     Sha512,
 }
 
-/// Of dates such as 01/02/2027.
+/// The order of day and month in dates such as 01/02/2027.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum DateOrder {
@@ -80,12 +81,12 @@ impl Mapping {
         read().with_context(|| file.display().to_string())
     }
 
-    /// One that stands in this program.
+    /// Parses a mapping that is compiled into this program.
     pub(crate) fn built_in(text: &str) -> Mapping {
         toml::from_str(text).expect("tests read every source")
     }
 
-    /// This mapping, with what it leaves unsaid taken from another.
+    /// Merges two mappings. The settings of `self` take precedence, and lists are joined.
     pub fn over(self, below: Mapping) -> Mapping {
         let names_rows = self.table.is_some() || self.query.is_some();
         let (table, query) = if names_rows { (self.table, self.query) } else { (below.table, below.query) };
@@ -105,7 +106,7 @@ impl Mapping {
         }
     }
 
-    /// Whether a user's field comes from the source, or is left behind on purpose.
+    /// Returns whether a user's field comes from the source or is explicitly excluded.
     pub fn speaks_of(&self, field: &str) -> bool {
         let feeding = match field {
             "filters" => &["filters", "allowed_ip", "denied_ip"][..],
@@ -123,7 +124,7 @@ impl Mapping {
     }
 }
 
-/// `field = "name"` is short for `field = { column = "name" }`.
+/// Deserializes the field rules. `field = "name"` is short for `field = { column = "name" }`.
 fn columns_or_rules<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, Rule>, D::Error> {
     let rule = |(field, said): (String, toml::Value)| match said {
         toml::Value::String(column) => Ok((field, Rule { column: Some(column), ..Rule::default() })),

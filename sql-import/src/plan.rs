@@ -1,5 +1,6 @@
-//! The plan file: JSON lines. A head, an entry for each row, then the summary with the SHA-256 of all before it.
-//! It holds hashes of passwords, so only its owner reads it. It gets its name when it is whole.
+//! The plan file. Its JSON lines hold a header, one entry per row, the summary, and the SHA-256 of all these.
+//!
+//! It contains password hashes, so only its owner can read it. It is renamed into place once it is complete.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
@@ -14,12 +15,12 @@ use tempfile::NamedTempFile;
 
 use crate::summary::Summary;
 
-/// The first line, with the form's version.
+/// The first line, which holds the format version.
 const MARK: &str = "{\"flotilla_plan\":1}\n";
-/// How an entry's line begins.
+/// The prefix of an entry's line.
 const ENTRY: &str = "{\"row\":";
 
-/// For which cluster, source and moment the plan holds.
+/// Identifies the cluster, source and point in time for which the plan is valid.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Head {
     pub source: String,
@@ -34,7 +35,7 @@ pub struct Head {
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
     Refused,
-    /// Made, edited or deleted by hand, or of another source: left alone
+    /// Created, edited or deleted by hand, or imported from another source; left unchanged
     Conflict,
     /// No longer at the source
     Disable,
@@ -44,18 +45,19 @@ pub enum Verdict {
     Unchanged,
 }
 
+/// The planned action for one user.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// `None`: the source has no row of this user.
+    /// The row number, or `None` if the source has no row for this user.
     pub row: Option<u64>,
     pub username: String,
     pub verdict: Verdict,
     pub reason: String,
-    /// Of the user that is changed.
+    /// The revision of the stored user that will be changed.
     pub revision: u64,
     #[serde(with = "hex")]
     pub password_mark: Vec<u8>,
-    /// What is written.
+    /// The user record to write.
     pub user: Option<Box<RawValue>>,
 }
 
@@ -72,7 +74,7 @@ pub(crate) fn write_line(out: &mut impl Write, value: &impl Serialize) -> Result
     Ok(line)
 }
 
-/// The folder that a file lies in.
+/// Returns the folder that contains a file.
 pub fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."))
 }
@@ -84,12 +86,12 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// It will replace an earlier plan, and no other file.
+    /// Starts a plan file. It may replace an earlier plan or an empty file, but no other file.
     pub fn create(path: &Path, head: &Head) -> Result<Writer> {
         let may_go = |found: std::fs::Metadata| found.is_file() && (found.len() == 0 || behind_mark(path).is_ok());
         ensure!(
             path.metadata().ok().is_none_or(may_go),
-            "{} is there and is no plan: give another --plan",
+            "{} exists and is not a plan: give another --plan",
             path.display()
         );
         let mut out = BufWriter::new(NamedTempFile::with_prefix_in(".plan-", folder_of(path))?);
@@ -113,7 +115,7 @@ impl Writer {
     }
 }
 
-/// A plan that is whole and as it was written. It stays the same when another takes its name.
+/// A plan whose checksum has been verified. It holds its file open, so replacing the file does not affect it.
 pub struct Plan {
     pub head: Head,
     pub summary: Summary,
@@ -147,7 +149,8 @@ impl Plan {
         }
     }
 
-    /// Those with one of these verdicts; with none, all. One reader at a time.
+    /// Returns the entries with one of these verdicts, or all entries if the list is empty. Only one iterator may be in
+    /// use at a time.
     pub fn entries(&self, verdicts: &[Verdict]) -> Result<impl Iterator<Item = Result<Entry>>> {
         (&self.file).rewind()?;
         let wanted = |line: std::io::Result<String>| {
@@ -165,7 +168,7 @@ fn behind_mark(path: &Path) -> Result<File> {
     let (mut file, mut mark) = (File::open(path)?, [0; MARK.len()]);
     ensure!(
         file.read_exact(&mut mark).is_ok() && mark == MARK.as_bytes(),
-        "it is no plan of this version of `flotilla import`"
+        "it is not a plan of this version of `flotilla import`"
     );
     Ok(file)
 }

@@ -1,4 +1,4 @@
-//! Makes a user of a row, in the form that the REST interface takes, or says why not.
+//! Converts a row to a user in the REST API's format, or gives the reason for refusing it.
 
 mod access;
 
@@ -14,12 +14,13 @@ use crate::value::{self, date, home, keys, number, password, sftpgo};
 
 pub use self::access::Access;
 
-/// A user is sent to a node in one message, with others.
+/// The maximum size of a cell and of a user. Several users must fit into one message to a node.
 pub(crate) const MOST_BYTES: usize = 256 << 10;
 
+/// A row of the source, with the result of its conversion.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// Its line in a file, or its place in a table, from 1.
+    /// The line number in a file, or the position in a table, counted from 1.
     pub number: u64,
     pub username: String,
     pub outcome: Outcome,
@@ -30,32 +31,32 @@ pub struct Row {
 pub enum Outcome {
     User(User),
     Refused(String),
-    /// It is no user at the source either.
+    /// The row is not a user at the source either.
     Skipped(String),
 }
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct User {
-    /// An object with all but the password.
+    /// A JSON object with all fields except the password.
     json: String,
     pub password: Option<Password>,
-    /// `None`: where the cluster puts users of whom nothing is said.
+    /// The home folder. `None` means the cluster's default.
     pub home: Option<String>,
     pub(crate) has_quota: bool,
-    /// Its quota is a number that is taken for bytes.
+    /// Whether the quota has no unit and is read as bytes.
     pub(crate) has_bare_quota: bool,
     pub(crate) writes: bool,
     pub(crate) is_disabled: bool,
     pub(crate) is_expired: bool,
     pub(crate) is_limited: bool,
-    /// What was left behind.
+    /// Notes for the operator, such as values that were not imported.
     pub notes: Vec<String>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
 pub enum Password {
     Hash(String),
-    /// Never written anywhere.
+    /// A clear-text password. It is never serialized.
     Clear(#[serde(skip)] String),
 }
 
@@ -66,7 +67,7 @@ impl std::fmt::Debug for Password {
 }
 
 impl Password {
-    /// Changes when the source's text does, or what it is taken for.
+    /// Returns a digest that changes when the source's text or its interpretation does.
     pub fn digest(&self) -> Vec<u8> {
         let (kind, text) = match self {
             Password::Hash(text) => ("hash ", text),
@@ -77,7 +78,7 @@ impl Password {
 }
 
 impl User {
-    /// With the password, if that is a hash.
+    /// Returns the user as JSON. It includes the password only if that is a hash.
     pub fn json(&self) -> String {
         match &self.password {
             Some(Password::Hash(hash)) => format!("{{\"password\":{},{}", json!(hash), &self.json[1..]),
@@ -94,7 +95,7 @@ impl Row {
     }
 }
 
-/// A field with its column.
+/// A field bound to its column.
 pub(crate) struct Bound {
     pub field: &'static Field,
     pub rule: Rule,
@@ -110,7 +111,7 @@ impl Bound {
 
 #[derive(Default)]
 pub(crate) struct Mapper {
-    /// The name comes first.
+    /// The mapped fields. The user name comes first.
     pub fields: Vec<Bound>,
     pub unserved: Vec<(String, usize)>,
 }
@@ -150,7 +151,7 @@ impl Mapper {
     }
 }
 
-/// Reasons quote cells, and a cell may be long.
+/// Truncates a reason, which may quote a long cell.
 fn shortened(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(500));
     reason
@@ -207,7 +208,7 @@ impl Draft<'_> {
         }
     }
 
-    /// The earliest date holds.
+    /// Sets the expiry, unless an earlier one is set.
     fn expire_by(&mut self, ms: u64) {
         if ms != 0 && self.record["expiration_date"].as_u64().is_none_or(|other| ms < other) {
             self.user.is_expired = date::has_passed(ms);

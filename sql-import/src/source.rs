@@ -1,4 +1,4 @@
-//! What users are read from. Each kind has a file, and hands in a table.
+//! The sources from which users are read. Each kind has a submodule that presents it as a table.
 
 mod csv;
 mod dump;
@@ -26,7 +26,7 @@ pub enum Source {
 pub enum Format {
     Csv,
     SftpgoDump,
-    /// System accounts below `min_uid` are skipped.
+    /// A `passwd` file. System accounts below `min_uid` are skipped.
     Passwd {
         shadow: Option<PathBuf>,
         min_uid: u32,
@@ -37,7 +37,7 @@ pub enum Format {
 }
 
 impl Source {
-    /// Gives each row to `take`. An error means that rows may be missing: nothing must be made of the others.
+    /// Passes each row to `take`. After an error, rows may be missing, so the caller must discard all of them.
     pub async fn read(&self, mapping: Mapping, take: &mut dyn FnMut(Row) -> Result<()>) -> Result<Layout> {
         let mut intake = Intake::new(mapping, take);
         match self {

@@ -1,4 +1,4 @@
-//! A first mapping for a source: what its columns' names tell, and what its rows leave open.
+//! Suggests a mapping from a source's column names, with comments on the problems that its rows show.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,7 +14,7 @@ use crate::summary::Summary;
 
 const MOST_REASONS: usize = 20;
 
-/// As TOML, for `--map`.
+/// Returns the suggested mapping as TOML, for `--map`.
 pub async fn mapping(source: &Source, mut said: Mapping) -> Result<String> {
     let error = match tried(source, said.clone()).await {
         Ok(text) => return Ok(text),
@@ -65,7 +65,7 @@ async fn tried(source: &Source, said: Mapping) -> Result<String> {
     Ok(text)
 }
 
-/// A source's text stays in its comment.
+/// Formats a TOML comment. Hidden characters are replaced, so that text from the source cannot escape the comment.
 fn comment(text: &str) -> String {
     format!("# {}\n", text.replace(flotilla_auth::text::is_hidden, " "))
 }

@@ -1,4 +1,4 @@
-//! What a plan comes to: verdicts, kinds of passwords, folders of homes.
+//! The summary of a plan: counts of verdicts, password kinds and home folders.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,11 +12,11 @@ use crate::mapping::Mapping;
 use crate::plan::Verdict;
 use crate::row::{Password, User};
 
-/// With more parents than these, homes are counted by folders further up.
+/// The maximum number of parent folders listed. Beyond it, homes are grouped by higher ancestors.
 const MOST_PARENTS: usize = 50;
-/// One hash of argon2id as it is made here.
+/// The time to compute one argon2id hash with our parameters.
 const UPGRADE_SECONDS: f64 = 0.02;
-/// What holds for a field that no column gives.
+/// The description of each field's default, which applies if no column provides the field.
 const DEFAULTS: [(&str, &str); 10] = [
     ("status", "everybody is enabled"),
     ("expiration_date", "nobody expires"),
@@ -29,7 +29,7 @@ const DEFAULTS: [(&str, &str); 10] = [
     ("download_bandwidth", "no limit on download speed"),
     ("filters", "logins from any address"),
 ];
-/// What holds for a column without a unit.
+/// The description of each field's default unit.
 const UNITS: [(&str, &str); 4] = [
     ("quota_size", "bare numbers in quota_size are bytes"),
     ("upload_bandwidth", "bare numbers in upload_bandwidth are KiB a second"),
@@ -41,20 +41,20 @@ const UNITS: [(&str, &str); 4] = [
 pub struct Summary {
     pub rows_read: u64,
     pub counts: BTreeMap<Verdict, u64>,
-    /// Of the passwords that are new here, by kind.
+    /// The counts of newly imported passwords, by kind.
     pub passwords: BTreeMap<String, Passwords>,
-    /// By the folder above them.
+    /// The counts of homes, by parent folder.
     pub homes: BTreeMap<String, Homes>,
-    /// Where each field comes from.
+    /// The column or constant that provides each field.
     pub fields: BTreeMap<String, String>,
     pub unused_columns: Vec<String>,
     pub notes: Vec<String>,
-    /// The defaults that stand in for what the source does not say.
+    /// The defaults that apply where the source has no value.
     #[serde(default)]
     pub assumed: Vec<String>,
     #[serde(default)]
     pub users: Users,
-    /// Components of a path that tell parents apart; `None`: all.
+    /// The number of path components by which homes are grouped. `None` means all.
     #[serde(skip)]
     depth: Option<usize>,
 }
@@ -84,7 +84,7 @@ impl Users {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Passwords {
     pub users: u64,
-    /// Of one core, for all their first logins with the new hashes.
+    /// The CPU time, on one core, of all these users' first logins, including rehashing.
     pub first_logins_seconds: f64,
 }
 

@@ -1,10 +1,10 @@
-//! Finds rows that are in each other's way: by their names or by their homes.
+//! Finds rows whose names or homes conflict with each other.
 //!
-//! All rows are read before any is judged, so their order decides nothing. They wait in a file without a name; memory holds digests,
-//! and the clear passwords, which never reach a disk.
+//! All rows are read before any is checked, so their order does not matter. They are spooled to an unnamed file. Memory
+//! holds only digests and the clear-text passwords, which never reach a disk.
 //!
 //! A node checks each row against the stored users. Every rule concerns a pair of users, so rows that pass both checks
-//! fit in any order.
+//! can be imported in any order.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
@@ -20,9 +20,10 @@ use crate::plan::write_line;
 use crate::row::{Outcome, Password, Row, User};
 use crate::value::number::SAY_UNIT;
 
-/// More than a node's memory holds.
+/// The maximum number of rows. That is more users than fit into a node's memory.
 const MOST_ROWS: u64 = 20_000_000;
 
+/// The first pass over a source, which spools and indexes its rows.
 pub struct Survey {
     spool: BufWriter<File>,
     clear_passwords: VecDeque<String>,
@@ -30,17 +31,17 @@ pub struct Survey {
     seen: Seen,
 }
 
-/// The names and homes of all rows.
+/// An index of the names and homes of all rows.
 #[derive(Default)]
 pub struct Seen {
     pub rows: u64,
     digests: RandomState,
-    /// Sorted at the end.
+    /// The digests of names, with their rows. Sorted after the last row.
     names: Vec<Named>,
-    /// Digests of homes, with their rows. Sorted at the end.
+    /// The digests of homes, with their rows. Sorted after the last row.
     homes: Vec<(u64, u32)>,
     doubtful_quota: Option<u64>,
-    /// By each folder above a home.
+    /// Maps the digest of each ancestor of a home to one row below it.
     below: HashMap<u64, Below>,
 }
 
@@ -51,14 +52,14 @@ struct Named {
     exact: u32,
 }
 
-/// A row whose home lies below a folder: one with a quota, if there is one.
+/// A row whose home lies below a folder. A row with a quota is preferred.
 struct Below {
     row: u32,
     has_quota: bool,
 }
 
 impl Survey {
-    /// `folder`: where the rows may wait. `default_parent`: where users without a home get theirs.
+    /// Creates a survey that spools rows in `folder`. Users without a home get one in `default_parent`.
     pub fn new(folder: &Path, default_parent: String) -> Result<Survey> {
         let spool = tempfile::tempfile_in(folder).with_context(|| format!("writing in {}", folder.display()))?;
         Ok(Survey {
@@ -69,7 +70,7 @@ impl Survey {
         })
     }
 
-    /// Says how many rows there are by now.
+    /// Adds a row, and returns the number of rows so far.
     pub fn take(&mut self, mut row: Row) -> Result<u64> {
         ensure!(row.number <= MOST_ROWS, "more than {MOST_ROWS} rows");
         if let Outcome::User(user) = &mut row.outcome {
@@ -83,7 +84,7 @@ impl Survey {
         Ok(self.seen.rows)
     }
 
-    /// The rows again, in their order.
+    /// Returns the index, and the rows in their original order.
     pub fn finish(self, layout: &Layout) -> Result<(Seen, impl Iterator<Item = Result<Row>> + use<>)> {
         let Survey { spool, mut clear_passwords, mut seen, .. } = self;
         seen.names.sort_unstable();
@@ -140,13 +141,16 @@ impl Seen {
         from.iter().take_while(|(other, _)| *other == own).map(|(_, row)| *row).find(|other| u64::from(*other) != row)
     }
 
-    /// Whether the source has a user of this name, also in a row that is refused.
+    /// Returns whether the source has a user with this name, even in a refused row.
     pub fn has(&self, username: &str) -> bool {
         let own = self.named(username, 0);
         self.alike(own.folded).any(|other| other.exact == own.exact)
     }
 
-    /// Refuses all rows of one name, and the outer one of two homes that cannot both be: a supervisor's home would else refuse all below it.
+    /// Refuses the row if it conflicts with another.
+    ///
+    /// All rows with the same name are refused. Of two conflicting homes, the outer one is refused. Otherwise one
+    /// supervisor's home would exclude every user below it.
     pub fn judged(&self, mut row: Row) -> Row {
         let Outcome::User(user) = &mut row.outcome else { return row };
         if let Some(home) = &user.home
@@ -158,7 +162,7 @@ impl Seen {
         let twin = self.alike(own.folded).find(|other| other.row != own.row);
         let below = user.home.as_ref().and_then(|home| self.below.get(&self.digests.hash_one(Path::new(home))));
         let why = match (twin, below) {
-            (Some(twin), _) if twin.exact == own.exact => format!("username: row {} has the same", twin.row),
+            (Some(twin), _) if twin.exact == own.exact => format!("username: row {} has the same name", twin.row),
             (Some(twin), _) => format!("username: that of row {} differs only by case", twin.row),
             _ if user.has_bare_quota
                 && let Some(other) = self.doubtful_quota =>

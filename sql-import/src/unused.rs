@@ -14,7 +14,8 @@ enum Look {
     Status,
 }
 
-/// Parts of names. One of up to five letters must begin a word, and one of up to three must be a whole word.
+/// The name fragments that suggest each kind of restriction. A fragment of up to five letters must begin a word, and
+/// one of up to three must be a whole word.
 const NAMES: [(Look, &str); 7] = [
     (Look::Shell, "shell loginshell"),
     (Look::Ageing, "passwordexpir"),
@@ -28,16 +29,16 @@ const NAMES: [(Look, &str); 7] = [
                     delete removed revoke closed archived approved allow denied deny frozen terminated",
     ),
 ];
-/// Words of columns that record what has happened.
+/// The words that mark a column as history or statistics.
 const RECORDS: [&str; 9] = ["last", "first", "used", "count", "created", "updated", "modified", "accessed", "joined"];
 const STATES: [&str; 17] = [
     "0.0", "1.0", "-1", "x", "j", "ja", "nein", "oui", "non", "si", "aktiv", "gesperrt", "open", "closed", "expired",
     "deleted", "banned",
 ];
-/// A longer text is no flag, date or number.
+/// The number of bytes examined in each cell. No flag, date or number is longer.
 const MAX_VALUE_BYTES: usize = 40;
 
-/// What an unused column has held so far.
+/// A summary of the values seen in an unused column.
 #[derive(Default)]
 pub(crate) struct UnusedColumn {
     pub at: usize,
@@ -51,7 +52,7 @@ pub(crate) struct UnusedColumn {
 }
 
 impl UnusedColumn {
-    /// `None`: its name shows that it restricts nobody.
+    /// Starts tracking a column. Returns `None` if its name shows that it is not a restriction.
     pub fn new(at: usize, name: &str) -> Option<UnusedColumn> {
         let (words, whole) = (words(name), plain(name));
         let has = |part: &str| match part.len() {
@@ -60,7 +61,7 @@ impl UnusedColumn {
             _ => whole.contains(part),
         };
         let by_name = NAMES.iter().find(|(_, parts)| parts.split(' ').any(has)).map(|(look, _)| *look);
-        // `max_file_count` is a limit, and `used_quota` is none.
+        // `max_file_count` is a limit, but `used_quota` is not.
         let is_record = match by_name {
             Some(_) => {
                 words.iter().any(|word| word == "used") || whole.starts_with("last") && by_name != Some(Look::Expiry)
@@ -93,11 +94,11 @@ impl UnusedColumn {
         };
     }
 
-    /// Returns what the operator must decide, if the column looks like a restriction.
+    /// Returns a question for the operator if the column looks like a restriction.
     pub fn question(&self) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
         let (what, fields) = match self.by_value.or(is_flag.then_some(Look::Status))? {
-            // If nobody has a real shell, the old server demands none.
+            // If no user has a real shell, the old server does not require one.
             Look::Shell if !self.has_login_shell => return None,
             Look::Shell => ("shells that may close accounts", "shell"),
             Look::Ageing => ("password ageing", "password_expires"),
@@ -119,7 +120,7 @@ fn is_size(text: &str) -> bool {
         && number::size(text, None).is_ok_and(|bytes| bytes > 0)
 }
 
-/// Splits `validTo` and `VALID_TO` alike.
+/// Splits a name such as `validTo` or `VALID_TO` into lowercase words.
 fn words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     for letter in name.chars() {

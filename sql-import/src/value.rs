@@ -1,4 +1,5 @@
-//! Cells as databases and people write them. What may mean two things is refused with the way to say which.
+//! Parses cell values as databases and people write them. An ambiguous value is refused, and the error explains how to
+//! resolve it.
 
 pub(crate) mod date;
 pub(crate) mod home;
@@ -16,7 +17,7 @@ fn is_among(text: &str, words: &[impl AsRef<str>]) -> bool {
     words.iter().any(|word| word.as_ref().eq_ignore_ascii_case(text))
 }
 
-/// `yes`: the mapping's own words for it.
+/// Parses a boolean. If `yes` is not empty, exactly its values mean true.
 pub(crate) fn is_yes(text: &str, yes: &[String]) -> Result<bool> {
     match text {
         _ if !yes.is_empty() => Ok(is_among(text, yes)),
@@ -34,7 +35,7 @@ pub(crate) fn is_enabled(text: &str, yes: &[String]) -> Result<bool> {
     }
 }
 
-/// `valid`: the mapping's own list of shells.
+/// Returns whether a shell allows logins. If `valid` is not empty, exactly its shells do.
 pub(crate) fn is_login_shell(text: &str, valid: &[String]) -> bool {
     if !valid.is_empty() {
         return is_among(text, valid);
@@ -42,13 +43,13 @@ pub(crate) fn is_login_shell(text: &str, valid: &[String]) -> bool {
     !["/nologin", "/false", "/true", "/dev/null", "/nonexistent"].iter().any(|end| text.ends_with(end))
 }
 
-/// Whether a flag, a number, a date or a list says anything.
+/// Returns whether a flag, number, date or list has a value other than empty, zero or false.
 pub(crate) fn is_set(text: &str) -> bool {
     let is_zero = text.chars().all(|c| "0-:. []{}".contains(c));
     !is_zero && !is_among(text, &NO) && text != "null"
 }
 
-/// The items of a JSON list or of PostgreSQL's array; `None`: it is neither.
+/// Parses a JSON list or a PostgreSQL array. Returns `None` if the text is neither.
 fn items(text: &str) -> Result<Option<Vec<String>>> {
     if text.starts_with('[') || text == "null" {
         let items: Option<_> = serde_json::from_str(text).context("not a JSON list of texts")?;
@@ -59,7 +60,7 @@ fn items(text: &str) -> Result<Option<Vec<String>>> {
     Ok(Some(reader.deserialize().next().transpose()?.unwrap_or_default()))
 }
 
-/// A list in any of those forms, or with commas, semicolons or blanks between its words.
+/// Parses a JSON list, a PostgreSQL array, or words separated by commas, semicolons or whitespace.
 pub(crate) fn words(text: &str) -> Result<Vec<String>> {
     let split = || text.split([',', ';']).flat_map(str::split_whitespace).map(Into::into).collect();
     Ok(items(text)?.unwrap_or_else(split))

@@ -1,4 +1,4 @@
-//! Tells whether the source lets a row's user in. It answers for refused rows too.
+//! Determines whether a row's user can log in at the source. It works for refused rows too.
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
@@ -8,11 +8,12 @@ use crate::fields::Type;
 use crate::mapping::Mapping;
 use crate::value::{self, date, password};
 
+/// Whether a user can log in at the source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Access {
     #[default]
     Open,
-    /// A cell that decides it cannot be read.
+    /// A relevant cell cannot be parsed.
     Unknown,
     Closed,
 }

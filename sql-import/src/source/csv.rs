@@ -12,7 +12,7 @@ use crate::mapping::Mapping;
 use crate::row::Outcome;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
-/// Lines among which the header is looked for.
+/// The number of leading lines that are searched for the header.
 const HEAD_LINES: usize = 20;
 const MOST_COLUMNS: usize = 20_000;
 
@@ -40,7 +40,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The line and the separator that give most known columns, else most columns; the first of those.
+/// Finds the header line and the separator that give the most known columns. Ties go to the earliest line, and then to
+/// the most columns.
 fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<String>)> {
     let tries = head.iter().enumerate().flat_map(|(at, line)| SEPARATORS.map(|separator| (at, separator, line)));
     let split = tries.filter_map(|(at, separator, line)| {
@@ -51,13 +52,15 @@ fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<S
         let said = mapping.fields.values().filter_map(|rule| rule.column.as_deref());
         let said = said.filter(|column| cells.iter().any(|cell| plain(cell) == plain(column))).count();
         let known = FIELDS.iter().filter(|field| field.guess(cells).is_some()).count();
-        // A row's "active" is no header. Without a column of names the first line is shown, and not one with a password.
+        // A data row with "active" is not a header. Without a user name column, choose the first line, so that the
+        // error does not show a line with a password.
         let has_names = said > 0 || FIELDS[0].guess(cells).is_some();
         (std::cmp::Reverse(if has_names { said + known } else { 0 }), *at, std::cmp::Reverse(cells.len()))
     })
 }
 
-/// Records of whole lines. Their numbers are the editor's, and a quote that is never closed is an error and not one long cell.
+/// Parses CSV records line by line. Line numbers match an editor's, and an unclosed quote is an error instead of one
+/// long cell.
 struct Records {
     reader: Reader,
     bytes: Vec<u8>,
@@ -95,7 +98,7 @@ impl Records {
         first.map_or(Ok(None), |first| bail!("line {first}: a quote is not closed"))
     }
 
-    /// Exports write NULL in two ways.
+    /// Returns the record's trimmed cells. `NULL` and `\N`, which exports write for NULL, become empty.
     fn cells(&self, count: usize) -> Vec<String> {
         let starts = [0].iter().chain(&self.ends);
         let cell = |(start, end): (&usize, &usize)| match String::from_utf8_lossy(&self.bytes[*start..*end]).trim() {

@@ -1,4 +1,4 @@
-//! SFTPGo's JSON dump, a user at a time: a million are never in memory.
+//! Streams SFTPGo's JSON dump, holding only one user in memory at a time.
 
 use std::cell::Cell;
 use std::fmt;
@@ -14,7 +14,7 @@ use super::{Preset, file};
 use crate::fields::FIELDS;
 use crate::intake::Intake;
 
-/// Fields of a mapping that are none of SFTPGo's.
+/// The mapping fields that SFTPGo does not have.
 const OURS: [&str; 8] =
     ["deleted", "disabled", "shell", "password_expires", "writable", "read_only", "allowed_ip", "denied_ip"];
 const MAX_USER_BYTES: usize = 16 << 20;
@@ -22,7 +22,7 @@ const OTHER_RECORDS: [&str; 4] = ["admins", "roles", "groups", "folders"];
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let mut known = Preset::Sftpgo.mapping();
-    // SFTPGo hashes what is no hash when it loads a dump.
+    // When SFTPGo loads a dump, it treats a value that is not a hash as a clear-text password.
     known.password_formats.push(crate::mapping::PasswordFormat::Clear);
     let fields = FIELDS.iter().map(|field| field.name).filter(|name| !OURS.contains(name)).chain(["deleted_at"]);
     let columns: Vec<String> = fields.map(Into::into).chain(known.unserved.clone()).collect();
@@ -36,7 +36,7 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(json.end()?)
 }
 
-/// Fails when one user has used up its room, before it is in memory as a whole.
+/// A reader that fails when one user exceeds the size limit, before all of that user is in memory.
 struct Bounded<R> {
     inner: R,
     room: Rc<Cell<usize>>,

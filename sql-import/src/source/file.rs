@@ -1,4 +1,4 @@
-//! Files of any size as people save them: as a stream of UTF-8, and line by line.
+//! Reads text files of any size and encoding, as a UTF-8 stream or line by line.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -11,17 +11,17 @@ use flotilla_auth::text;
 
 use crate::mapping::Mapping;
 
-/// Of a line, or of a record over several lines.
+/// The maximum size of a line, or of a record that spans several lines.
 pub(super) const MOST_BYTES: usize = 1 << 20;
 
-/// Bytes that claim to be UTF-8 pass as they are, so that damage is seen and not replaced.
+/// Opens a file and decodes it to UTF-8. UTF-8 input passes unchanged, so invalid bytes are detected and not replaced.
 pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<>> {
     let mut file = BufReader::new(File::open(path)?);
     let head = file.fill_buf()?;
     let is_packed = [&b"PK\x03\x04"[..], b"\xd0\xcf\x11\xe0", b"\x1f\x8b"].iter().any(|mark| head.starts_with(mark));
     ensure!(!is_packed, "it is a workbook or an archive: save it as CSV, or unpack it");
     let encoding = match &mapping.encoding {
-        Some(label) => Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is no encoding"))?,
+        Some(label) => Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is not a known encoding"))?,
         None => text::encoding_of(head)?.0,
     };
     let mut decoding = DecodeReaderBytesBuilder::new();
@@ -33,7 +33,7 @@ pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<
     Ok(BufReader::new(decoding.build(file)))
 }
 
-/// Lines with their numbers, whether they end with LF, CR LF or CR.
+/// Returns the lines with their numbers. They may end with LF, CR LF or CR.
 pub(super) fn lines(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item = Result<(u64, Vec<u8>)>> + use<>> {
     let mut bytes = open(path, mapping)?.bytes().peekable();
     let mut next = move |number: u64| {
@@ -51,7 +51,7 @@ pub(super) fn lines(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item
     Ok((1..).map_while(move |number| next(number).transpose()))
 }
 
-/// The lines of an account file that are neither blank nor comments.
+/// Returns the lines of an account file that are neither blank nor comments.
 pub(super) fn entries(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item = Result<(u64, String)>> + use<>> {
     let says_nothing = |(_, line): &(u64, Vec<u8>)| matches!(line.trim_ascii(), [] | [b'#', ..]);
     let said = lines(path, mapping)?.filter(move |line| !line.as_ref().is_ok_and(says_nothing));

@@ -1,4 +1,5 @@
-//! A folder with an entry for each user: a file of keys (`NAME`, `NAME.pub`), or a folder with keys in their usual places.
+//! Reads a folder with one entry per user. An entry is a key file (`NAME` or `NAME.pub`), or a folder with keys in the
+//! usual places.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

@@ -22,10 +22,10 @@ unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
 "#;
 const NOBODY: u32 = 65_534;
 
-/// `chage` takes a password's maximum age from this many days on for none.
+/// The maximum password age, in days, from which `chage` treats it as unlimited.
 const NO_MAX_AGE: i64 = 10_000;
 
-/// The hash and the cells of `OF_SHADOW`, by name.
+/// The password hash and the cells of [`OF_SHADOW`], by user name.
 type Shadow = HashMap<String, [String; 3]>;
 
 pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mut Intake<'_>) -> Result<()> {
@@ -62,7 +62,8 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
     Ok(())
 }
 
-/// These files hold no clear text. So no password fits what is no hash, and `!` or `*` in front locks a hash.
+/// Returns whether no password can match this value. These files never hold clear text, and a leading `!` or `*` locks
+/// a hash.
 fn is_no_hash(text: &str) -> bool {
     text.starts_with(['!', '*']) || stored::read(text) == Text::Clear && stored::begins_as(text).is_none()
 }
@@ -88,7 +89,7 @@ fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) ->
 fn read_shadow(path: &Path, mapping: &Mapping) -> Result<Shadow> {
     let account = |(number, line): (u64, String)| {
         let [name, hash, changed, _, max_age, _, _, expires, _] = Vec::from_iter(line.split(':'))[..] else {
-            bail!("line {number} has not 9 fields")
+            bail!("line {number} does not have 9 fields")
         };
         // `chage -E 0` locks an account.
         let expires = if expires == "0" { "1" } else { expires };

@@ -1,4 +1,5 @@
-//! A table, a view or a query of PostgreSQL, MySQL, MariaDB or SQLite. All rows come from one statement, so from one snapshot.
+//! Reads a table, view or query from PostgreSQL, MySQL, MariaDB or SQLite. All rows come from one statement, and thus
+//! from one snapshot.
 
 mod database;
 mod dialect;
@@ -30,7 +31,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<
     let (mut rows, mut number) = (database.rows(&query), 0);
     let broke = |number| {
         format!(
-            "reading ended with an error after {number} rows, so nothing is planned: run it again once that is mended"
+            "reading ended with an error after {number} rows, so nothing is planned: run it again once that is fixed"
         )
     };
     while let Some(cells) = in_time(rows.try_next()).await?.with_context(|| broke(number))? {

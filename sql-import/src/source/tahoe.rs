@@ -1,5 +1,5 @@
-//! Tahoe-LAFS's account file: `NAME PASSWORD ROOTCAP` or `NAME KEYTYPE KEY ROOTCAP`, any number of lines for a name.
-//! A capability is a secret, and is kept nowhere.
+//! Reads Tahoe-LAFS's account file. A user has any number of lines, each `NAME PASSWORD ROOTCAP` or
+//! `NAME KEYTYPE KEY ROOTCAP`. Capabilities are secret, and are never stored.
 
 use std::collections::BTreeMap;
 use std::path::Path;

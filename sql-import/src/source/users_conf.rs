@@ -1,4 +1,5 @@
-//! `users.conf` of SFTP containers such as atmoz/sftp: `name:password[:e][:uid[:gid[:folders]]]`, where `e` marks a hash.
+//! Reads the `users.conf` of SFTP containers such as atmoz/sftp. A line is `name:password[:e][:uid[:gid[:folders]]]`,
+//! where `e` marks a hash.
 
 use std::path::Path;
 
@@ -25,7 +26,7 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             continue;
         }
         cells.resize(COLUMNS.len(), "");
-        // Each line says what its password is.
+        // Each line states whether its password is a hash.
         intake.layout.mapping.password_formats = if is_marked { Vec::new() } else { vec![PasswordFormat::AllClear] };
         intake.row(number, &cells)?;
     }

@@ -1,4 +1,5 @@
-//! When an account expires, in milliseconds since 1970; 0 is never. A time without a zone is UTC, and a day lasts to its end.
+//! Parses expiry dates into milliseconds since 1970, where 0 means never. A time without a zone is UTC, and a date
+//! without a time means the end of that day.
 
 use anyhow::{Context, Result, bail, ensure};
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
@@ -6,7 +7,7 @@ use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
 use crate::mapping::DateOrder;
 
 const DAY_MS: i64 = 86_400_000;
-/// Spreadsheets count days from 1899-12-30.
+/// The day number of 1970-01-01 in spreadsheets, which count from 1899-12-30.
 const SPREADSHEET_1970: f64 = 25_569.0;
 
 const DAYS: [&str; 10] = [
@@ -26,7 +27,7 @@ const MONTH_FIRST: [&str; 2] = ["%m/%d/%Y", "%m-%d-%Y"];
 const TIMES: [&str; 6] = [" %H:%M:%S%.f", "T%H:%M:%S%.f", " %H:%M", "T%H:%M", " %I:%M:%S %p", " %I:%M %p"];
 
 pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> Result<u64> {
-    // Tables say "never" by the first or the last date that their type has.
+    // Tables express "never" with the earliest or latest date of their type.
     let is_extreme = ["0000-", "0001-01-01", "9999-12-31"].iter().any(|day| text.starts_with(day));
     if is_extreme || super::is_among(text, &["", "0", "-1", "never", "infinity"]) {
         return Ok(0);
@@ -37,7 +38,7 @@ pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> 
         }
         _ => written(text, order)?,
     };
-    // What lies before 1970 is over, too.
+    // A date before 1970 has expired too.
     Ok(u64::try_from(ms).unwrap_or(1))
 }
 
@@ -49,10 +50,10 @@ pub(crate) fn has_passed(ms: u64) -> bool {
     (1..=now()).contains(&ms)
 }
 
-/// Returns whether a text is a date after tomorrow. A time stamp in any zone is earlier.
+/// Returns whether a text is a date after tomorrow. The margin excludes current timestamps in any time zone.
 pub(crate) fn is_in_future(text: &str) -> bool {
     let is_ahead = |order| read(text, None, Some(order)).ok().map(|ms| ms > now() + 2 * DAY_MS as u64);
-    // Every form has a year of four digits. This test spares most texts the parsers.
+    // Every format has a four-digit year, so this cheap test avoids parsing most texts.
     text.contains("20")
         && text.parse::<f64>().is_err()
         && [DateOrder::Dmy, DateOrder::Mdy].into_iter().filter_map(is_ahead).min() == Some(true)
@@ -69,7 +70,7 @@ fn counted(number: f64, unit: Option<&str>) -> Result<i64> {
         None if (1e11..1e13).contains(&number) => number as i64,
         None if (1e8..1e10).contains(&number) => (number * 1e3) as i64,
         _ => bail!(
-            "\"{number}\" is no date without its unit: say --unit expiration_date=s, or ms, days (since 1970), spreadsheet"
+            "\"{number}\" is not a date without its unit: say --unit expiration_date=s, or ms, days (since 1970), spreadsheet"
         ),
     })
 }
@@ -84,12 +85,12 @@ fn written(text: &str, order: Option<DateOrder>) -> Result<i64> {
             let (one, other) = (as_any(&DAY_FIRST), as_any(&MONTH_FIRST));
             ensure!(
                 one.zip(other).is_none_or(|(one, other)| one == other),
-                "{text:?} may be two days: say --date-order dmy or mdy"
+                "{text:?} is ambiguous: say --date-order dmy or mdy"
             );
             one.or(other)
         }
     };
-    found.with_context(|| format!("{text:?} is no date with a year of four digits, such as 2027-01-31"))
+    found.with_context(|| format!("{text:?} is not a date with a year of four digits, such as 2027-01-31"))
 }
 
 fn as_format(text: &str, day: &str) -> Option<i64> {

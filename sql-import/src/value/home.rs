@@ -1,23 +1,24 @@
-//! Home folders: from the source's path to the one on the nodes.
+//! Translates home folders from the source's paths to the nodes' paths.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-/// `moved`: folders at the source and where they are here. The longest one wins; `.` stands for what relative homes lie in.
+/// Parses a home folder. `moved` maps folders at the source to folders on the nodes, and the longest match wins. The
+/// key `.` stands for the parent of relative homes.
 pub(crate) fn read(text: &str, username: &str, moved: &BTreeMap<String, String>) -> Result<Option<String>> {
     if text.is_empty() {
         return Ok(None);
     }
-    // Pure-FTPd and vsftpd confine the user to what stands before `/./`.
+    // Pure-FTPd and vsftpd confine the user to the part before `/./`.
     let confined = text.find("/./").map_or(text, |at| &text[..=at]);
     let home = Path::new(".").join(confined.replace("%username%", username));
     let below = moved.iter().filter_map(|(from, to)| Some((home.strip_prefix(from).ok()?, to)));
     let nearest = below.min_by_key(|(rest, _)| rest.components().count());
     let home: PathBuf =
         nearest.map_or_else(|| home.clone(), |(rest, to)| Path::new(to).join(rest)).components().collect();
-    ensure!(home.is_absolute(), "{text:?} is relative: say where such homes lie, --home .=/FOLDER");
+    ensure!(home.is_absolute(), "{text:?} is relative: give the parent folder with --home .=/FOLDER");
     ensure!(!home.components().any(|part| part == Component::ParentDir), "{text:?} contains ..");
     ensure!(home.as_os_str().len() <= 4096, "it is longer than 4096 bytes");
     Ok(Some(home.to_string_lossy().into_owned()))

@@ -1,4 +1,5 @@
-//! Public keys in cells, files and folders. A key that cannot be used is left behind with a note: that locks out, and never lets in.
+//! Reads public keys from cells, files and folders. An unusable key is skipped with a note, which can lock a user out
+//! but never grants access.
 
 use std::path::{Path, PathBuf};
 
@@ -6,17 +7,17 @@ use anyhow::{Context, Result, ensure};
 use flotilla_auth::key::file::{self, NoKeys};
 use flotilla_auth::{PublicKey, text};
 
-/// Notes on one user's keys.
+/// The maximum number of notes about one user's keys.
 const MOST_NOTES: usize = 8;
 
-/// Texts with any number of keys each.
+/// Splits a cell into texts, each with any number of keys.
 pub(crate) fn of_cell(text: &str) -> Result<Vec<String>> {
-    // A damaged block of RFC 4716 must not take the next one with it.
+    // A damaged RFC 4716 block must not invalidate the next one.
     let blocks = || text.split_inclusive("---- END SSH2 PUBLIC KEY ----").map(Into::into).collect();
     Ok(super::items(text)?.unwrap_or_else(blocks))
 }
 
-/// The same of a file, or of all files in a folder. What is not there has no keys.
+/// Reads the key texts from a file, or from all files in a folder. A missing path has no keys.
 pub(crate) fn at(path: &Path) -> Result<Vec<String>> {
     let read = || {
         let files = if path.try_exists()? && path.is_dir() { sorted_entries(path)? } else { vec![path.to_owned()] };
@@ -25,7 +26,8 @@ pub(crate) fn at(path: &Path) -> Result<Vec<String>> {
     read().with_context(|| path.display().to_string())
 }
 
-/// A user without a file has no keys. So a folder that is mistyped or not mounted would take everybody's keys away.
+/// Checks that the fixed part of the `--keys` path is a file or a non-empty folder. A user without a file has no keys,
+/// so a mistyped or unmounted folder would remove every user's keys.
 pub(crate) fn check_template(template: &str) -> Result<()> {
     let fixed = template
         .split_once("%username%")
@@ -42,7 +44,8 @@ pub(crate) fn sorted_entries(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(entries)
 }
 
-/// Sorted, since a table gives them in any order and another order is no change.
+/// Returns the valid keys, and adds notes for the others. The keys are sorted, because a table returns them in any
+/// order, and a different order must not count as a change.
 pub(crate) fn usable(texts: &[String], notes: &mut Vec<String>) -> Vec<String> {
     let checked = |line: String| PublicKey::parse_line(&line).map(|_| line).map_err(NoKeys::from);
     let all = texts.iter().flat_map(|text| match file::read(text) {

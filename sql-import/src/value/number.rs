@@ -2,11 +2,11 @@
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// A smaller quota without a unit is likelier to be in megabytes than in bytes.
+/// The smallest quota without a unit that is read as bytes. A smaller one is more likely in megabytes.
 const LEAST_BYTES: f64 = 100_000.0;
 pub(crate) const SAY_UNIT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
-/// `M`, `MB` and `MiB` are all 1024 × 1024: that is what servers mean by them, and nobody gets less room than before.
+/// Returns the bytes in a unit. `M`, `MB` and `MiB` all mean 1024 × 1024, as in other servers, so no quota shrinks.
 fn bytes_of_unit(unit: &str) -> Option<u64> {
     let unit = unit.to_ascii_uppercase();
     let prefix = unit.strip_suffix("IB").or(unit.strip_suffix('B')).unwrap_or(&unit);
@@ -15,17 +15,17 @@ fn bytes_of_unit(unit: &str) -> Option<u64> {
 
 pub(crate) fn count(text: &str) -> Result<u64> {
     let number = limit(text, true)?;
-    ensure!(number.fract() == 0.0, "{text:?} is no whole number");
+    ensure!(number.fract() == 0.0, "{text:?} is not a whole number");
     whole(number)
 }
 
-/// In bytes. A unit in the cell goes before the column's.
+/// Parses a size into bytes. A unit in the cell overrides the column's.
 pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
     let digits = text.trim_end_matches(char::is_alphabetic);
     let has_own = digits.contains(char::is_numeric) && digits.len() < text.len();
     let (digits, unit) = if has_own { (digits.trim_end(), Some(&text[digits.len()..])) } else { (text, unit) };
     let factor = unit.map_or(Ok(1), |unit| {
-        bytes_of_unit(unit).with_context(|| format!("{unit:?} is no unit: B, KiB, MiB, GiB, TiB"))
+        bytes_of_unit(unit).with_context(|| format!("{unit:?} is not a unit: B, KiB, MiB, GiB, TiB"))
     })?;
     let number = limit(digits, factor == 1)?;
     ensure!(unit.is_some() || !is_doubtful_size(text), "{text:?} {SAY_UNIT}");
@@ -41,12 +41,12 @@ pub(crate) fn is_doubtful_size(text: &str) -> bool {
     bare(text).is_some_and(|number| number < LEAST_BYTES)
 }
 
-/// In KiB a second, which is also what a bare number is.
+/// Parses a rate into KiB per second, which is also the default unit.
 pub(crate) fn rate(text: &str, unit: Option<&str>) -> Result<u64> {
     Ok(size(text.trim_end_matches("/s"), unit.or(Some("KiB")))?.div_ceil(1024))
 }
 
-/// Rounded up: a limit must not become 0, which is none.
+/// Rounds up, because a limit must not become 0, which means unlimited.
 fn whole(number: f64) -> Result<u64> {
     ensure!(number <= i64::MAX as f64, "{number} is too large");
     Ok((number.ceil() as i64).unsigned_abs())
@@ -59,21 +59,22 @@ fn limit(text: &str, is_whole: bool) -> Result<f64> {
     match ungrouped(text, is_whole)?.parse::<f64>() {
         Ok(-1.0) => Ok(0.0),
         Ok(number) if number >= 0.0 && number.is_finite() => Ok(number),
-        _ => bail!("{text:?} is no number from 0 up, nor -1 for no limit"),
+        _ => bail!("{text:?} is neither a non-negative number nor -1 for no limit"),
     }
 }
 
-/// Without what groups thousands, and with a point before the fraction. `is_whole`: no fraction can be meant.
+/// Removes thousands separators and normalizes the decimal mark to a point. `is_whole` says that the value cannot be a
+/// fraction.
 fn ungrouped(text: &str, is_whole: bool) -> Result<String> {
     let bare = text.replace([' ', '\'', '’', '\u{a0}', '\u{202f}'], "").replace('−', "-");
     let marks: Vec<&str> = bare.matches([',', '.']).collect();
     let Some((before, behind)) = bare.rsplit_once([',', '.']) else { return Ok(bare) };
     let may_group = behind.len() == 3 && behind.bytes().all(|digit| digit.is_ascii_digit());
     let last_groups = match marks[..] {
-        [.., one, last] if one == last && !may_group => bail!("{text:?} is no number"),
+        [.., one, last] if one == last && !may_group => bail!("{text:?} is not a number"),
         [.., one, last] => one == last,
         _ if !may_group || before.len() > 3 || before.starts_with(['0', '-']) => false,
-        // A database writes one session as 1.000, and a spreadsheet may write a thousand so.
+        // 1.000 stays ambiguous. A database writes one that way, and a spreadsheet may write a thousand that way.
         _ if is_whole && !bare.ends_with(".000") => true,
         _ => bail!(
             "{text:?} may have thousands or a fraction: write it without a separator, or with other than three places"

@@ -1,5 +1,7 @@
-//! What a password cell holds. Nothing is guessed: a hash that is taken for the password lets in whoever has read the table.
-//! No message quotes the cell.
+//! Parses password cells.
+//!
+//! The format is never guessed, because a hash mistaken for a password would let anyone who has read the table log in.
+//! No error message quotes the cell.
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -11,7 +13,7 @@ use flotilla_auth::stored::{self, Text};
 use crate::mapping::PasswordFormat;
 use crate::row::Password;
 
-/// Format, scheme, bytes.
+/// The format, scheme name and length in bytes of each unsalted digest.
 const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
     (PasswordFormat::Md5, "MD5", 16),
     (PasswordFormat::Sha1, "SHA1", 20),
@@ -21,7 +23,7 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
 
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
 
-/// `None`: no password fits at the source either.
+/// Parses a password cell. Returns `None` if no password matches at the source either.
 pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Password>> {
     let Ok(text) = std::str::from_utf8(cell) else {
         return bare_digest(cell, formats).context("it is not UTF-8")?.map(Some);
@@ -43,7 +45,7 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
     Ok(Some(password))
 }
 
-/// Returns whether somebody has put text around a hash, so that its password no longer fits.
+/// Returns whether a hash was locked by adding text around it, so that its password no longer matches.
 pub(crate) fn is_locked(text: &str) -> bool {
     !matches!(stored::read(text), Text::Known(_)) && stored::contains_hash(text)
 }
@@ -62,7 +64,7 @@ fn decoded(text: &str) -> Option<Vec<u8>> {
     hex::decode(text).ok().or_else(|| STANDARD.decode(text).ok())
 }
 
-/// `None`: no digest has this length.
+/// Reads an unsalted digest. Returns `None` if no known digest has this length.
 fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Password>> {
     let (format, scheme, _) = DIGESTS.iter().find(|(.., length)| *length == bytes.len())?;
     Some(match formats.contains(format) {
@@ -74,7 +76,7 @@ fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Passwo
     })
 }
 
-/// The scheme that a hash names in front of its salt.
+/// Returns the scheme prefix of a hash, formatted for an error message.
 fn named(hash: &str) -> String {
     let end = hash[1..].find(['$', '}', ':', ',']).filter(|end| *end < 16);
     end.map_or_else(String::new, |end| format!(": {}", &hash[..end + 2]))

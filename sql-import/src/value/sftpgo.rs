@@ -1,4 +1,4 @@
-//! Cells in SFTPGo's JSON, of any of its versions: permissions, filters, file systems.
+//! Parses the JSON cells of all SFTPGo versions: permissions, filters and file systems.
 
 use anyhow::{Context, Result, bail, ensure};
 use flotilla_model::{Permission, rights};
@@ -6,9 +6,9 @@ use serde_json::{Map, Value, json};
 
 use crate::mapping::Mapping;
 
-/// By path; or one list for the whole home, as SFTPGo 0.9 and people write them.
+/// Parses permissions by path, or one list for the whole home, as in SFTPGo 0.9 and hand-written tables.
 pub(crate) fn permissions(text: &str) -> Result<Value> {
-    ensure!(!text.is_empty(), "none are given; * is all");
+    ensure!(!text.is_empty(), "none are given; use * for all");
     if text.starts_with('{') && text.contains(':') {
         return object(text).map(Value::Object);
     }
@@ -29,14 +29,14 @@ pub(crate) fn allow_changes(permissions: &Value) -> bool {
     )
 }
 
-/// A node refuses by name those that it does not serve.
+/// Parses the filters and removes the excluded ones. A node later refuses unsupported filters by name.
 pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String, Value>>> {
     let mut filters = object(text)?;
     filters.retain(|name, _| !mapping.leaves_behind(&format!("filters.{name}")));
     Ok(Some(filters).filter(|filters| !filters.is_empty()))
 }
 
-/// A user whose files are elsewhere would land in an empty folder.
+/// Fails unless the user's files are in a plain local folder. Any other user would get an empty home.
 pub(crate) fn local_only(text: &str) -> Result<()> {
     let place = match object(text)?.get("provider").map_or(Some(0), Value::as_u64) {
         Some(0) => return Ok(()),

@@ -1,4 +1,4 @@
-//! One value in all its spellings, and what is refused because it may mean two.
+//! Tests of the spellings of each value, and of the refusal of ambiguous ones.
 
 use flotilla_sql_import::source::Format;
 use serde_json::Value;
@@ -44,7 +44,7 @@ fn dates_in_any_spelling_are_one_moment_or_name_their_doubt() {
     same(field, "", "1969-07-20", 1);
     refused(field, "", "01/02/2027", "--date-order");
     refused(field, "", "46417", "--unit");
-    refused(field, "", "30.01.27|2027-02-30|soon|NaN", "no date");
+    refused(field, "", "30.01.27|2027-02-30|soon|NaN", "not a date");
 }
 
 #[test]

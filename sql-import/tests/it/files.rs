@@ -1,4 +1,4 @@
-//! Each kind of file, however it was saved.
+//! Tests of each file format, in several encodings and with all line endings.
 
 use flotilla_sql_import::source::Format;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::{file, rows, rows_at};
 const HASH: &str = "$1$NgSPkLGY$gZ252iwevZ5HctmL5GVPi.";
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q";
 
-/// In each encoding and with each line end.
+/// Checks that the text gives the expected rows in each encoding and with each line ending.
 fn gives(text: &str, format: impl Fn() -> Format, expected: Value) {
     let text = text.replace("HASH", HASH).replace("KEY", KEY);
     for text in ["\n", "\r\n", "\r"].map(|end| text.replace('\n', end)) {
@@ -62,7 +62,7 @@ fn a_file_that_cannot_be_read_whole_names_the_cause_and_gives_no_user() {
         let said = rows(bytes, Format::Csv, "").unwrap_err();
         assert!(said.contains(why), "{said}");
     }
-    assert!(rows("login\nann", Format::Csv, "fields.qouta = 'login'").unwrap_err().contains("is no field"));
+    assert!(rows("login\nann", Format::Csv, "fields.qouta = 'login'").unwrap_err().contains("is not a field"));
     assert!(rows("login\nann", Format::Csv, "without = ['uidd']").unwrap_err().contains("is none of"));
     assert!(
         rows("login\nann", Format::Csv, "keys = '/not/mounted/%username%'").unwrap_err().contains("missing or empty")

@@ -1,4 +1,4 @@
-//! Files and cells as people have them. Databases and runs are tried on real servers, in `jepsen/tests/it/import`.
+//! Tests of file and cell parsing. `jepsen/tests/it/import` tests databases and whole imports on real servers.
 
 #![allow(clippy::unwrap_used)]
 
@@ -11,7 +11,7 @@ use flotilla_sql_import::row::{Outcome, Password};
 use flotilla_sql_import::source::{Format, Source};
 use serde_json::{Value, json};
 
-/// A user for each row, with a clear password under `clear`; or the reason why it is none.
+/// Returns each row's user, or the reason why it has none. A clear-text password appears under `clear`.
 fn rows_at(path: &Path, format: Format, mapping: &str) -> Result<Vec<Value>, String> {
     let mut rows = Vec::new();
     let mut take = |row: flotilla_sql_import::row::Row| {

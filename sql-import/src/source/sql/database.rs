@@ -1,4 +1,4 @@
-//! One connection to any of the three kinds. Rows come in the text protocols, so that a column of any type can be read.
+//! A connection to PostgreSQL, MySQL or SQLite. Rows use the text protocols, so that any column type can be read.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use sqlx::{
 use super::dialect::{self, Dialect};
 
 const CONNECT: Duration = Duration::from_secs(15);
-/// For each row, and the first may need a join or a sort of all.
+/// The timeout for each row. It is long because the first row may need a join or sort of the whole table.
 const ANSWER: Duration = Duration::from_secs(600);
 
 pub(super) struct Database {
@@ -33,7 +33,7 @@ pub(super) struct Table {
     pub columns: Vec<String>,
 }
 
-/// A driver's error without its chain of causes, which repeats it.
+/// A driver's error without its chain of causes, which only repeats the message.
 #[derive(Debug)]
 pub(super) struct Said(sqlx::Error);
 
@@ -56,11 +56,11 @@ impl Said {
 }
 
 pub(super) async fn in_time<T>(answer: impl Future<Output = T>) -> Result<T> {
-    tokio::time::timeout(ANSWER, answer).await.map_err(|_| anyhow!("the database has said nothing for {ANSWER:?}"))
+    tokio::time::timeout(ANSWER, answer).await.map_err(|_| anyhow!("the database has not responded for {ANSWER:?}"))
 }
 
 impl Database {
-    /// No message holds the URL, since that holds a password.
+    /// Connects to the database. Errors never include the URL, because it contains a password.
     pub async fn connect(url: &str) -> Result<Database> {
         use futures::{FutureExt, TryFutureExt};
         let sqlite = async {
@@ -97,7 +97,7 @@ impl Database {
         self.first_cells(self.dialect.snapshot).await.map(drop)
     }
 
-    /// For somebody who named none or a wrong one.
+    /// Lists the tables, for the error message about a missing or wrong table name.
     pub async fn tables(&mut self) -> Result<String> {
         let tables = self.first_cells(self.dialect.tables).await?;
         Ok(if tables.is_empty() {
@@ -107,7 +107,8 @@ impl Database {
         })
     }
 
-    /// The first of these tables that is there. One that may not be read is an error: its keys or quotas would be lost without a word.
+    /// Returns the first of these tables that exists. An unreadable table is an error, because its keys or quotas would
+    /// otherwise be lost silently.
     pub async fn find(&mut self, names: &[impl AsRef<str>]) -> Result<Option<Table>> {
         for name in names {
             let quoted = self.dialect.quoted(name.as_ref());
@@ -127,8 +128,8 @@ impl Database {
         }
     }
 
-    /// Returns the query with its long cells cut by the database, just beyond what a row may have. A query that cannot
-    /// be nested stays as it is.
+    /// Wraps the query so that the database truncates long cells to just over the size limit. A query that cannot be
+    /// nested is returned unchanged.
     pub async fn bounded(&mut self, query: &str) -> Result<String> {
         let types = self.describe(query).await??.into_iter().map(|(_, kind)| kind);
         let cell = |(at, kind): (usize, String)| {
@@ -196,13 +197,14 @@ impl Database {
     }
 }
 
-/// A database's point always begins a fraction. Three places behind it would read as thousands too, so they get a fourth.
+/// Makes a decimal unambiguous. Three decimal places could be read as a group of thousands, so it adds a fourth.
 fn decimal(text: &str) -> Vec<u8> {
     let has_three_places = text.split_once('.').is_some_and(|(_, places)| places.len() == 3);
     [text, if has_three_places { "0" } else { "" }].concat().into()
 }
 
-/// `binary(n)` pads a text with NULs. A raw digest may end with some too, but it is no text.
+/// Strips the NULs with which `binary(n)` pads text. Other data stays unchanged, because a raw digest may end with
+/// NULs.
 fn unpadded(bytes: Vec<u8>) -> Vec<u8> {
     let text = str::from_utf8(&bytes).ok().map(|text| text.trim_end_matches('\0'));
     text.filter(|text| !text.contains(char::is_control)).map(Vec::from).unwrap_or(bytes)

@@ -1,15 +1,16 @@
-//! What the three kinds of databases say differently.
+//! The SQL differences between PostgreSQL, MySQL and SQLite.
 
 pub(super) struct Dialect {
     quote: &'static str,
-    /// Begins a transaction that sees one moment and writes nothing.
+    /// The statements that begin a read-only snapshot transaction.
     pub snapshot: &'static str,
     pub tables: &'static str,
-    /// Joins the texts of a group, a line each; `{}` is the column.
+    /// The aggregate that joins a group's values with newlines. `{}` stands for the column.
     lines_of: &'static str,
-    /// Gives the expression that cuts a cell of this type to a length. `None`: the type is short.
+    /// Returns the expression that truncates a cell of this type, or `None` if the type is always short.
     pub cut: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
-    /// What the driver reads in a URL. It passes over others, and a misspelt `sslmode` would turn verification off.
+    /// The URL parameters that the driver supports. It ignores others, so a misspelt `sslmode` would disable
+    /// verification.
     pub parameters: &'static str,
 }
 
@@ -31,7 +32,7 @@ pub(super) const POSTGRES: Dialect = Dialect {
 
 pub(super) const MYSQL: Dialect = Dialect {
     quote: "`",
-    // GROUP_CONCAT cuts at 1 KiB unless it is told otherwise.
+    // GROUP_CONCAT truncates at 1 KiB by default.
     snapshot: "SET SESSION group_concat_max_len = 1048576; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; \
         START TRANSACTION WITH CONSISTENT SNAPSHOT",
     tables: "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() ORDER BY 1 LIMIT 50",
@@ -53,7 +54,7 @@ pub(super) const SQLITE: Dialect = Dialect {
 };
 
 impl Dialect {
-    /// A name, or `schema.name`, that stays a name whatever it holds.
+    /// Quotes and escapes an identifier, or both parts of `schema.name`.
     pub fn quoted(&self, name: &str) -> String {
         let quote = self.quote;
         Vec::from_iter(name.split('.').map(|part| [quote, &part.replace(quote, &quote.repeat(2)), quote].concat()))

@@ -1,4 +1,5 @@
-//! What is known of other products' tables. Columns are found by their usual names, so a preset says only what names do not tell.
+//! Presets for other products' tables. Columns are found by their usual names, so a preset holds only the settings that
+//! cannot be guessed.
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -9,7 +10,7 @@ use crate::mapping::Mapping;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Preset {
-    /// From the table of 0.9 to today's schema
+    /// All schemas from version 0.9 on
     Sftpgo,
     /// mod_sql, with the tables of mod_sftp_sql and mod_quotatab_sql
     Proftpd,
@@ -76,7 +77,7 @@ impl Preset {
         }
     }
 
-    /// The users, joined with those of the product's other tables that are there.
+    /// Builds the query that joins the users with those of the product's other tables that exist.
     pub(super) async fn query(self, database: &mut Database, table: Option<&str>) -> Result<String> {
         let users = database.needed(table.as_ref().map_or(self.tables(), std::slice::from_ref)).await?;
         // The other tables have the same schema, and SFTPGo's the same prefix.
@@ -122,7 +123,7 @@ async fn of_proftpd(database: &mut Database, users: &Table, schema: &str) -> Res
         joins.push(Join { columns: "k.public_keys".into(), table });
     }
     if let Some(limits) = database.find(&["ftpquotalimits", "quotalimits"].map(|name| [schema, name].concat())).await? {
-        // What may be uploaded is ProFTPD's disk quota, unless it is counted anew in each session.
+        // ProFTPD's upload limit acts as a disk quota, unless it is per session.
         let lasts = "LOWER(CAST(per_session AS CHAR(5))) IN ('false', 'f', '0')";
         let table = format!(
             "(SELECT name,\n  MIN(CASE WHEN {lasts} AND bytes_in_avail > 0 THEN bytes_in_avail END) AS quota_bytes,\n  \
