@@ -199,7 +199,7 @@ pub enum QuotaRefused {
     #[error("{0}")]
     Exceeded(String),
     /// The log could not decide the request, for example because there was no quorum in time.
-    #[error("quota cannot be asked for: {0}")]
+    #[error("quota cannot be requested: {0}")]
     Unavailable(String),
     /// The session was cut, or its lease has ended.
     #[error("session ended")]

@@ -276,7 +276,7 @@ fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<Found, Failure>
         .and_then(|handle| Some((handle, state.schedule.target(handle)?)))
         .ok_or_else(|| Failure::Invalid("invalid handle".to_owned()))?;
     if !work.fits(target) {
-        return Err(Failure::Invalid("handle is of the other kind".to_owned()));
+        return Err(Failure::Invalid("wrong kind of handle for this request".to_owned()));
     }
     Ok(Found { handle, target: target.clone(), is_idle: state.is_idle() })
 }
