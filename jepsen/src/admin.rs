@@ -1,4 +1,4 @@
-//! Administration over REST and gRPC, with the certainty of each failure: what certainly did not happen, and what may have.
+//! An admin client for REST and gRPC. Each failure states whether it is definite or the call may have taken effect.
 
 mod grpc;
 mod stream;
@@ -16,27 +16,28 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
-/// A node's admin listener. Each call has a connection of its own, so that a cut is met at once and not hidden by a pool.
+/// A client of one node's admin listener. Each call opens a new connection, so that no pool hides a partition.
 #[derive(Clone)]
 pub struct Admin {
     address: SocketAddr,
     token: String,
 }
 
+/// A REST response with a status below 500.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub status: u16,
     pub body: Value,
-    /// `Flotilla-Log-Index`.
+    /// The value of the `Flotilla-Log-Index` header.
     pub index: Option<u64>,
-    /// From `ETag`.
+    /// The revision from the `ETag` header.
     pub revision: Option<u64>,
 }
 
-/// No answer, or a failure of the server.
+/// A call that got no response, or a server error.
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
-    /// Proof that nothing happened and nothing will.
+    /// Whether the call certainly has no effect, now or later.
     pub definite: bool,
     pub text: String,
 }
@@ -47,7 +48,7 @@ impl std::fmt::Display for NoAnswer {
     }
 }
 
-/// A request; `if_match` and `request_id` are sent if given.
+/// A REST request.
 #[derive(Clone, Debug, Default)]
 pub struct Ask<'a> {
     pub method: &'a str,
@@ -69,7 +70,7 @@ impl Admin {
         self.call(Ask { method: "POST", path, body: Some(body), ..Ask::default() }, limit).await
     }
 
-    /// Answers below 500 are answers; 500 and above are failures with the certainty that the server states.
+    /// Sends a request. A status of 500 or above is an error, which is definite only if the server marks it so.
     pub async fn call(&self, ask: Ask<'_>, limit: Duration) -> Result<Answer, NoAnswer> {
         let unsure = |text: String| NoAnswer { definite: false, text };
         let request = self.request(&ask).map_err(|error| NoAnswer { definite: true, text: error.to_string() })?;

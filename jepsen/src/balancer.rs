@@ -1,4 +1,4 @@
-//! A real HAProxy before a lab's nodes, with the configuration that `deploy/` ships, and real OpenSSH sessions through it.
+//! Runs HAProxy in front of a lab's nodes, with the configuration from `deploy/`, and OpenSSH sessions through it.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -10,10 +10,10 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::lab::Lab;
 
-/// HAProxy's own address: the nodes believe its PROXY headers and nobody else's.
+/// HAProxy's address. The nodes trust PROXY headers only from it.
 pub const BALANCER: &str = "127.0.0.1";
 
-/// What `conf.d` of a node adds so that a balancer can stand before it.
+/// Returns the `conf.d` fragment that a node needs to run behind the balancer.
 pub fn node_config(node: u16, offset: u16) -> String {
     format!(
         "[sftp]\ntrusted_proxies = [\"{BALANCER}\"]\nlisten = [\n  {{ address = \"127.0.0.1:{}\" }},\n  \
@@ -40,7 +40,7 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// Starts it on the lab's nodes and waits until it takes connections.
+    /// Starts HAProxy and waits until it reports all the lab's nodes as up.
     pub async fn start(lab: &Lab) -> Result<Balancer> {
         let (offset, folder) = (lab.port_offset(), lab.folder().to_owned());
         let process = run(offset, &folder)?;
@@ -54,7 +54,7 @@ impl Balancer {
         Ok(balancer)
     }
 
-    /// kill -9, and again from the start.
+    /// Kills HAProxy with SIGKILL.
     pub async fn kill(&mut self) -> Result<()> {
         self.process.kill().await.context("killing haproxy")
     }
@@ -66,12 +66,12 @@ impl Balancer {
     pub fn port(&self) -> u16 {
         port(self.offset)
     }
-    /// Where the node itself expects a PROXY header.
+    /// Returns the port on which the node requires a PROXY header.
     pub fn proxied_port(&self, node: usize) -> u16 {
         proxied_port(node as u16, self.offset)
     }
 
-    /// Name and state of each node as HAProxy sees it, from its statistics.
+    /// Returns each node's name and state from HAProxy's statistics.
     pub async fn states(&self) -> Result<Vec<(String, String)>> {
         let address = ("127.0.0.1", stats_port(self.offset));
         let ask = async {
@@ -130,7 +130,7 @@ pub struct Held {
 }
 
 impl Held {
-    /// Logs in with a key, from an address of this machine.
+    /// Logs in with a key from the local address `from`.
     pub async fn login(from: &str, port: u16, user: &str, key: &Path) -> Result<Held> {
         let mut process = Command::new("sftp")
             .args(["-b", "-", "-P", &port.to_string(), "-i"])
@@ -157,11 +157,11 @@ impl Held {
         }
     }
 
-    /// Asks the server for something and waits for its answer.
+    /// Requests a listing and waits for it, to show that the session works.
     pub async fn answers(&mut self) -> Result<()> {
         let ask = async {
             self.input.write_all(b"pwd\nls -la\n").await?;
-            // The second prompt's echo comes when the first command is answered; the listing has the folder itself.
+            // Only a listing from the server contains the entry `..`.
             while let Some(line) = self.output.next_line().await? {
                 if line.ends_with(" ..") || line.ends_with("/..") {
                     return Ok(());
@@ -172,7 +172,7 @@ impl Held {
         tokio::time::timeout(Duration::from_secs(60), ask).await.context("no answer in 60 s")?
     }
 
-    /// Ends as a client does; whether all its commands succeeded.
+    /// Ends the session normally, and returns whether all its commands succeeded.
     pub async fn leave(self) -> Result<bool> {
         let Held { mut process, input, output: _output } = self;
         drop(input);

@@ -1,4 +1,6 @@
-//! Checkers: pure functions from a history to findings. A run is green only if every finding is clean and nothing is unknown.
+//! The checkers, which are pure functions from a history to findings.
+//!
+//! A run is valid only if no checker reports a violation or leaves a question undecided.
 
 pub mod cluster;
 pub mod feed;
@@ -18,31 +20,31 @@ use serde::Serialize;
 /// A rule that a history breaks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// Short name of the rule: `S-safe`, `Q-bytes`.
+    /// The rule's short name, such as `S-safe` or `Q-bytes`.
     pub rule: &'static str,
-    /// What happened, with its numbers.
+    /// A description with the relevant numbers.
     pub text: String,
-    /// Nanoseconds since the run began, to look at in the report.
+    /// Nanoseconds since the run began. The report shows the operations around this time.
     pub at_ns: u64,
 }
 
-/// What one checker says of one history.
+/// The result of one checker on one history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Findings {
     pub checker: String,
-    /// Operations or observations looked at.
+    /// The number of operations or observations checked.
     pub checked: u64,
     pub violations: Vec<Violation>,
-    /// What could not be decided. Fails a run as much as a violation.
+    /// The questions that the checker could not decide. They fail a run, as violations do.
     pub unknown: Vec<String>,
-    /// How often what the checker needs to be able to fail was there: pauses, refusals, overlaps.
+    /// Counts of the situations that could expose a violation, such as pauses, refusals and overlaps.
     pub counts: BTreeMap<String, u64>,
 }
 
-/// A checker stops telling after this many violations of one history.
+/// The maximum number of violations that a checker reports for one history.
 const TELL: usize = 50;
 
-/// Of the refusals that were judged, those after the last fault: a run must have some, for only those see what faults left.
+/// The counter of refusals checked after the last fault. A run needs some, because only they reveal lasting damage.
 pub const JUDGED_AT_REST: &str = "refusals judged after the recovery";
 
 impl Findings {
@@ -61,12 +63,12 @@ impl Findings {
         *self.counts.entry(what.to_owned()).or_default() += number;
     }
 
-    /// Clean and decided.
+    /// Returns whether nothing is violated or undecided.
     pub fn is_valid(&self) -> bool {
         self.violations.is_empty() && self.unknown.is_empty()
     }
 
-    /// Fails as unknown if something the checker needs happened less than `least` times: the test would have been vacuous.
+    /// Marks the result as unknown if the named counter is below `least`, because the test was then vacuous.
     pub fn require(&mut self, what: &str, least: u64) {
         let seen = self.counts.get(what).copied().unwrap_or(0);
         if seen < least {

@@ -1,4 +1,4 @@
-//! SFTP clients: a scripted one on russh for control over each request, and OpenSSH's own.
+//! SFTP clients: one built on russh, which gives control over each request, and OpenSSH's `sftp`.
 
 mod tap;
 
@@ -19,7 +19,7 @@ use self::tap::Tap;
 pub use self::tap::{Connections, Valve};
 use crate::lab::password_of;
 
-/// Accepts any host key and keeps the reason of a disconnect.
+/// A client handler that accepts any host key and records the reason for a disconnect.
 pub struct Trusting {
     farewell: watch::Sender<Option<String>>,
 }
@@ -44,7 +44,7 @@ impl client::Handler for Trusting {
 /// Why a login did not lead to a session.
 #[derive(Debug)]
 pub enum NoLogin {
-    /// The server said so: a wrong credential.
+    /// The server rejected the credential.
     Denied,
     /// The connection ended, with the reason if one was given.
     Disconnected(String),
@@ -57,7 +57,7 @@ pub struct LoggedIn {
     farewell: watch::Receiver<Option<String>>,
 }
 
-/// A connection whose client has not said yet who it is.
+/// A connection after the key exchange and before authentication.
 pub struct Greeted(LoggedIn);
 
 /// A logged-in SFTP session.
@@ -68,7 +68,7 @@ pub struct Sftp {
     farewell: watch::Receiver<Option<String>>,
 }
 
-/// What an upload ended with.
+/// The outcome of an upload.
 #[derive(Debug)]
 pub enum Upload {
     Stored,
@@ -83,7 +83,7 @@ enum Credential {
     Key(Arc<russh::keys::PrivateKey>),
 }
 
-/// What one login may take; the server's own waits are shorter.
+/// The timeout of a login. The server's own waits are shorter.
 const LOGIN: Duration = Duration::from_secs(30);
 
 fn local(port: u16) -> SocketAddr {
@@ -91,7 +91,7 @@ fn local(port: u16) -> SocketAddr {
 }
 
 impl LoggedIn {
-    /// Logs in by password (as `Lab::user` gave it), and opens nothing.
+    /// Logs in with the password that `Lab::user` set, without opening a channel.
     pub async fn login(port: u16, username: &str) -> Result<Result<LoggedIn, NoLogin>> {
         let connect = LoggedIn::connect(local(port), username, Credential::Password(password_of(username)));
         tokio::time::timeout(LOGIN, connect).await.context("login took over 30 s")?
@@ -113,7 +113,7 @@ impl LoggedIn {
 
     /// Opens the subsystem.
     pub async fn sftp(mut self) -> Result<Sftp, NoLogin> {
-        // A refusal comes right behind the login's success. russh may never answer what it is asked just as the connection ends.
+        // A refusal directly follows a successful login. russh may never answer a request made as the connection ends.
         let opened = tokio::select! {
             biased;
             opened = open_sftp(&self.ssh) => opened,
@@ -130,7 +130,7 @@ impl LoggedIn {
         leave(self.ssh).await;
     }
 
-    /// The reason that the server gave, else the client's own.
+    /// Returns the server's reason for the disconnect, or `otherwise` if there is none.
     async fn gone(&mut self, otherwise: String) -> NoLogin {
         let _ = tokio::time::timeout(Duration::from_secs(1), self.farewell.wait_for(Option::is_some)).await;
         NoLogin::Disconnected(self.farewell.borrow().clone().unwrap_or(otherwise))
@@ -138,7 +138,7 @@ impl LoggedIn {
 }
 
 impl Greeted {
-    /// Exchanges keys. No time limit.
+    /// Connects and exchanges keys, without a timeout.
     pub async fn connect(address: SocketAddr) -> Result<Greeted, NoLogin> {
         let (sender, farewell) = watch::channel(None);
         let mut config = client::Config::default();
@@ -171,7 +171,7 @@ impl Greeted {
         };
         match answered {
             Ok(AuthResult::Success) => Ok(Ok(own)),
-            // The library's client says "failure" of a connection that ended, too, but then names no methods to go on with.
+            // russh also reports a closed connection as a failure, but then lists no remaining methods.
             Ok(AuthResult::Failure { remaining_methods, .. }) if !remaining_methods.is_empty() => {
                 Ok(Err(NoLogin::Denied))
             }
@@ -182,7 +182,7 @@ impl Greeted {
 }
 
 impl Sftp {
-    /// Logs in by password (as `Lab::user` gave it) and opens the subsystem.
+    /// Logs in with the password that `Lab::user` set, and opens the subsystem.
     pub async fn login(port: u16, username: &str) -> Result<Result<Sftp, NoLogin>> {
         Sftp::login_with(port, username, &password_of(username)).await
     }
@@ -200,7 +200,7 @@ impl Sftp {
         }
     }
 
-    /// The same by a key.
+    /// Like [`Sftp::login_at`], but with a key.
     pub async fn login_at_by_key(
         address: SocketAddr,
         username: &str,
@@ -258,7 +258,7 @@ impl Sftp {
         Ok(content)
     }
 
-    /// Waits until the connection is over; the reason if the server gave one.
+    /// Waits until the connection ends, and returns the server's reason, if any.
     pub async fn ended(&mut self, limit: Duration) -> Result<String> {
         tokio::time::timeout(limit, self.farewell.wait_for(Option::is_some))
             .await
@@ -288,9 +288,9 @@ async fn open_sftp(ssh: &Handle<Trusting>) -> Result<RawSftpSession> {
     Ok(raw)
 }
 
-/// Bytes that depend on their offset, so that a misplaced write shows.
+/// Returns bytes that depend on their offset, so that a misplaced write is detected.
 pub fn pattern(offset: u64, length: usize) -> Vec<u8> {
-    // One period, copied: tests make gigabytes, unoptimised.
+    // Copy from one precomputed period, because tests generate gigabytes in debug builds.
     static PERIOD: std::sync::LazyLock<Vec<u8>> =
         std::sync::LazyLock::new(|| (0..1u32 << 21).map(|at| ((at >> 3) ^ (at >> 13) ^ at) as u8).collect());
     let mut bytes = Vec::with_capacity(length);
@@ -301,14 +301,14 @@ pub fn pattern(offset: u64, length: usize) -> Vec<u8> {
     bytes
 }
 
-/// Runs OpenSSH's `sftp` with a batch of commands and a key; whether it succeeded, stdout, stderr.
+/// Runs a batch of commands in OpenSSH's `sftp` with a key. Returns whether it succeeded, stdout and stderr.
 pub async fn openssh_sftp(port: u16, user: &str, key: &Path, batch: &str) -> Result<(bool, String, String)> {
     let mut command = Command::new("sftp");
     command.args(["-b", "-", "-i"]).arg(key).args(["-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes"]);
     run_sftp(command, port, user, batch).await
 }
 
-/// The same with a password, which `sshpass` types.
+/// Like [`openssh_sftp`], but with a password, which `sshpass` enters.
 pub async fn openssh_sftp_by_password(
     port: u16,
     user: &str,
@@ -334,7 +334,7 @@ async fn run_sftp(mut command: Command, port: u16, user: &str, batch: &str) -> R
         .context("OpenSSH's sftp and sshpass are needed: make test-needs installs them")?;
     let mut stdin = child.stdin.take().context("a pipe was asked for")?;
     match tokio::io::AsyncWriteExt::write_all(&mut stdin, batch.as_bytes()).await {
-        // One that met a closed port may have ended already: its output says so.
+        // If the port is closed, `sftp` may have exited already. Its output reports that.
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => {}
         written => written?,
     }

@@ -1,4 +1,4 @@
-//! A cluster under test: real processes, each killed, frozen and started on its own, on a network that can be cut.
+//! The cluster of a fault run. Each process can be killed, frozen and restarted, and the network can be partitioned.
 
 mod clocks;
 mod command;
@@ -30,54 +30,55 @@ use process::Process;
 /// How long a node may take from its start to answering.
 const START: Duration = Duration::from_secs(60);
 
-/// What a run wants of its cluster.
+/// The settings of a run's cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub nodes: usize,
-    /// Nodes in namespaces; else on loopback behind the switch.
+    /// Runs the nodes in network namespaces, instead of on loopback behind the switch.
     pub namespaces: bool,
     /// The product's binary.
     pub binary: PathBuf,
-    /// Where everything of the run is kept.
+    /// The folder for all files of the run.
     pub folder: PathBuf,
     /// Added to every port in loopback mode.
     pub port_offset: u16,
-    /// Snapshots this often, and the log purged: a node that was away gets a snapshot.
+    /// The number of entries between snapshots. The log is purged too, so a lagging node needs a snapshot.
     pub snapshot_entries: Option<u64>,
-    /// The storage, and data folders unless they are on fault disks, on disks that can be filled.
+    /// Puts the storage and data folders on small disks that can be filled, unless they are on fault disks.
     pub small_disks: bool,
-    /// Peers talk through wires of our own, which delay and damage.
+    /// Routes peer traffic through relays that can delay and corrupt it.
     pub wires: bool,
-    /// Nodes whose wall clocks can be set.
+    /// Makes the nodes' wall clocks adjustable.
     pub wall_clocks: bool,
-    /// Nodes whose lease clocks can run at another rate.
+    /// Makes the rates of the nodes' lease clocks adjustable.
     pub clock_rates: bool,
-    /// Data folders on disks whose power can be cut, which can be slow and fail.
+    /// Puts the data folders on fault disks, which can lose power, slow down and fail.
     pub fault_disks: bool,
-    /// The storage on such a disk too.
+    /// Puts the storage on a fault disk.
     pub fault_storage: bool,
 }
 
+/// A running cluster into which faults can be injected.
 pub struct Fleet {
     pub folder: PathBuf,
     pub network: Network,
     pub recorder: Recorder,
     nodes: Vec<Mutex<Process>>,
     relays: Vec<tokio::process::Child>,
-    /// With `wires`, those of all nodes.
+    /// The peer relays, if [`Options::wires`] is set.
     pub wires: Option<Wires>,
     token: String,
     binary: PathBuf,
-    /// With `fault_disks`, each node's.
+    /// Each node's disk, if [`Options::fault_disks`] is set.
     disks: Vec<disk::FaultDisk>,
-    /// With `fault_storage`.
+    /// The storage's disk, if [`Options::fault_storage`] is set.
     storage: Option<disk::FaultDisk>,
-    /// The node id at each place.
+    /// The current node id of each [`Place`].
     ids: std::sync::Mutex<Vec<u64>>,
 }
 
 impl Fleet {
-    /// Makes the cluster and waits until each node is ready.
+    /// Creates the cluster and waits until every node is ready.
     pub async fn start(options: &Options, recorder: Recorder) -> Result<Fleet> {
         let folder = options.folder.join("cluster");
         let prepared = prepare::prepare(options, &folder).await?;
@@ -131,7 +132,7 @@ impl Fleet {
     pub fn size(&self) -> usize {
         self.nodes.len()
     }
-    /// Nodes are numbered from 1.
+    /// Returns the positions of all nodes, starting at 1.
     pub fn places(&self) -> std::ops::RangeInclusive<Place> {
         1..=self.size()
     }
@@ -150,51 +151,51 @@ impl Fleet {
     pub async fn begin(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.start(&self.network)
     }
-    /// The same of a node that something was done to, for which it may end by itself.
+    /// Starts a node that is allowed to exit because of the fault `why`.
     pub async fn begin_excused(&self, node: Place, why: &'static str) -> Result<()> {
         self.nodes[node - 1].lock().await.start_excused(&self.network, why)
     }
-    /// By how much the wall clock of the node's process is off from now on, with `wall_clocks`.
+    /// Sets the offset of the node's wall clock. Requires [`Options::wall_clocks`].
     pub fn set_wall_clock(&self, node: Place, by_ms: i64) -> Result<()> {
         clocks::set_wall(&self.folder.join(format!("node{node}")), by_ms)
     }
-    /// How fast the clocks of the node's leases run from now on, with `clock_rates`; 1.0 is right.
+    /// Sets the rate of the node's lease clocks, where 1.0 is real time. Requires [`Options::clock_rates`].
     pub fn set_clock_rate(&self, node: Place, rate: f64) -> Result<()> {
         clocks::set_rate(&self.folder.join(format!("node{node}")), rate)
     }
-    /// SIGKILL, and waits until the process is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub async fn kill(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.kill().await
     }
-    /// SIGTERM, and waits at most `limit` until the process has ended by itself.
+    /// Sends SIGTERM and waits at most `limit` for a clean exit.
     pub async fn stop(&self, node: Place, limit: Duration) -> Result<()> {
         self.nodes[node - 1].lock().await.stop(limit).await
     }
-    /// Waits until a process that was asked to end by other means has ended by itself.
+    /// Waits for a clean exit that was requested by other means.
     pub async fn await_end(&self, node: Place, limit: Duration) -> Result<()> {
         self.nodes[node - 1].lock().await.await_end(limit).await
     }
-    /// The node's process may end by itself from now on, for a while if one is given; else that it did is a violation.
+    /// Allows the node's process to exit, for `time` if given. Any other exit is a violation.
     pub async fn may_end(&self, node: Place, why: &'static str, time: Option<Duration>) {
         self.nodes[node - 1].lock().await.may_end(why, time);
     }
     pub async fn must_live(&self, node: Place) {
         self.nodes[node - 1].lock().await.must_live();
     }
-    /// SIGSTOP, and waits until each thread has stopped.
+    /// Sends SIGSTOP and waits until every thread has stopped.
     pub async fn freeze(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.freeze().await
     }
     pub async fn thaw(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.thaw()
     }
-    /// What the node's process is doing, and how often it was started.
+    /// Returns the state of the node's process and its number of starts.
     pub async fn life(&self, node: Place) -> (Life, u64) {
         let mut process = self.nodes[node - 1].lock().await;
         (process.life(), process.starts)
     }
 
-    /// Whether the node takes connections of its peers. On loopback the switch stands before them: whether it answers at all.
+    /// Returns whether the node accepts peer connections. On loopback the switch hides that, so any reply counts.
     pub async fn hears_peers(&self, node: Place) -> bool {
         match &self.network {
             Network::Bridge(_) => {
@@ -209,7 +210,7 @@ impl Fleet {
         matches!(self.admin(node).get("/readyz", Duration::from_secs(1)).await, Ok(answer) if answer.status == 200)
     }
 
-    /// Waits until every node says that it is ready.
+    /// Waits until every node reports that it is ready.
     pub async fn until_ready(&self, limit: Duration) -> Result<()> {
         let end = tokio::time::Instant::now() + limit;
         let mut every = tokio::time::interval(Duration::from_millis(50));
@@ -237,7 +238,7 @@ impl Fleet {
         }
     }
 
-    /// The node that leads, as any node says that answers.
+    /// Returns the leader of the highest term that a reachable node reports.
     pub async fn leader(&self) -> Option<Place> {
         let mut best: Option<View> = None;
         for node in self.places() {
@@ -251,7 +252,7 @@ impl Fleet {
         best.and_then(|view| view.leader).and_then(|leader| self.place_of(leader))
     }
 
-    /// What a node says of the cluster; also a record of the history.
+    /// Fetches a node's cluster status and records it in the history.
     pub async fn view(&self, node: Place) -> Option<View> {
         let (life, start) = self.life(node).await;
         if life != Life::Running {
@@ -288,7 +289,7 @@ impl Fleet {
         }
     }
 
-    /// Records how often a snapshot was installed, by the nodes' logs.
+    /// Records the number of installed snapshots, according to the nodes' logs.
     pub fn look_for_snapshots(&self) {
         let logs = self.places().flat_map(|node| self.logs(node));
         let texts = logs.map(|log| String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned());
@@ -296,7 +297,7 @@ impl Fleet {
         self.recorder.observe(SNAPSHOTS, serde_json::json!(installed));
     }
 
-    /// Records each line of the nodes' logs that tells of a panic.
+    /// Records each log line that reports a panic.
     pub fn look_for_panics(&self) -> Result<()> {
         for node in self.places() {
             for log in self.logs(node) {
@@ -314,16 +315,15 @@ impl Fleet {
         ["node.log", "stderr.log"].map(|name| self.folder.join(format!("node{node}")).join(name))
     }
 
-    /// The last line that its process wrote beside its log, the reason for which it ended.
+    /// Returns the last line of the node's stderr, which gives the reason for an exit.
     pub async fn last_words(&self, node: Place) -> String {
         self.nodes[node - 1].lock().await.last_words()
     }
-    /// With which its process ended by itself; none if it runs, or a signal ended it.
+    /// Returns the node's exit code, or `None` if it is running or was killed by a signal.
     pub async fn exit_code(&self, node: Place) -> Option<i32> {
         self.nodes[node - 1].lock().await.exit_code()
     }
-    /// The machine must not run again with the disk that it has. How its process ended over that is the caller's to judge: its logs are
-    /// put aside.
+    /// Forbids restarting the node on its damaged disk. Moves its logs aside, so the caller must check how it exited.
     pub async fn condemn(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.condemned = true;
         for log in self.logs(node).into_iter().filter(|log| log.exists()) {
@@ -341,22 +341,22 @@ impl Fleet {
         self.logs(node).iter().map(tail).collect::<Vec<_>>().join("\n")
     }
 
-    /// Bytes of the node's log.
+    /// Returns the size of the node's log in bytes.
     pub fn log_length(&self, node: Place) -> u64 {
         self.logs(node)[0].metadata().map_or(0, |meta| meta.len())
     }
-    /// What the node's log says behind that many bytes.
+    /// Returns the node's log after the first `length` bytes.
     pub fn log_since(&self, node: Place, length: u64) -> String {
         let text = std::fs::read(&self.logs(node)[0]).unwrap_or_default();
         String::from_utf8_lossy(text.get(length as usize..).unwrap_or_default()).into_owned()
     }
 
-    /// Whether its process has ended although nobody killed it.
+    /// Returns whether the node's process has exited without being killed.
     pub async fn has_ended(&self, node: Place) -> bool {
         self.life(node).await.0 == Life::Ended
     }
 
-    /// Writes down which processes ended by themselves and were not seen to, yet.
+    /// Records any exits that have not been noticed yet.
     pub async fn look_for_exits(&self) {
         for node in self.places() {
             self.life(node).await;
@@ -375,7 +375,7 @@ impl Fleet {
     }
 }
 
-/// The product's binary: `FLOTILLA_BIN`, or the one beside this program.
+/// Returns the binary to test: `given`, or `FLOTILLA_BIN`, or the one in this program's folder.
 pub fn binary(given: Option<&Path>) -> Result<PathBuf> {
     match given {
         Some(path) => {

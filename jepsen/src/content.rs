@@ -1,26 +1,26 @@
-//! Contents of files that say which upload they are of, and show whether they are whole.
+//! Generates file contents that identify their upload and reveal truncation or corruption.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 
-/// What a reader found.
+/// The content that a reader found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Saw {
     Absent,
     /// The whole content of this id.
     Whole(u64),
-    /// Bytes that are too few to say whose they are.
+    /// Content that is too short to identify.
     Short(Vec<u8>),
-    /// Anything else, described.
+    /// Any other content, with a description.
     Broken(String),
 }
 
-/// Bytes of the head: id and size, each eight.
+/// The length of the header, which holds the id and the size in eight bytes each.
 pub const HEAD: usize = 16;
 
-/// `size` bytes that belong to `id` and no other. Contents shorter than the head hold a part of it and are not told apart.
+/// Returns `size` bytes that are unique to `id`. Contents shorter than [`HEAD`] may be ambiguous.
 pub fn content(id: u64, size: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(size.max(HEAD));
     bytes.extend_from_slice(&id.to_be_bytes());
@@ -31,7 +31,7 @@ pub fn content(id: u64, size: usize) -> Vec<u8> {
     bytes
 }
 
-/// Which content it is.
+/// Identifies and verifies a file's content. `None` stands for a missing file.
 pub fn recognise(bytes: Option<&[u8]>) -> Saw {
     let Some(bytes) = bytes else { return Saw::Absent };
     if bytes.len() < HEAD {
@@ -50,12 +50,12 @@ pub fn recognise(bytes: Option<&[u8]>) -> Saw {
     }
 }
 
-/// How much of a content is there, of a file that is written part by part.
+/// The progress of a file that is written in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grown {
-    /// `None`: there is no such file.
+    /// The file's length, or `None` if it does not exist.
     pub length: Option<u64>,
-    /// Bytes from the beginning on that are the content's.
+    /// The length of the prefix that matches the expected content.
     pub good: u64,
 }
 

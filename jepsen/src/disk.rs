@@ -1,8 +1,10 @@
-//! A disk in memory that knows what is durable: a power cut leaves what was synced, and of the rest what chance leaves.
+//! An in-memory disk that simulates power cuts. Synced data survives, and so does a random part of the rest.
 //!
-//! Contents: a sync makes a file's bytes and its size durable; of what was written since, a cut keeps any pages of 4 KiB. Names: a sync of
-//! a folder makes its own changes durable, and of others only what those rest on (btrfs does it so; ext4 and XFS keep all that was before);
-//! of the rest a cut keeps any beginning, in order. A file's sync says nothing of its name.
+//! Syncing a file makes its bytes and size durable, but not its name. A power cut retains any subset of the 4 KiB pages
+//! written since.
+//!
+//! Syncing a folder makes its own changes durable, and the changes that they depend on. This follows btrfs, whereas
+//! ext4 and XFS persist all earlier changes. A power cut retains a prefix of the remaining changes.
 
 mod durable;
 pub mod mount;
@@ -19,12 +21,12 @@ use durable::{Change, Inner};
 use rand::rngs::StdRng;
 
 pub type Ino = u64;
-/// What names in a folder lead to.
+/// The entries of a folder.
 pub type Entries = BTreeMap<OsString, Ino>;
 pub const ROOT: Ino = 1;
 const PAGE: usize = 4096;
 
-/// Why something cannot be done, as the kernel names it.
+/// A file system error. Each variant maps to an errno.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Error {
     Missing,
@@ -33,7 +35,7 @@ pub enum Error {
     IsFolder,
     NotEmpty,
     Invalid,
-    /// There is no room.
+    /// No space is left.
     Full,
     /// The disk failed.
     Failed,
@@ -43,14 +45,14 @@ pub enum Error {
 pub enum Body {
     File {
         bytes: Vec<u8>,
-        /// What a cut is sure to leave.
+        /// The content as of the last sync.
         synced: Vec<u8>,
-        /// Pages that were written since.
+        /// The pages written since the last sync.
         dirty: BTreeSet<usize>,
     },
     Folder(Entries),
     Link(OsString),
-    /// A socket or the like: holds nothing.
+    /// A socket or similar file without content.
     Other,
 }
 
@@ -63,24 +65,25 @@ pub struct Node {
     pub changed: SystemTime,
 }
 
-/// What there is to know of something without looking into it.
+/// The metadata of an inode.
 #[derive(Clone, Copy, Debug)]
 pub struct Stat {
     pub mode: u32,
     pub owner: (u32, u32),
     pub changed: SystemTime,
     pub size: u64,
-    /// Names that lead to it; 0: it is only held open.
+    /// The link count, which is 0 for a file that is only held open.
     pub links: u32,
 }
 
-/// What a cut took away.
+/// The numbers of pages and name changes lost in a power cut.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lost {
     pub pages: u64,
     pub names: u64,
 }
 
+/// An in-memory file system that tracks which data is durable.
 #[derive(Default)]
 pub struct Disk {
     inner: Mutex<Inner>,
@@ -89,7 +92,7 @@ pub struct Disk {
 type Done<T> = std::result::Result<T, Error>;
 
 impl Disk {
-    /// An empty root.
+    /// Creates a disk with an empty root folder.
     pub fn new() -> Disk {
         let disk = Disk::default();
         let root =
@@ -103,7 +106,7 @@ impl Disk {
         disk
     }
 
-    /// With what a folder holds, all of it durable.
+    /// Creates a disk with a durable copy of `folder`.
     pub fn of(folder: &Path) -> Result<Disk> {
         let disk = Disk::new();
         disk.copy_in(folder, ROOT)?;
@@ -149,7 +152,7 @@ impl Disk {
     pub fn get(&self, ino: Ino) -> Done<Node> {
         let inner = self.lock();
         let node = inner.node(ino)?;
-        // Nobody wants the bytes of a file here.
+        // No caller needs a file's bytes, so do not copy them.
         let body = match &node.body {
             Body::File { .. } => empty_file(),
             other => other.clone(),
@@ -208,7 +211,7 @@ impl Disk {
         inner.change(Change::Take { folder, name: name.to_owned() })
     }
 
-    /// `keep`: fails if there is something already; `swap`: both must be there.
+    /// Renames an entry. With `keep`, the target must not exist. With `swap`, it must exist and the two are exchanged.
     pub fn rename(&self, from: (Ino, &OsStr), to: (Ino, &OsStr), keep: bool, swap: bool) -> Done<()> {
         let mut inner = self.lock();
         inner.folder(from.0)?.get(from.1).ok_or(Error::Missing)?;
@@ -275,7 +278,7 @@ impl Disk {
         Ok(())
     }
 
-    /// A failed sync takes what it failed at for written, as kernels do: the next one is fine, and has not written it.
+    /// Syncs a file. As in Linux, a failed sync marks the pages clean, so the next sync succeeds without writing them.
     pub fn sync(&self, ino: Ino) -> Done<()> {
         self.be_slow();
         let mut inner = self.lock();
@@ -299,12 +302,12 @@ impl Disk {
         Ok(())
     }
 
-    /// The kernel knows it from now on.
+    /// Counts a kernel reference to the inode.
     pub fn looked_up(&self, ino: Ino) {
         *self.lock().held.entry(ino).or_default() += 1;
     }
 
-    /// What the kernel has forgotten and no name leads to is gone.
+    /// Drops `times` kernel references, and frees the inode once it has no references or names.
     pub fn forget(&self, ino: Ino, times: u64) {
         let mut inner = self.lock();
         let held = inner.held.get(&ino).copied().unwrap_or(0).saturating_sub(times);
@@ -332,17 +335,17 @@ impl Disk {
         }
     }
 
-    /// So many syncs of files fail from now on; 0 ends it. How many were still to come.
+    /// Makes the next `times` file syncs fail. Returns the number of failures that were still pending.
     pub fn fail_syncs(&self, times: u32) -> u32 {
         std::mem::replace(&mut self.lock().failing, times)
     }
 
-    /// Each write and sync takes that much longer from now on.
+    /// Adds a delay to every write and sync.
     pub fn slow_down(&self, by: Duration) {
         self.lock().slow = by;
     }
 
-    /// There is no room for anything new, or longer, from now on; or there is again.
+    /// Sets whether creating and extending files fails for lack of space.
     pub fn be_full(&self, full: bool) {
         self.lock().full = full;
     }
@@ -355,7 +358,7 @@ impl Disk {
         self.lock().syncs
     }
 
-    /// The power is cut, and is there again. Nobody must have anything open.
+    /// Simulates a power cut and restart. No file may be open.
     pub fn cut_power(&self, random: &mut StdRng) -> Lost {
         self.lock().cut(random)
     }

@@ -1,11 +1,11 @@
-//! Times out of histories, for results pages: how long clients waited for a new leader, and for a revocation's reply.
+//! Extracts the latencies of failovers and revocations from a history.
 
 use std::collections::BTreeMap;
 
 use crate::check::judge::disturbances;
 use crate::history::{Operation, Record};
 
-/// Milliseconds, by what they are of.
+/// Latencies in milliseconds, by the name of the measurement.
 pub type Figures = BTreeMap<String, Vec<u64>>;
 
 const FAILOVER: &str = "leader killed until the next change is acknowledged";
@@ -33,7 +33,7 @@ pub fn of(records: &[Record], operations: &[Operation]) -> Figures {
     figures
 }
 
-/// The share of values at or below it; values in any order.
+/// Returns the nearest-rank percentile at `share` (0 to 1). `values` need not be sorted.
 pub fn percentile(values: &[u64], share: f64) -> u64 {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

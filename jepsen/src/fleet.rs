@@ -1,4 +1,4 @@
-//! Machines that an operator makes into a cluster: each command is one that is typed, on folders of its own.
+//! Builds a cluster with the commands that an operator would type. Each machine has its own folders.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub use crate::launch::Output;
 use crate::launch::{self, PATIENCE, Process, Site, binary};
 use crate::rest::Rest;
 
-/// Machines by number; a machine's node id may be another. Dropped, their processes are killed.
+/// A set of numbered machines, whose processes are killed on drop. A machine's number may differ from its node id.
 pub struct Fleet {
     processes: Vec<Option<Process>>,
     environment: Vec<(String, String)>,
@@ -28,7 +28,7 @@ impl std::ops::Deref for Fleet {
 }
 
 impl Fleet {
-    /// Nothing runs yet.
+    /// Creates a fleet without starting any node.
     pub async fn new(machines: usize) -> Result<Fleet> {
         let site = Site::claim(None)?;
         std::fs::create_dir_all(site.files())?;
@@ -36,17 +36,17 @@ impl Fleet {
         Ok(Fleet { processes, environment: Vec::new(), site })
     }
 
-    /// A variable of the environment of all nodes that are started from now on.
+    /// Sets an environment variable for all nodes started later.
     pub fn set(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
-    /// A cluster of that many machines, all voters if their number is odd.
+    /// Starts a cluster. All its machines are voters if their number is odd.
     pub async fn cluster(machines: usize) -> Result<Fleet> {
         Fleet::cluster_in(machines, machines, &[]).await
     }
 
-    /// A cluster of the first of these machines, whose nodes run in this environment.
+    /// Creates `all` machines, and starts a cluster of the first `machines` with the given environment.
     pub async fn cluster_in(machines: usize, all: usize, environment: &[(&str, &str)]) -> Result<Fleet> {
         let mut fleet = Fleet::new(all).await?;
         environment.iter().for_each(|(name, value)| fleet.set(name, value));
@@ -96,7 +96,7 @@ impl Fleet {
         launch::run(Command::new(binary()?).args(arguments).envs(environment.iter().copied())).await
     }
 
-    /// Administration through this machine.
+    /// Runs an admin command against this machine.
     pub async fn admin(&self, machine: usize, arguments: &[&str]) -> Result<Output> {
         let endpoint = format!("http://127.0.0.1:{}", self.admin_port(machine));
         let token = self.token_file();
@@ -138,12 +138,12 @@ impl Fleet {
         self.join_with(machine, token, &[]).await
     }
 
-    /// With further options; the machine's own come last.
+    /// Like [`Fleet::join`], with extra options before the machine's own.
     pub async fn join_with(&self, machine: usize, token: &str, options: &[&str]) -> Result<Output> {
         self.join_in(&[], machine, token, options).await
     }
 
-    /// In this environment.
+    /// Like [`Fleet::join_with`], with extra environment variables.
     pub async fn join_in(
         &self,
         environment: &[(&str, &str)],
@@ -152,7 +152,7 @@ impl Fleet {
         options: &[&str],
     ) -> Result<Output> {
         let own = self.machine_options(machine);
-        // A machine that was configured by an earlier try has its file.
+        // An earlier attempt may already have written the configuration file.
         let own: Vec<&str> = match self.config(machine).exists() {
             true => own.iter().take(2).map(String::as_str).collect(),
             false => own.iter().map(String::as_str).collect(),
@@ -160,7 +160,7 @@ impl Fleet {
         self.run_in(environment, &[&["join", token], options, &own].concat()).await
     }
 
-    /// A join token, through this machine.
+    /// Creates a join token through this machine.
     pub async fn token(&self, machine: usize) -> Result<String> {
         Ok(self.admin(machine, &["cluster", "token"]).await?.ok()?.trim().to_owned())
     }
@@ -172,7 +172,7 @@ impl Fleet {
         process.answers(self.site.admin_port(machine)).await.with_context(|| self.log(machine))
     }
 
-    /// Starts the machine's node; whether it comes up is the caller's question.
+    /// Starts the machine's node without waiting for it.
     pub fn start(&mut self, machine: usize) -> Result<()> {
         let (config, log) = (self.config(machine), self.folder().join(format!("m{machine}/log")));
         let process = Process::serve(Command::new(binary()?).envs(self.environment.iter().cloned()), &config, &log)?;
@@ -188,13 +188,13 @@ impl Fleet {
         self.processes[machine - 1].as_ref().context("it does not run")?.signal(signal)
     }
 
-    /// Waits until the machine's process has ended; its exit code.
+    /// Waits for the machine's process to exit, and returns its exit code.
     pub async fn ended(&mut self, machine: usize) -> Result<Option<i32>> {
         let mut process = self.processes[machine - 1].take().context("it does not run")?;
         Ok(process.wait(PATIENCE).await.with_context(|| self.log(machine))?.code())
     }
 
-    /// kill -9, and gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub async fn kill(&mut self, machine: usize) -> Result<()> {
         self.signal(machine, Signal::KILL)?;
         self.ended(machine).await.map(|_| ())
@@ -212,14 +212,14 @@ impl Fleet {
         log.contains(text)
     }
 
-    /// `GET /api/v2/cluster`, as this machine sees it.
+    /// Returns this machine's response to `GET /api/v2/cluster`.
     pub async fn view(&self, machine: usize) -> Result<Value> {
         let (status, view) = self.rest(machine)?.get("/api/v2/cluster").await?;
         ensure!(status == 200, "{status} {view}");
         Ok(view)
     }
 
-    /// Ids of nodes with one of these roles.
+    /// Returns the ids of the nodes that have one of `roles`.
     pub async fn with_role(&self, machine: usize, roles: &[&str]) -> Result<Vec<u64>> {
         let view = self.view(machine).await?;
         let nodes = view["nodes"].as_array().context("nodes")?.iter();
@@ -238,13 +238,13 @@ impl Fleet {
         self.until(&format!("machine {machine} is ready"), async || Ok(self.readiness(machine).await?.0 == 200)).await
     }
 
-    /// Status and text of `/readyz`; 0 if nothing answers.
+    /// Returns the status and body of `/readyz`. The status is 0 if the node does not respond.
     pub async fn readiness(&self, machine: usize) -> Result<(u16, String)> {
         let answer = Rest::new(self.admin_port(machine), None).get("/readyz").await;
         Ok(answer.map_or((0, String::new()), |(status, body)| (status, body.to_string())))
     }
 
-    /// Polls a condition of outside processes every 20 ms.
+    /// Polls `check` every 20 ms until it holds. An error includes the nodes' logs.
     pub async fn until(&self, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
         let log = |machine| format!("--- machine {machine}\n{}\n", self.log(machine));
         launch::until(PATIENCE, what, check)
@@ -252,7 +252,7 @@ impl Fleet {
             .with_context(|| (1..=self.processes.len()).map(log).collect::<String>())
     }
 
-    /// A user with a password equal to its name, as `Lab::user` makes it.
+    /// Creates a user with the password from [`password_of`].
     pub async fn user(&self, machine: usize, name: &str) -> Result<()> {
         let body = serde_json::json!({
             "username": name, "password": password_of(name), "status": 1, "permissions": {"/": ["*"]},

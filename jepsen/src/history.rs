@@ -1,7 +1,7 @@
-//! Histories: what each client process asked and was told, when, in the order of the controller's own clock.
+//! The history of a run: every client's requests and replies, ordered by the controller's clock.
 //!
-//! One JSON line per record. `invoke` opens an operation of a process; exactly one of `ok`, `fail`, `info` closes it, or
-//! nothing does and it stays open to the end, which means the same as `info`.
+//! Each record is one line of JSON. `invoke` opens an operation, and one of `ok`, `fail` and `info` closes it. An
+//! operation that is never closed counts as `info`.
 
 mod pair;
 mod recorder;
@@ -16,15 +16,15 @@ use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What a record says of its operation.
+/// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// The client is about to ask.
+    /// The client is about to send a request.
     Invoke,
-    /// The server said that it is done.
+    /// The server acknowledged the operation.
     Ok,
-    /// Proof that it had no effect and will have none.
+    /// The operation certainly has no effect, now or later.
     Fail,
     /// Anything else. The operation may take effect at any later time, or never.
     Info,
@@ -33,21 +33,21 @@ pub enum Kind {
 /// A line of a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// Dense, from 0.
+    /// The record's position, counted from 0 without gaps.
     pub index: u64,
     #[serde(rename = "type")]
     pub kind: Kind,
     /// The operation's name: `W1.update`, `nemesis.kill`.
     pub f: String,
-    /// Client processes are numbered; a process has at most one open operation. An `info` retires its process.
+    /// The client process. It has at most one open operation, and an `info` retires it.
     pub process: u64,
     /// Nanoseconds on the controller's monotonic clock since the run began.
     pub time: u64,
-    /// At `invoke` what was asked, at `ok` what was answered, at `fail` and `info` the error.
+    /// The request for `invoke`, the reply for `ok`, and the error for `fail` and `info`.
     pub value: Value,
 }
 
-/// Reads a file of JSON lines and checks its form: dense indices, times that do not go back.
+/// Reads a history file, and validates that indices are consecutive and times never decrease.
 pub fn read(file: &Path) -> Result<Vec<Record>> {
     let reader = std::io::BufReader::new(
         std::fs::File::open(file).with_context(|| format!("reading the history {}", file.display()))?,

@@ -1,4 +1,4 @@
-//! A cluster of real processes on loopback: `flotilla dev` under a temporary folder, with faults by signal.
+//! A test cluster on loopback, run by `flotilla dev` in a temporary folder. Faults are injected with signals.
 
 mod mount;
 mod plan;
@@ -21,7 +21,7 @@ use crate::rest::Rest;
 /// A running cluster. Dropping it ends `dev`, which ends its nodes.
 pub struct Lab {
     dev: Dev,
-    /// Small file systems under the folder, by the path that was given.
+    /// The small file systems under the folder, by their path in the plan.
     mounts: Vec<(String, Mount)>,
     site: Site,
 }
@@ -49,7 +49,7 @@ impl Lab {
         Lab::plan(nodes).arguments(arguments).start().await
     }
 
-    /// With a piece of configuration in each node's `conf.d`, made from the node's number and the port offset.
+    /// Plans a lab with a `conf.d` fragment for each node. `config` receives the node's number and the port offset.
     pub fn plan_configured(nodes: usize, config: impl Fn(u16, u16) -> String) -> Result<Plan> {
         let ports = Ports::claim()?;
         let settings = (1..=nodes).map(|node| (node, config(node as u16, ports.offset))).collect();
@@ -75,7 +75,7 @@ impl Lab {
         Ok(Rest::new(self.admin_port(node), Some(self.admin_token()?)))
     }
 
-    /// Runs a verb of the command line against a node: whether it succeeded, and what it printed on both streams.
+    /// Runs a `flotilla` command against a node. Returns whether it succeeded, and its stdout and stderr joined.
     pub async fn cli(&self, node: usize, arguments: &[&str]) -> Result<(bool, String)> {
         let endpoint = format!("http://127.0.0.1:{}", self.admin_port(node));
         let mut command = Command::new(binary()?);
@@ -84,7 +84,7 @@ impl Lab {
         Ok((output.code == 0, output.stdout + &output.stderr))
     }
 
-    /// Makes a user with a password equal to its name and the given limits.
+    /// Creates a user with the given limits and the password from [`password_of`].
     pub async fn user(&self, name: &str, max_sessions: u32, quota_size: u64, quota_files: u64) -> Result<()> {
         let body = serde_json::json!({
             "username": name, "password": password_of(name), "status": 1, "permissions": {"/": ["*"]},
@@ -95,7 +95,7 @@ impl Lab {
         Ok(())
     }
 
-    /// Makes `count` users through a node, eight at a time: that many commits.
+    /// Causes `count` commits by creating users through a node, eight at a time.
     pub async fn commits(&self, node: usize, prefix: &str, count: usize) -> Result<()> {
         use futures::stream::{self, StreamExt, TryStreamExt};
         let rest = self.rest(node)?;
@@ -112,7 +112,7 @@ impl Lab {
         stream::iter(made).buffer_unordered(8).try_collect().await
     }
 
-    /// The node that leads, as the first node says that answers and knows one.
+    /// Returns the leader according to the first node that knows one.
     pub async fn leader(&self) -> Result<usize> {
         for node in 1..=self.size() {
             if let Ok((200, answer)) = self.rest(node)?.get("/api/v2/cluster").await
@@ -132,11 +132,11 @@ impl Lab {
     pub fn signal(&self, node: usize, signal: Signal) -> Result<()> {
         self.dev.nodes[node - 1].signal(signal)
     }
-    /// kill -9.
+    /// Sends SIGKILL.
     pub fn kill(&mut self, node: usize) -> Result<()> {
         self.signal(node, Signal::KILL)
     }
-    /// SIGSTOP, and waits until every thread has stopped: one that the signal has not reached yet may still answer.
+    /// Sends SIGSTOP and waits until every thread has stopped, because a running thread may still reply.
     pub async fn freeze(&self, node: usize) -> Result<()> {
         self.dev.nodes[node - 1].freeze().await
     }
@@ -144,7 +144,7 @@ impl Lab {
         self.signal(node, Signal::CONT)
     }
 
-    /// Waits until a node that was told to end has ended: by its last thread, and with it its sockets and locks.
+    /// Waits until a node's last thread has exited, which releases its sockets and locks.
     pub async fn gone(&mut self, node: usize) -> Result<()> {
         self.dev.nodes[node - 1].gone().await
     }
@@ -153,20 +153,20 @@ impl Lab {
         self.dev.nodes[node - 1].is_gone()
     }
 
-    /// SIGTERM, and waits until the node has ended.
+    /// Sends SIGTERM and waits for the node to exit.
     pub async fn stop(&mut self, node: usize) -> Result<()> {
         self.signal(node, Signal::TERM)?;
         self.gone(node).await
     }
 
-    /// Tries to start a node that must not start; what it says on standard error and in its log.
+    /// Starts a node that is expected to fail, and returns its stderr.
     pub async fn refuses_to_start(&mut self, node: usize) -> Result<String> {
         self.gone(node).await?;
         let line = &self.dev.restarts[node - 1];
         launch::run(Command::new(&line[0]).args(&line[1..])).await?.refused()
     }
 
-    /// Waits until the log has so many sessions: one is closed there behind its last settlement.
+    /// Waits until the cluster lists `wanted` sessions. A session is removed only after its last settlement.
     pub async fn sessions_left(&self, wanted: usize) -> Result<()> {
         self.until(Duration::from_secs(10), "the other sessions are closed", async || {
             let (_, sessions) = self.rest(1)?.get("/api/v2/connections").await?;
@@ -180,7 +180,7 @@ impl Lab {
         self.restart_under(node, &[]).await
     }
 
-    /// As `restart`, with the program started by another: `faketime`, `unshare` and their like.
+    /// Like [`Lab::restart`], but under a wrapper command such as `faketime` or `unshare`.
     pub async fn restart_under(&mut self, node: usize, wrapper: &[&str]) -> Result<()> {
         self.gone(node).await?;
         let log = self.folder().join(format!("node{node}.restarted.log"));
@@ -202,12 +202,12 @@ impl Lab {
         Ok(())
     }
 
-    /// Polls a condition of outside processes every 20 ms, for at most `limit`.
+    /// Polls `check` every 20 ms until it holds, for at most `limit`. An error includes the nodes' logs.
     pub async fn until(&self, limit: Duration, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
         launch::until(limit, what, check).await.with_context(|| self.log_tails())
     }
 
-    /// What a node logged so far, JSON lines. One that is just being written is left out.
+    /// Returns a node's log as JSON lines, without any incomplete last line.
     pub fn log(&self, node: usize) -> String {
         let mut log = std::fs::read_to_string(self.folder().join(format!("node{node}/node.log"))).unwrap_or_default();
         log.truncate(log.rfind('\n').map_or(0, |end| end + 1));
@@ -227,13 +227,13 @@ impl Lab {
         Ok(found)
     }
 
-    /// Why `/readyz` says 503; empty when it says 200.
+    /// Returns the reasons that `/readyz` reports, or an empty string if the node is ready.
     pub async fn unready(&self, node: usize) -> Result<String> {
         let (status, answer) = Rest::new(self.admin_port(node), None).get("/readyz").await?;
         Ok(if status == 200 { String::new() } else { answer["reasons"].to_string() })
     }
 
-    /// The last lines of each node's log, for a failure's text.
+    /// Returns the last lines of each node's log, for failure messages.
     pub fn log_tails(&self) -> String {
         let mut text = String::new();
         for node in 1..=self.size() {
@@ -245,14 +245,14 @@ impl Lab {
         text
     }
 
-    /// Puts a file into a user's home behind the server's back, as an operator might.
+    /// Writes a file directly into a user's home, bypassing the server.
     pub fn seed(&self, username: &str, name: &str, size: u64) -> Result<()> {
         let home = self.files().join(username);
         std::fs::create_dir_all(&home)?;
         Ok(std::fs::write(home.join(name), crate::client::pattern(0, size as usize))?)
     }
 
-    /// Bytes and files under a user's home, as the file system says.
+    /// Returns the total size and the number of the files directly in a user's home.
     pub fn stored(&self, username: &str) -> Result<(u64, u64)> {
         let mut sum = (0, 0);
         for entry in std::fs::read_dir(self.files().join(username))? {
@@ -271,7 +271,7 @@ impl Drop for Lab {
             let _ = node.signal(Signal::CONT);
         }
         let _ = self.dev.process.signal(Signal::TERM);
-        // `dev` ends its nodes on SIGTERM; a bounded wait, then kill_on_drop does the rest.
+        // `dev` stops its nodes on SIGTERM. After this wait, `kill_on_drop` kills it.
         for _ in 0..200 {
             if self.dev.process.status().is_some() {
                 return;
@@ -281,7 +281,7 @@ impl Drop for Lab {
     }
 }
 
-/// The password that `Lab::user` gives.
+/// Returns the password that [`Lab::user`] sets for `name`.
 pub fn password_of(name: &str) -> String {
     format!("{name}-password-1")
 }

@@ -1,4 +1,4 @@
-//! The one place that starts, signals and awaits the product's processes: for labs, fleets and fault runs.
+//! Starts, signals and awaits `flotilla` processes for labs, fleets and fault runs.
 
 mod dev;
 mod ports;
@@ -17,10 +17,10 @@ pub use self::ports::{Ports, port};
 pub use self::process::Process;
 pub use self::site::Site;
 
-/// How long a start, an end or a command may take on a machine that does much else.
+/// The timeout for a start, an exit or a command on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The product's binary beside the test's own, or `FLOTILLA_BIN`.
+/// Returns `FLOTILLA_BIN`, or the `flotilla` binary in or above the test binary's folder.
 pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("FLOTILLA_BIN") {
         return Ok(path.into());
@@ -30,7 +30,7 @@ pub fn binary() -> Result<PathBuf> {
     found.context("no `flotilla` beside the test binary: run `cargo build -p flotilla` first")
 }
 
-/// What a command gave.
+/// The exit code and output of a command.
 #[derive(Debug)]
 pub struct Output {
     pub code: i32,
@@ -39,12 +39,12 @@ pub struct Output {
 }
 
 impl Output {
-    /// Data of a command that must have succeeded.
+    /// Returns stdout, or an error if the command failed.
     pub fn ok(self) -> Result<String> {
         ensure!(self.code == 0, "exit code {}: {}{}", self.code, self.stdout, self.stderr);
         Ok(self.stdout)
     }
-    /// Words of a command that must have failed.
+    /// Returns stderr, or an error if the command succeeded.
     pub fn refused(self) -> Result<String> {
         ensure!(self.code != 0, "it should have been refused: {}{}", self.stdout, self.stderr);
         Ok(self.stderr)
@@ -59,7 +59,7 @@ pub async fn run(command: &mut Command) -> Result<Output> {
     Ok(Output { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) })
 }
 
-/// Polls a condition of outside processes every 20 ms.
+/// Polls `check` every 20 ms until it holds, for at most `limit`.
 pub async fn until(limit: Duration, what: &str, mut check: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     let end = tokio::time::Instant::now() + limit;
     let mut every = tokio::time::interval(Duration::from_millis(20));

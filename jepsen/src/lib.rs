@@ -1,4 +1,4 @@
-//! Fault tests against real processes, and side-by-side benchmarks. Nothing depends on this crate.
+//! Fault tests against real processes, and benchmarks against OpenSSH. Nothing depends on this crate.
 
 pub mod admin;
 pub mod balancer;

@@ -1,4 +1,6 @@
-//! Faults: chosen from a seed, in lanes that overlap, each written down, all of them undone at the end.
+//! Injects faults in an order chosen by a seed, records each one, and undoes them all at the end.
+//!
+//! Process faults and network faults run concurrently, in separate lanes.
 
 mod clock;
 mod command;
@@ -24,70 +26,70 @@ use crate::net::wire::Quality;
 use crate::probe::Machine;
 use crate::workload::World;
 
-/// Nodes must be ready this long after the last fault, which includes leases that must run out first.
+/// How long nodes may take to become ready after the last fault. This includes the expiry of old leases.
 const RECOVERY: Duration = Duration::from_secs(60);
 
-/// The faults by name.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
-    /// SIGKILL of one node, started again after a while.
+    /// Kill one node with SIGKILL, and restart it after a while.
     Kill,
-    /// SIGKILL of the leader, started again before the others have noticed.
+    /// Kill the leader, and restart it before the other nodes notice.
     FastRestart,
-    /// SIGKILL of all nodes at once.
+    /// Kill all nodes at once.
     KillAll,
-    /// SIGSTOP of any node, of the leader, or of all but one, up to three lease times.
+    /// Freeze any node, the leader, or all nodes but one, for up to three lease times.
     Pause,
-    /// SIGSTOP of a node that holds the slot of a waiting client, until another session serves in the freed slot.
+    /// Freeze a node that holds a waiting client's slot, until another session works in that slot.
     PauseHolder,
-    /// Peers: one from the others, halves, the leader in the minority, a bridge, a ring, one direction.
+    /// Partition the peers: one node, halves, the leader in the minority, a bridge, a ring, or one direction.
     Partition,
-    /// Clients and administration cannot reach a node, peers can.
+    /// Cut a node off from clients and administrators, but not from its peers.
     ClientsOnly,
-    /// A share of all packets is lost.
+    /// Drop a share of all packets.
     Loss,
-    /// SIGTERM and start of one node after the other.
+    /// Restart the nodes one by one with SIGTERM.
     Rolling,
-    /// Leadership is moved by command.
+    /// Transfer leadership by command.
     Transfer,
-    /// A node is drained by command, ends, and is started again.
+    /// Drain a node by command, and restart it after it exits.
     Drain,
-    /// A machine is removed from the cluster, with its disk lost or not, and another one joins in its place.
+    /// Remove a running or lost machine from the cluster, and join a new one in its place.
     Replace,
-    /// Machines leave the cluster, which goes on with fewer voters; then as many new ones join.
+    /// Remove machines, run with fewer voters, then join as many new machines.
     Resize,
-    /// One node away from its peers until the log that it lacks is purged, for less than a lease: it comes back by a snapshot, with its
-    /// sessions still there.
+    /// Isolate a node for less than a lease, until the entries that it lacks are purged. It catches up by a snapshot,
+    /// with its sessions still open.
     Behind,
-    /// Snapshots every few hundred entries in all nodes, so that each that was away gets one; not made at a time but all the time.
+    /// Take snapshots every few hundred entries for the whole run, so that every lagging node needs one.
     Snapshots,
-    /// No room is left on a node's data folder, or on the storage.
+    /// Fill a node's data folder or the storage.
     DiskFull,
-    /// The machine of one node, or all machines at once, lose power: what was not synced is gone, names too.
+    /// Cut the power of one machine or of all. Unsynced data and names may be lost.
     PowerCut,
-    /// The storage and all machines at once lose power.
+    /// Cut the power of the storage and all machines at once.
     StoragePowerCut,
-    /// A sync of a node's disk fails once; the node must end, and its machine is started anew.
+    /// Fail one sync of a node's disk. The node must exit, and its machine is then rebooted.
     SyncError,
-    /// Bits of a node's files are flipped while it is down.
+    /// Flip bits in a node's files while it is down.
     FlippedBits,
-    /// Each write and sync of a node's disk takes up to two seconds.
+    /// Delay each write and sync of a node's disk by up to two seconds.
     SlowDisk,
-    /// All TCP connections of one node, or of all, are reset, again and again.
+    /// Repeatedly reset the TCP connections of one node or of all.
     Resets,
-    /// What peers say to each other is late by up to 400 ms, each piece by another time, so that connections overtake each other.
+    /// Delay peer traffic by a random time of up to 400 ms, so that connections overtake each other.
     Delay,
-    /// Bits flip in what peers say to each other: TLS ends the connection.
+    /// Flip bits in peer traffic, which makes TLS end the connection.
     Corrupt,
-    /// The wall clock of a node jumps by up to an hour, once or to and fro.
+    /// Make a node's wall clock jump by up to an hour, once or back and forth.
     WallClock,
-    /// The clocks that leases read run at rates of their own, up to 1 % off, from one such fault to the next; then one node's run at
-    /// half speed until it notices.
+    /// Run one node's lease clocks at half speed until it notices. Then give every node a rate that is up to 1 % off,
+    /// until the next such fault.
     ClockRates,
 }
 
-/// Faults of different lanes overlap.
+/// A group of faults that run one at a time. Different lanes run concurrently.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lane {
     Process,
@@ -103,7 +105,7 @@ impl Fault {
         }
     }
 
-    /// What the machine must be able to do.
+    /// Returns the machine capabilities that the fault requires.
     pub fn needs(self) -> &'static [&'static str] {
         match self {
             Fault::Loss => &["namespaces", "bridge", "nft"],
@@ -119,7 +121,8 @@ impl Fault {
         }
     }
 
-    /// Log entries between snapshots that it wants: some seconds' worth, or less than a lease's.
+    /// Returns the snapshot interval that the fault needs, in log entries: a few seconds' worth, or less than a
+    /// lease's.
     pub fn snapshot_entries(self) -> Option<u64> {
         match self {
             Fault::Behind => Some(20),
@@ -134,11 +137,11 @@ impl Fault {
     }
 }
 
-/// Faults that this suite does not make yet, so that every run says so.
+/// The tests that the suite lacks, with reasons. Every run reports them as skipped.
 const NOT_BUILT: [(&str, &str); 1] =
     [("workloads W8 and W9 as such", "membership changes are faults of every workload; W9 has nothing to test yet")];
 
-/// What of a wanted set of faults can be made, and why the rest cannot.
+/// Splits the wanted faults into those that this machine supports, and the skipped ones with their reasons.
 pub fn plan(wanted: &[Fault], machine: &Machine, namespaces: bool) -> (Vec<Fault>, Vec<(String, String)>) {
     let mut skipped: Vec<(String, String)> =
         NOT_BUILT.iter().map(|(name, why)| ((*name).to_owned(), (*why).to_owned())).collect();
@@ -157,15 +160,15 @@ pub fn plan(wanted: &[Fault], machine: &Machine, namespaces: bool) -> (Vec<Fault
     (made, skipped)
 }
 
-/// What a fault's code works with.
+/// The fault injector of one lane.
 pub struct Nemesis {
     pub world: Arc<World>,
     pub random: StdRng,
-    /// The cuts in force, shared by nothing else: only the network lane cuts.
+    /// The cuts in force. They need no sharing, because only the network lane cuts.
     cuts: Cuts,
 }
 
-/// Makes faults until their time is over. Each lane takes its faults in turn, in an order that the seed decides.
+/// Injects faults until the fault phase ends. Each lane cycles through its faults in an order chosen by the seed.
 pub async fn run(world: Arc<World>, faults: Vec<Fault>) {
     let mut lanes: BTreeMap<Lane, Vec<Fault>> = BTreeMap::new();
     // Snapshots are set up with the cluster.
@@ -184,7 +187,7 @@ pub async fn run(world: Arc<World>, faults: Vec<Fault>) {
                 if world.faults_over() {
                     return;
                 }
-                // Without one of these a run that wants them decides nothing.
+                // `pause-holder` goes first, because a run that requests it is unknown without one.
                 let first = faults.iter().position(|fault| *fault == Fault::PauseHolder).filter(|_| !begun);
                 begun = true;
                 if bag.is_empty() {
@@ -199,7 +202,7 @@ pub async fn run(world: Arc<World>, faults: Vec<Fault>) {
 }
 
 impl Nemesis {
-    /// Makes one fault and undoes it, with a record of when and what.
+    /// Injects one fault, undoes it, and records it in the history.
     async fn make(&mut self, fault: Fault) {
         let world = Arc::clone(&self.world);
         let alone = [Fault::PauseHolder, Fault::ClockRates];
@@ -244,7 +247,7 @@ impl Nemesis {
         };
         match made {
             Ok(Some(what)) => _ = open.ok(what),
-            // Nothing to do it to at this moment, for instance no holder of a slot.
+            // The fault has no target right now, for example no slot holder.
             Ok(None) => _ = open.fail("no target"),
             Err(error) => _ = open.info(format!("{error:#}")),
         }
@@ -263,7 +266,7 @@ impl Nemesis {
     }
 }
 
-/// Undoes everything: all connections, all processes; then all nodes must become ready by themselves.
+/// Undoes all faults, restarts stopped nodes, and waits until all nodes are ready.
 pub async fn recover(world: &World) -> Result<()> {
     let fleet = &world.fleet;
     fleet.network.cut(&Cuts::new()).await?;

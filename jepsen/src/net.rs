@@ -1,8 +1,8 @@
-//! The network between clients, nodes and administration, and what can be cut in it.
+//! The test network and its partitions.
 //!
-//! Three planes, told apart by port, so that each can be cut alone: clients (SFTP), peers, administration. Where the machine
-//! allows it, nodes live in network namespaces on one bridge; otherwise all share loopback with a switch of TCP relays of our
-//! own between each two nodes.
+//! Client, peer and admin traffic use different ports, so each of these planes can be cut separately. If the machine
+//! allows it, the nodes run in network namespaces on one bridge. Otherwise they share loopback, with a TCP relay
+//! between each pair.
 
 pub mod balancer;
 pub mod bridge;
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use bridge::Bridge;
 use switch::Switch;
 
+/// A class of traffic that can be cut separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Plane {
@@ -27,10 +28,10 @@ pub enum Plane {
     Admin,
 }
 
-/// The clients and the controller stand at place 0, node `n` at place `n`.
+/// A position in the network. The clients and the controller are at 0, and node `n` is at `n`.
 pub type Place = usize;
 
-/// Packets of a plane from one place to another are lost.
+/// A one-way partition that drops the packets of one plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Cut {
     pub plane: Plane,
@@ -38,10 +39,10 @@ pub struct Cut {
     pub to: Place,
 }
 
-/// What is cut at one time.
+/// The cuts in force at one time.
 pub type Cuts = BTreeSet<Cut>;
 
-/// Both directions of a plane between two places.
+/// Returns the cuts for both directions between `a` and `b`.
 pub fn both(plane: Plane, a: Place, b: Place) -> [Cut; 2] {
     [Cut { plane, from: a, to: b }, Cut { plane, from: b, to: a }]
 }
@@ -52,7 +53,7 @@ pub enum Network {
 }
 
 impl Network {
-    /// Exactly these cuts are in force from now on.
+    /// Replaces the cuts in force with `cuts`.
     pub async fn cut(&self, cuts: &Cuts) -> Result<()> {
         match self {
             Network::Bridge(bridge) => bridge.cut(cuts).await,
@@ -63,7 +64,7 @@ impl Network {
         }
     }
 
-    /// Loses this share of the packets between any two places, in percent; 0 ends it.
+    /// Drops `percent` of all packets. 0 ends the loss.
     pub async fn lose(&self, percent: u8) -> Result<()> {
         match self {
             Network::Bridge(bridge) => bridge.lose(percent).await,
@@ -71,7 +72,7 @@ impl Network {
         }
     }
 
-    /// Resets the TCP connections of a node, of its peers' plane only or of clients as well; how many ends there were.
+    /// Resets a node's peer connections, and its client connections unless `peers_only`. Returns the number of sockets.
     pub async fn reset(&self, node: Place, peers_only: bool) -> Result<usize> {
         match self {
             Network::Bridge(bridge) => bridge.reset(node, peers_only).await,
@@ -79,7 +80,7 @@ impl Network {
         }
     }
 
-    /// Where clients and administration reach a node's plane.
+    /// Returns the address at which the controller reaches a node's plane.
     pub fn address(&self, plane: Plane, node: Place) -> SocketAddr {
         match self {
             Network::Bridge(_) => Bridge::address(plane, node),

@@ -1,27 +1,27 @@
-//! Which faults this machine can make. What it cannot is named in every run, with the reason.
+//! Detects which faults this machine supports. Every run lists its unsupported faults with the reason.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use serde::Serialize;
 
-/// Something that a fault needs, and whether it is there.
+/// A machine feature that a fault needs, and whether it is available.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Capability {
     pub name: &'static str,
-    /// What it is for.
+    /// The faults or setups that it enables.
     pub gives: &'static str,
-    /// `Err`: why it is not there.
+    /// `Ok`, or the reason why it is missing.
     pub found: Result<(), String>,
 }
 
-/// What the machine can do. Probing changes nothing: all it makes lives in namespaces that end with the probe.
+/// The machine's capabilities. Probes run in temporary namespaces, so they change nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Machine {
     pub capabilities: Vec<Capability>,
 }
 
-/// Each probe: name, what it gives, a shell command that succeeds where it is there.
+/// Each capability's name and purpose, and a shell command that succeeds if it is available.
 const PROBES: [(&str, &str, &str); 9] = [
     ("namespaces", "nodes with addresses of their own", "unshare --net --mount --pid --fork --mount-proc true"),
     (
@@ -56,7 +56,7 @@ impl Machine {
         Machine { capabilities: PROBES.into_iter().map(capability).collect() }
     }
 
-    /// The first of the named capabilities that is missing, as a reason.
+    /// Describes the first missing capability among `names`, if any.
     pub fn lacks(&self, names: &[&str]) -> Option<String> {
         self.capabilities.iter().filter(|one| names.contains(&one.name)).find_map(|one| {
             let why = one.found.as_ref().err()?;
@@ -64,13 +64,13 @@ impl Machine {
         })
     }
 
-    /// Nodes get network namespaces of their own; otherwise they share loopback, with switches between them.
+    /// Returns whether nodes can have their own network namespaces. Otherwise they share loopback.
     pub fn has_namespaces(&self) -> bool {
         self.lacks(&["namespaces", "bridge", "nft"]).is_none()
     }
 }
 
-/// The library that turns a process's wall clock, where it is installed.
+/// Returns the path of libfaketime, if it is installed.
 pub fn faketime() -> Option<PathBuf> {
     let found = std::fs::read_dir("/usr/lib").into_iter().flatten().filter_map(Result::ok);
     found.map(|one| one.path().join("faketime/libfaketimeMT.so.1")).find(|library| library.exists())

@@ -1,4 +1,4 @@
-//! Reports: one self-contained page per run, without scripts, without anything from elsewhere.
+//! Renders a run's report as one HTML page without scripts or external resources.
 
 mod html;
 mod logs;
@@ -13,14 +13,14 @@ use crate::history::{Record, pair};
 use crate::run::{About, Verdict};
 use html::escape;
 
-/// The page as HTML. The run's folder has the nodes' logs.
+/// Renders the report. The nodes' logs are read from `folder`.
 pub fn page(records: &[Record], about: &About, findings: &[Findings], folder: &Path) -> Result<String> {
     let operations = pair(records)?;
     let mut body = head(about, findings);
     let first = findings.iter().flat_map(|one| &one.violations).filter(|one| one.at_ns > 0).min_by_key(|one| one.at_ns);
     if let Some(first) = first {
         let title = format!("First violation: {} at {:.3} s", first.rule, first.at_ns as f64 / 1e9);
-        // Runs of earlier versions do not say when they began.
+        // Runs from earlier versions lack a start time.
         let logs = if about.began_ms == 0 { String::new() } else { logs::around(folder, about.began_ms, first.at_ns) };
         let near = zoom::around(&operations, first.at_ns);
         body += &section(&title, &format!("<p>{}</p>{near}{logs}", escape(&first.text)));

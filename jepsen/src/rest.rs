@@ -10,7 +10,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
-/// A node's admin listener.
+/// A REST client for one node's admin listener.
 #[derive(Clone)]
 pub struct Rest {
     port: u16,
@@ -36,7 +36,7 @@ impl Rest {
         self.call("DELETE", path, None).await
     }
 
-    /// The answer's status and body; a body that is no JSON comes as a string.
+    /// Sends a request and returns the status and body. A body that is not JSON becomes a string.
     async fn call(&self, method: &str, path: &str, body: Option<&Value>) -> Result<(u16, Value)> {
         let mut request = http::Request::builder().method(method).uri(format!("http://127.0.0.1:{}{path}", self.port));
         if let Some(token) = &self.token {

@@ -1,4 +1,4 @@
-//! One run: a cluster, clients, faults, recovery, final operations, judgement.
+//! Drives one run: starts a cluster, runs clients under faults, recovers, runs final operations and checks the history.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,18 +20,18 @@ use crate::probe::Machine;
 use crate::stall::{Meter, STALL};
 use crate::workload::{Broken, Phase, Workload, World};
 
-/// The clients' last operations end within this time after the stop: the longest limit of one operation, and a margin.
+/// How long clients may take to finish after the stop: the longest operation timeout plus a margin.
 const LAST_OPERATIONS: Duration = Duration::from_secs(60);
 
-/// Clients alone, before the faults and after the recovery: what they are refused then is judged, each refusal. Afterwards longer, for
-/// what the faults may have left is an excuse at first.
+/// The fault-free period before the faults. Every refusal in it is checked.
 const CALM_BEFORE: Duration = Duration::from_secs(6);
+/// The fault-free period after the recovery. It is longer, because lingering effects explain refusals at first.
 const CALM_AFTER: Duration = Duration::from_secs(16);
 
-/// With `stop_at_violation`.
+/// How often the history is checked with [`Plan::stop_at_violation`].
 const JUDGE_EVERY: Duration = Duration::from_secs(3);
 
-/// What is to be run.
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub workloads: Vec<Workload>,
@@ -39,18 +39,18 @@ pub struct Plan {
     pub cluster: Options,
     /// See `World::filesystem`.
     pub filesystem: Option<String>,
-    /// How long clients and faults go on, between the calm before and after.
+    /// The duration of the fault phase.
     pub time: Duration,
     pub seed: u64,
-    /// End at the first violation, without recovery and last operations: for bugs that were planted.
+    /// Stops at the first violation, skipping the recovery and the final operations. Used for planted bugs.
     pub stop_at_violation: bool,
 }
 
-/// What a run was, beside its history: `run.json`.
+/// A run's metadata, stored as `run.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct About {
     pub seed: u64,
-    /// By the clock on the wall, milliseconds since 1970: finds the nodes' log lines.
+    /// The start in Unix milliseconds, used to find the nodes' log lines.
     #[serde(default)]
     pub began_ms: u64,
     pub seconds: u64,
@@ -58,7 +58,7 @@ pub struct About {
     pub network: String,
     pub workloads: Vec<String>,
     pub faults: Vec<String>,
-    /// Faults that were not made, and why.
+    /// The skipped faults and their reasons.
     pub skipped: BTreeMap<String, String>,
     pub binary: String,
     pub binary_sha256: String,
@@ -71,7 +71,7 @@ pub struct About {
 pub enum Verdict {
     Valid,
     Violated,
-    /// Something could not be decided, or did not happen often enough to mean anything: as bad as a violation.
+    /// A check was undecided or vacuous. This fails the run, as a violation does.
     Unknown,
 }
 
@@ -95,7 +95,7 @@ impl Verdict {
     }
 }
 
-/// Runs a plan; everything is kept in the plan's folder. An error is a failure of the suite, not of the product: unknown.
+/// Runs a plan and writes all files to its folder. An error means that the suite failed, so the verdict is unknown.
 pub async fn run(plan: &Plan) -> Result<Verdict> {
     let folder = &plan.cluster.folder;
     std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
@@ -153,7 +153,7 @@ async fn drive(plan: &Plan, faults: Vec<Fault>, world: &Arc<World>) -> Result<()
         tokio::time::sleep(time).await;
     }
     world.enter(Phase::CalmAfter);
-    // The nemesis undoes what it is doing; what it could not, the recovery does, which clients may be waiting for.
+    // The nemesis undoes its current fault, and the recovery undoes the rest. Clients may be waiting for that.
     tokio::time::timeout(LAST_OPERATIONS, nemesis).await.context("the nemesis did not end")??;
     nemesis::recover(world).await?;
     tokio::time::sleep(CALM_AFTER).await;
@@ -162,7 +162,7 @@ async fn drive(plan: &Plan, faults: Vec<Fault>, world: &Arc<World>) -> Result<()
         tokio::time::timeout(LAST_OPERATIONS, client).await.context("a workload did not end")??;
     }
     watch.await?;
-    // What fails is written down; the others are still looked at.
+    // Record each failure, and continue with the other workloads.
     for workload in &plan.workloads {
         if let Err(error) = workload.settle(world).await {
             let text = format!("{workload:?} after the recovery: {error:#}");
@@ -183,8 +183,9 @@ async fn nemesis_after_calm(world: Arc<World>, faults: Vec<Fault>) {
     nemesis::run(world, faults).await;
 }
 
-/// Judges the history again and again. What a history violates it violates however it goes on: operations without an answer are
-/// taken as still to come. False: none until the time is over.
+/// Checks the growing history periodically, and returns whether a violation appeared within `time`.
+///
+/// Open operations count as pending, so later records cannot undo a violation.
 async fn until_violated(time: Duration, world: &World) -> Result<bool> {
     let end = tokio::time::Instant::now() + time;
     while tokio::time::Instant::now() < end {
@@ -198,7 +199,7 @@ async fn until_violated(time: Duration, world: &World) -> Result<bool> {
     Ok(false)
 }
 
-/// Asks each node what it sees, all the time.
+/// Records each node's cluster status until the run stops.
 async fn watch(world: Arc<World>) {
     while !world.stopping() {
         for node in world.fleet.places() {
@@ -208,7 +209,7 @@ async fn watch(world: Arc<World>) {
     }
 }
 
-/// Indices go on with every renewal: asks often enough to meet the same one on several nodes.
+/// Polls all nodes often enough to catch several at the same log index, which advances with every renewal.
 async fn compare_states(world: &World) {
     for _ in 0..30 {
         futures::future::join_all(world.fleet.places().map(|node| world.fleet.view(node))).await;
@@ -216,7 +217,7 @@ async fn compare_states(world: &World) {
     }
 }
 
-/// Judges a history and writes results and report beside it.
+/// Checks a history, and writes the results and the report to `folder`.
 pub fn conclude(folder: &Path, records: &[Record], about: &About) -> Result<Verdict> {
     let findings = judge(records, Budget::default())?;
     let verdict = Verdict::of(&findings);
@@ -232,7 +233,7 @@ pub fn conclude(folder: &Path, records: &[Record], about: &About) -> Result<Verd
     Ok(verdict)
 }
 
-/// Operations by workload and outcome.
+/// Counts the operations by workload and outcome.
 fn counted(operations: &[Operation]) -> BTreeMap<String, BTreeMap<Kind, u64>> {
     let mut counts: BTreeMap<String, BTreeMap<Kind, u64>> = BTreeMap::new();
     for operation in operations {
@@ -242,7 +243,7 @@ fn counted(operations: &[Operation]) -> BTreeMap<String, BTreeMap<Kind, u64>> {
     counts
 }
 
-/// Judges a file and prints what is found.
+/// Checks a history file and prints the findings.
 pub fn check(history: &Path) -> Result<Verdict> {
     let findings = judge(&crate::history::read(history)?, Budget::default())?;
     let verdict = Verdict::of(&findings);
@@ -282,7 +283,7 @@ fn about(plan: &Plan, faults: &[Fault], skipped: Vec<(String, String)>) -> Resul
     })
 }
 
-/// Reads what a run was.
+/// Reads `run.json` from a run's folder.
 pub fn read_about(folder: &Path) -> Result<About> {
     let file: PathBuf = folder.join("run.json");
     let text = std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;

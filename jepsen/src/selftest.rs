@@ -1,5 +1,6 @@
-//! The suite can fail: each planted bug is caught by its workload, within two minutes in the median of its seeds. The same runs
-//! without a bug are valid, or a catch shows nothing.
+//! Shows that the suite can fail, by running it against planted bugs.
+//!
+//! Each bug must be caught within two minutes in the median of its seeds. The same runs without the bug must be valid.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,17 +12,19 @@ use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use serde_json::Value;
 
-/// A bug with the workload and the faults that are to find it.
+/// A planted bug, with the workload and faults that should expose it.
 struct Planted {
     bug: &'static str,
     workload: &'static str,
     faults: &'static str,
-    /// A violation of one of these rules is a catch; any other is not what was planted.
+    /// The rules whose violation counts as catching this bug.
     rules: &'static [&'static str],
 }
 
-/// `close-before-open` is not among them: a node sends a close only once it knows its open's outcome, so that only the rings inside,
-/// which send what no node would, can let one overtake the other.
+/// The planted bugs.
+///
+/// `close-before-open` is absent, because a real node sends a close only after its open's outcome is known. Only the
+/// simulation can reorder the two.
 const PLANTED: [Planted; 12] = [
     Planted {
         bug: "stale-read",
@@ -52,25 +55,25 @@ const PLANTED: [Planted; 12] = [
     Planted { bug: "snapshot-cuts-nobody", workload: "w3,w6", faults: "behind", rules: &["R-late"] },
 ];
 
-/// In the median of its seeds a bug is caught within this time.
+/// The maximum median time to catch a bug.
 const WITHIN_S: f64 = 120.0;
 
-/// What became of one bug.
+/// The results for one bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct Score {
     pub bug: String,
     pub seeds: Vec<u64>,
-    /// Seconds to the first violation of each seed that caught it, of clients and faults, not of starting.
+    /// For each seed that caught the bug, the seconds from the first client request to the first violation.
     pub caught_after_s: Vec<f64>,
     pub rules: Vec<String>,
 }
 
 impl Score {
-    /// Caught in most of its seeds, and soon enough.
+    /// Returns whether most seeds caught the bug in time.
     pub fn is_caught(&self) -> bool {
         self.median() <= WITHIN_S
     }
-    /// Over all seeds; a miss counts as never.
+    /// Returns the median time over all seeds, counting a miss as infinite.
     fn median(&self) -> f64 {
         let mut times = self.caught_after_s.clone();
         times.resize(self.seeds.len(), f64::INFINITY);
@@ -79,12 +82,13 @@ impl Score {
     }
 }
 
-/// The control of a run: its workload, faults and seed without a bug.
+/// The workload, faults and seed of a control run, which has no bug.
 type Control = (&'static str, &'static str, u64);
 
-/// Runs each bug under each seed, and its control; prints the score. 0 if every bug was caught and every control was valid.
+/// Runs each bug and its control under each seed, and prints the score. Returns 0 if every bug was caught and every
+/// control was valid.
 ///
-/// `binary` is a `flotilla` built with the feature `planted-bugs`. Without a bug named in the environment it has none.
+/// `binary` must be built with the feature `planted-bugs`. It enables only the bug that the environment names.
 pub fn run(binary: &Path, out: &Path, only: &[String], seeds: u64, seconds: u64, more: &[String]) -> Result<i32> {
     ensure!(seeds > 0, "--seeds: at least one");
     let unknown = only.iter().find(|name| !PLANTED.iter().any(|planted| planted.bug == name.as_str()));
@@ -130,7 +134,7 @@ pub fn run(binary: &Path, out: &Path, only: &[String], seeds: u64, seconds: u64,
     Ok(i32::from(caught < scores.len() || valid < controls.len()))
 }
 
-/// The results of a run.
+/// Executes one run and returns its results.
 fn one(
     planted: &Planted,
     bug: Option<&str>,
@@ -166,7 +170,7 @@ fn one(
     Ok(serde_json::from_str(&text)?)
 }
 
-/// The first violation that the bug explains: seconds after the first client asked, and the rule.
+/// Returns the first violation of the bug's rules, as the seconds after `began_ns` and the rule.
 fn caught(planted: &Planted, results: &Value, began_ns: u64) -> Option<(f64, String)> {
     let violations = results["findings"].as_array().into_iter().flatten();
     let violations = violations.flat_map(|one| one["violations"].as_array().into_iter().flatten());
@@ -176,7 +180,7 @@ fn caught(planted: &Planted, results: &Value, began_ns: u64) -> Option<(f64, Str
     first.map(|(at, rule)| (at.saturating_sub(began_ns) as f64 / 1e9, rule))
 }
 
-/// When the first client asked for something.
+/// Returns the time of the first client request.
 fn first_client(folder: &Path) -> Result<u64> {
     let file = folder.join("history.jsonl");
     let records = if file.exists() { crate::history::read(&file)? } else { Vec::new() };

@@ -1,4 +1,4 @@
-//! A soak: one run after the other, each with a new cluster and a new seed, until the time is over; sums what they did.
+//! Repeats runs for a given time, each with a new cluster and seed, and sums their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,23 +12,23 @@ use serde_json::Value;
 use crate::check::judge::{ALL_TAKEN, HOLDER};
 use crate::figures::{Figures, percentile};
 
-/// What is soaked, and for how long.
+/// The settings of a soak.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub time: Duration,
-    /// Arguments of each run but its seed and folder.
+    /// The arguments of each run, except for its seed and folder.
     pub arguments: Vec<String>,
-    /// Faults that change the whole of a run: each run has the next of them, every so many-th none.
+    /// Faults that affect a whole run. Each run gets the next one, and one run per cycle gets none.
     pub in_turn: Vec<String>,
     pub first_seed: u64,
     /// `summary.json` and the folders of runs that were not valid are kept here.
     pub folder: PathBuf,
-    /// The page for people, written anew after each run.
+    /// The Markdown summary, which is rewritten after each run.
     pub results: Option<PathBuf>,
 }
 
-/// Fewer pauses of a slot holder than this, over all runs, show nothing. A run has some four: each lasts
-/// until a lease is over and others have all slots.
+/// The minimum number of slot-holder pauses in a valid soak. A run has about four, because each lasts until a lease has
+/// expired and other sessions hold all slots.
 const LEAST_PAUSES: u64 = 50;
 
 /// The sums over all runs.
@@ -41,28 +41,28 @@ pub struct Summary {
     pub unknown: Vec<u64>,
     pub first_seed: u64,
     pub last_seed: u64,
-    /// By the clock on the wall, with starts, recoveries and judging.
+    /// The wall time, including starts, recoveries and checking.
     pub hours: f64,
-    /// In which clients worked under faults.
+    /// The time in which clients worked under faults.
     pub hours_under_faults: f64,
-    /// The faults that the runs were to make.
+    /// The planned faults of all runs.
     pub faults: BTreeSet<String>,
-    /// Operations or observations looked at, by checker.
+    /// The number of operations or observations checked, by checker.
     pub checked: BTreeMap<String, u64>,
-    /// Faults and what else was counted, by checker.
+    /// The checkers' counters, including those of faults.
     pub counts: BTreeMap<String, u64>,
     /// Operations by workload and outcome.
     pub operations: BTreeMap<String, BTreeMap<String, u64>>,
-    /// Milliseconds, by what they are of.
+    /// The measured latencies.
     pub figures_ms: Figures,
-    /// What was violated or undecided, with its seed; the first of each run.
+    /// The first violation or undecided check of each run, with its seed.
     pub found: Vec<String>,
     pub skipped: BTreeMap<String, String>,
     /// The version and digest of the binary.
     pub binary: String,
 }
 
-/// Runs until the time is over. 0 if all were valid, 1 if any was violated, else 2.
+/// Runs the soak. Returns 0 if it was valid, 1 if any run was violated, and 2 otherwise.
 pub fn run(plan: &Plan) -> Result<i32> {
     std::fs::create_dir_all(&plan.folder).with_context(|| format!("making {}", plan.folder.display()))?;
     let began = Instant::now();
@@ -96,7 +96,7 @@ pub fn run(plan: &Plan) -> Result<i32> {
 }
 
 impl Plan {
-    /// By the seed, so that it makes the same run again.
+    /// Returns the extra fault for `seed`. It depends only on the seed, so the run can be repeated.
     fn in_turn(&self, seed: u64) -> Option<&str> {
         self.in_turn.get(seed as usize % (self.in_turn.len() + 1)).map(String::as_str)
     }
@@ -113,7 +113,7 @@ impl Summary {
         }
     }
 
-    /// Why all the runs together decide nothing.
+    /// Returns the reason why the soak tested too little, if it did.
     fn vacuous(&self) -> Option<String> {
         let pauses = self.counts.get(&format!("faults: {ALL_TAKEN}")).copied().unwrap_or(0);
         let wanted = self.faults.contains(HOLDER) && pauses < LEAST_PAUSES;
@@ -143,7 +143,7 @@ impl Summary {
         } else if code != Some(0) {
             self.found.push(format!("seed {seed}: the run ended without results"));
         }
-        // A valid run's files and nodes are of no more use; its seed makes it again.
+        // A valid run's files are not needed, because its seed can repeat it.
         if code == Some(0) {
             std::fs::remove_dir_all(folder)?;
         }
@@ -183,7 +183,7 @@ fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-/// The results as a page: what was done, what was found, what was left out.
+/// Renders the summary as Markdown.
 fn page(summary: &Summary, plan: &Plan) -> String {
     let mut page = format!(
         "# A soak of {:.2} hours\nIn {:.2} of them clients worked under faults; the rest are starts, recoveries and judging. \
@@ -231,7 +231,7 @@ fn list(lines: impl Iterator<Item = impl std::fmt::Display>) -> String {
     lines.map(|line| format!("- {line}\n")).collect()
 }
 
-/// What no run can show; for operators in `docs/limits.md`.
+/// The known limits that no run tests. `docs/limits.md` describes them for operators.
 const LIMITS: &str = "\n## Expected limits\n\
 - A node that is frozen on shared storage finishes, when it is thawed, the one system call that each of its threads had begun or was about to begin: a write of up to 255 KiB into a file that \
 was there already, a truncation, a rename, a new or removed folder. It may land on what others wrote meanwhile. Its client gets no answer, and nothing more follows. An upload that it was publishing appears whole, and only if \

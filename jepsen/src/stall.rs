@@ -1,5 +1,6 @@
-//! Measures when this machine itself stood still: threads that were not run, a disk that did not answer. Rules that promise a time do
-//! not count such spans; rules of safety do.
+//! Measures stalls of the test machine, in which threads are not scheduled or the disk does not respond.
+//!
+//! Timing rules skip these periods. Safety rules do not.
 
 use std::io::{Seek, Write};
 use std::path::Path;
@@ -13,7 +14,7 @@ use anyhow::{Context, Result};
 use crate::disk::Disk;
 use crate::disk::mount::mount;
 
-/// The name of records of spans in which the machine stood still.
+/// The name of stall records.
 pub const STALL: &str = "machine.stall";
 
 const EVERY: Duration = Duration::from_millis(20);
@@ -21,7 +22,7 @@ const DISK_EVERY: Duration = Duration::from_millis(500);
 /// Shorter stalls are not reported.
 pub const SLOW: Duration = Duration::from_millis(250);
 
-/// A span in which the machine stood still.
+/// A period in which the machine made no progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stall {
     pub length: Duration,
@@ -29,11 +30,11 @@ pub struct Stall {
     pub what: &'static str,
 }
 
-/// Runs until it is dropped.
+/// Measures stalls until it is dropped.
 pub struct Meter {
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
-    /// Unmounted behind the threads.
+    /// The meter's FUSE disk, which is unmounted after the threads have ended.
     _ours: Option<fuser::BackgroundSession>,
 }
 

@@ -1,4 +1,4 @@
-//! Workloads: clients that ask, and write down what they asked and were told. They judge nothing; checkers do.
+//! The workloads, whose clients send requests and record them with the replies. The checkers evaluate the records.
 
 mod balanced;
 pub mod events;
@@ -27,18 +27,18 @@ use crate::history::Recorder;
 use crate::net::Place;
 use crate::net::balancer::Balancer;
 
-/// What a run is at. In the calm before and after the faults clients leave in order, so that refusals have nothing to excuse them.
+/// The phase of a run. In the calm phases clients disconnect cleanly, so that no lost session can explain a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     CalmBefore,
     Faults,
-    /// No new faults; what there is is undone.
+    /// No new faults start, and the current ones are undone.
     CalmAfter,
-    /// The time for new operations is over.
+    /// No new operations start.
     Over,
 }
 
-/// A rule that must hold after the recovery, and does not.
+/// A violation that the final operations found after the recovery.
 #[derive(Debug)]
 pub struct Broken {
     pub rule: &'static str,
@@ -53,18 +53,18 @@ impl std::fmt::Display for Broken {
 
 impl std::error::Error for Broken {}
 
-/// What all clients of a run share.
+/// The state that all clients of a run share.
 pub struct World {
     pub fleet: Arc<Fleet>,
     pub recorder: Recorder,
     pub seed: u64,
-    /// Of all users, as JSON in which `{user}` stands for the name. `None`: they live in the nodes' folder.
+    /// Every user's `filesystem` as JSON, with `{user}` for the name. `None` selects the nodes' shared folder.
     pub filesystem: Option<String>,
     pub balancer: Balancer,
     phase: watch::Sender<Phase>,
-    /// Sessions of limited users that serve now, for the nemesis that looks for a victim: session to (user, node, since).
+    /// The active sessions of users with a session limit. The nemesis picks its victims from them.
     pub serving: Mutex<BTreeMap<u64, Serving>>,
-    /// Held by each fault of the network, and by a pause that wants a takeover, which needs a quorum for longer than a lease.
+    /// Excludes network faults during a slot takeover, which needs a quorum for longer than a lease.
     pub network_fault: tokio::sync::Mutex<()>,
 }
 
@@ -76,11 +76,10 @@ pub struct Serving {
     pub since_ns: u64,
 }
 
-/// Nodes that are ready may lose their leader once more, on a machine that is busy: operations that must succeed after the recovery are
-/// asked for again until then.
+/// How long mandatory operations are retried after the recovery. On a busy machine, ready nodes may lose their leader.
 pub const AFTER_RECOVERY: Duration = Duration::from_secs(20);
 
-/// How often something that must succeed is tried again while the cluster comes back.
+/// The delay between retries of a mandatory operation.
 const AGAIN: Duration = Duration::from_millis(500);
 
 impl World {
@@ -91,12 +90,12 @@ impl World {
         Ok(Arc::new(World { fleet, recorder, seed, filesystem, balancer, phase, serving, network_fault }))
     }
 
-    /// Where a session on this node logs in: every third goes through the balancer.
+    /// Returns the login address for a session on `node`. Every third session goes through the balancer.
     pub fn sftp(&self, node: Place, session: u64) -> SocketAddr {
         if session.is_multiple_of(3) { self.balancer.toward(node) } else { self.fleet.sftp(node) }
     }
 
-    /// Phases only go on.
+    /// Advances to `phase`, unless the run is already past it.
     pub fn enter(&self, phase: Phase) {
         self.phase.send_modify(|now| *now = phase.max(*now));
     }
@@ -124,7 +123,7 @@ impl World {
         let mut phase = self.phase.subscribe();
         let _ = tokio::time::timeout(time, phase.wait_for(|phase| *phase >= until)).await;
     }
-    /// The random numbers of one client: they depend on the run's seed and the client's place only.
+    /// Returns a client's random generator, which depends only on the run's seed and the client's number.
     pub fn random(&self, client: u64) -> StdRng {
         StdRng::seed_from_u64(self.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(client))
     }
@@ -141,18 +140,18 @@ impl World {
     fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Serving>> {
         self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
-    /// The sessions that serve now.
+    /// Returns the active sessions.
     pub fn sessions(&self) -> Vec<Serving> {
         self.table().values().cloned().collect()
     }
 
-    /// Makes a user for a workload, before the faults begin or after the recovery: must succeed.
+    /// Creates a user with the given limits. This must succeed before the faults and after the recovery.
     pub async fn make_user(&self, name: &str, max_sessions: u64, quota_size: u64, quota_files: u64) -> Result<()> {
         let limits = json!({"max_sessions": max_sessions, "quota_size": quota_size, "quota_files": quota_files});
         self.make(name, limits).await
     }
 
-    /// The same with any fields of the record.
+    /// Creates a user with arbitrary fields, retrying on each node in turn.
     pub async fn make(&self, name: &str, fields: serde_json::Value) -> Result<()> {
         let password = crate::lab::password_of(name);
         let mut body = json!({"username": name, "password": password, "status": 1, "permissions": {"/": ["*"]}});
@@ -174,7 +173,7 @@ impl World {
     }
 }
 
-/// The workloads by name.
+/// A workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Workload {
     /// Users and logins.
@@ -183,9 +182,9 @@ pub enum Workload {
     W2,
     /// Revocation.
     W3,
-    /// Quota, uploads and what is stored.
+    /// Quotas, uploads and stored content.
     W4,
-    /// Uploads of one session at a time, by more clients than that.
+    /// Uploads by several clients that compete for one session slot.
     W5,
     /// The event stream, and requests that are repeated (W7).
     W6,
@@ -194,7 +193,7 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// Makes what the clients need.
+    /// Creates the users that the clients need.
     pub async fn prepare(self, world: &World) -> Result<()> {
         match self {
             Workload::W1 | Workload::W3 | Workload::W6 => Ok(()),
@@ -205,7 +204,7 @@ impl Workload {
         }
     }
 
-    /// Runs its clients until the world stops; returns when the last of them has come to an end.
+    /// Runs the clients until the run stops and the last client has finished.
     pub async fn run(self, world: Arc<World>) {
         match self {
             Workload::W1 => users::run(world).await,
@@ -218,7 +217,7 @@ impl Workload {
         }
     }
 
-    /// Operations after the recovery that must succeed, and observations at rest.
+    /// Runs the operations that must succeed after the recovery, and records the idle state.
     pub async fn settle(self, world: &World) -> Result<()> {
         match self {
             Workload::W1 => users::settle(world).await,
@@ -232,7 +231,7 @@ impl Workload {
     }
 }
 
-/// A login after the recovery: for want of a quorum it is asked for again.
+/// Logs in after the recovery, retrying while the node is unavailable.
 pub async fn login_after_recovery(world: &World, node: Place, user: &str) -> Result<crate::client::Sftp> {
     let end = tokio::time::Instant::now() + AFTER_RECOVERY;
     loop {
@@ -251,7 +250,7 @@ pub async fn login_after_recovery(world: &World, node: Place, user: &str) -> Res
     }
 }
 
-/// Polls something that must come true after the recovery.
+/// Polls `check` until it holds, for at most `limit`.
 pub async fn eventually(limit: Duration, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
     let end = tokio::time::Instant::now() + limit;
     let mut every = tokio::time::interval(Duration::from_millis(200));

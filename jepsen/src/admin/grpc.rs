@@ -1,4 +1,4 @@
-//! Users and quotas over gRPC, with the certainty of each failure. Each call has a connection of its own, as over REST.
+//! User and quota calls over gRPC. As with REST, each call opens a new connection.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use tonic_types::StatusExt;
 
 use super::{Admin, NoAnswer};
 
-/// A call that the server answered with an error.
+/// A failed gRPC call.
 #[derive(Clone, Debug)]
 pub struct Refused {
     pub code: Code,
-    /// Nothing happened and nothing will.
+    /// Whether the call certainly has no effect, now or later.
     pub definite: bool,
-    /// Of the state that it was judged by.
+    /// The log index of the state on which the server based its decision.
     pub index: Option<u64>,
     pub text: String,
 }
@@ -30,7 +30,7 @@ impl From<Refused> for NoAnswer {
 }
 
 impl Refused {
-    /// A status without details is tonic's own: what was sent may have arrived.
+    /// Converts a status. One without details comes from tonic and is not definite: the request may have arrived.
     fn of(status: &Status) -> Refused {
         let details = status.get_error_details();
         let fact = |name: &str| details.error_info().and_then(|info| info.metadata.get(name).cloned());
@@ -61,14 +61,14 @@ impl Admin {
     ) -> Result<v1::DeleteUserResponse, Refused> {
         self.ask(ask, limit, async |channel, request| UsersClient::new(channel).delete_user(request).await).await
     }
-    /// What the ledger says of a user's account, and of its scans.
+    /// Returns the usage and scan status of a user's account.
     pub async fn quota(&self, username: &str, limit: Duration) -> Result<v1::Quota, Refused> {
         let request = v1::GetQuotaRequest { username: username.to_owned(), consistency: 0 };
         let call = async |channel, request| QuotasClient::new(channel).get_quota(request).await;
         Ok(self.ask(request, limit, call).await?.quota.unwrap_or_default())
     }
 
-    /// Connects and calls. No connection is proof that nothing was asked.
+    /// Connects and makes one call. A failure to connect is definite.
     async fn ask<Q, A>(
         &self,
         ask: Q,

@@ -1,4 +1,4 @@
-//! A node's event stream: server-sent events over a connection of its own.
+//! A client for a node's server-sent events.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::{Admin, Ask};
 
-/// A frame of a stream: the id to resume from, its kind, what it says.
+/// One server-sent event. Its `id` is the token for resuming the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     pub id: String,
@@ -20,17 +20,17 @@ pub struct Frame {
     pub data: Value,
 }
 
-/// An open stream. Dropped, its connection is closed.
+/// An open event stream. Dropping it closes its connection.
 pub struct Stream {
     body: Incoming,
     unread: Vec<u8>,
 }
 
-/// A frame longer than this is none of ours.
+/// The maximum length of a frame, in bytes.
 const LONGEST: usize = 1 << 20;
 
 impl Admin {
-    /// Follows the history: behind event `since`, or behind the event of a token.
+    /// Subscribes to the events after number `since`, or after the event that `token` names.
     pub async fn events(&self, since: u64, token: Option<&str>, limit: Duration) -> Result<Stream> {
         let path = format!("/api/v2/events?since={since}");
         let mut request = self.request(&Ask { method: "GET", path: &path, ..Ask::default() })?;
@@ -51,7 +51,7 @@ impl Admin {
 }
 
 impl Stream {
-    /// The frames that come together, at least one; an error when the stream has ended. May be dropped while it waits.
+    /// Returns the next non-empty batch of frames, or an error if the stream has ended. This method is cancel safe.
     pub async fn next(&mut self) -> Result<Vec<Frame>> {
         loop {
             let frames = self.take_frames()?;
@@ -66,7 +66,7 @@ impl Stream {
         }
     }
 
-    /// Cuts off the whole frames; comments, which keep the connection alive, are none.
+    /// Removes all complete frames from the buffer, skipping keep-alive comments.
     fn take_frames(&mut self) -> Result<Vec<Frame>> {
         let mut frames = Vec::new();
         while let Some(end) = self.unread.windows(2).position(|pair| pair == b"\n\n") {

@@ -1,4 +1,5 @@
-//! What must hold always, whatever the workload: one leader per term, equal states, no panic, descriptors and memory back to their baseline.
+//! Checks the invariants of every workload: one leader per term, equal states, no panic, and no leak of descriptors or
+//! memory.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +15,25 @@ pub const RESOURCES: &str = "cluster.resources";
 /// The name of records that hold a suspicious line of a node's log.
 pub const PANIC: &str = "cluster.panic";
 
-/// The name of the record of how many snapshots were installed.
+/// The name of the record that counts installed snapshots.
 pub const SNAPSHOTS: &str = "cluster.snapshots";
 
 /// The name of `Exit` records.
 pub const EXIT: &str = "cluster.exit";
 
-/// A node's process that ended although nobody killed it.
+/// The exit of a node's process that the suite did not kill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     pub node: u64,
     pub start: u64,
     pub status: String,
-    /// With code 0.
+    /// Whether the exit code was 0.
     pub well: bool,
-    /// `asked`, or the fault of this node's disk that may have made it.
+    /// `asked` for a requested shutdown, or the disk fault that may have caused the exit.
     pub excuse: Option<String>,
 }
 
-/// What a node said of the cluster.
+/// The cluster status that one node reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     pub node: u64,
@@ -43,20 +44,20 @@ pub struct View {
     pub applied: u64,
     /// The state's hash at `applied`.
     pub hash: Option<String>,
-    /// When it was asked, nanoseconds since the run began: answers of one node that overlap may come in any order.
+    /// The time of the request, in nanoseconds since the run began. Replies to overlapping requests may be reordered.
     #[serde(default)]
     pub asked_ns: u64,
 }
 
-/// The highest value of one node so far, over time.
+/// The running maximum of a value that one node reports.
 #[derive(Default)]
 struct Highest {
-    /// When it was answered, and the highest until then; both rise.
+    /// Pairs of a reply's time and the maximum until then. Both increase.
     steps: Vec<(u64, u64)>,
 }
 
 impl Highest {
-    /// Takes a value in; returns the highest that had been answered before this was asked, if that is more.
+    /// Records a value. If a higher one was reported before this request began, returns the highest.
     fn take(&mut self, asked: u64, answered: u64, value: u64) -> Option<u64> {
         let before = self.steps.partition_point(|(at, _)| *at < asked);
         let most = before.checked_sub(1).map(|at| self.steps[at].1);
@@ -67,7 +68,7 @@ impl Highest {
     }
 }
 
-/// A node's process at rest, before the workloads or after the recovery.
+/// The resource usage of an idle node, before the workloads or after the recovery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resources {
     pub node: u64,
@@ -76,10 +77,12 @@ pub struct Resources {
     pub resident_kib: u64,
 }
 
-/// Descriptors may differ by this much from the baseline: connections between nodes come and go.
+/// The number of descriptors allowed above the baseline, because peer connections come and go.
 const DESCRIPTORS: u64 = 10;
-/// By how much a node may have grown at rest, KiB: 76 MiB of password hashing are kept for the next ones, the log's store caches up to 64,
-/// the rest is for records, events, replies and what an allocator keeps. Seen: 92 MiB after 170 s of all workloads, growing by 3 a minute.
+/// The allowed growth of an idle node's memory, in KiB.
+///
+/// Password hashing retains 76 MiB, and the log store caches up to 64 MiB. The rest is for records, events, replies and
+/// allocator overhead. The measured growth was 92 MiB after 170 s of all workloads, plus 3 MiB a minute.
 const GROWTH_KIB: u64 = 256 << 10;
 
 /// Checks all observations of a history.
@@ -113,7 +116,7 @@ pub fn check(records: &[Record]) -> Findings {
     findings
 }
 
-/// A process ends when it is asked to, and well; or because its disk fails.
+/// Checks that an exit was either requested and clean, or followed a disk fault.
 fn check_exit(at: u64, exit: &Exit, findings: &mut Findings) {
     let Exit { node, start, status, .. } = exit;
     match exit.excuse.as_deref() {
@@ -150,7 +153,7 @@ fn check_views(views: &[(u64, View)], findings: &mut Findings) {
             }
             findings.count("states compared", u64::from(*whose != view.node));
         }
-        // A history of an earlier version does not say when it was asked.
+        // Histories from earlier versions lack the time of the request.
         let asked = if view.asked_ns == 0 { *at } else { view.asked_ns };
         if let Some(term) = terms.entry(view.node).or_default().take(asked, *at, view.term) {
             findings.violated("C-term", *at, format!("node {}: term {} after {term}", view.node, view.term));
@@ -162,8 +165,9 @@ fn check_views(views: &[(u64, View)], findings: &mut Findings) {
     findings.count("terms", leaders.len() as u64);
 }
 
-/// The first record of a node is of its rest before the workloads. Any node may lead in the end, and a leader has more connections:
-/// the baseline is the highest of all first records.
+/// Checks for leaks against a baseline, which is the maximum of the nodes' first records, taken before the workloads.
+///
+/// The maximum is needed because any node may end as the leader, which has more connections.
 fn check_resources(resources: &[Resources], findings: &mut Findings) {
     let mut first: BTreeMap<u64, &Resources> = BTreeMap::new();
     for one in resources {

@@ -1,4 +1,4 @@
-//! P6, one history: events as subscribers saw them.
+//! Checks promise P6 (one history) on the events that subscribers received.
 
 use std::collections::BTreeMap;
 
@@ -8,32 +8,32 @@ use super::Findings;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub number: u64,
-    /// Of the event and all before it.
+    /// The chained hash of this event and all earlier ones.
     pub hash: String,
-    /// What it names: the id that the command carried.
+    /// The id of the change that caused the event.
     pub id: String,
-    /// Of the log entry that made it; 0 in histories of earlier versions.
+    /// The index of the log entry that produced the event, or 0 in histories from earlier versions.
     pub index: u64,
     pub at_ns: u64,
 }
 
-/// One subscription: it asked for what comes after `after`.
+/// A subscription to the events after number `after`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
     pub name: String,
     pub after: u64,
     pub events: Vec<Event>,
-    /// What lay below was compacted, and it was told so: the first number that is left.
+    /// The first retained event number, if the server reported a compaction.
     pub compacted_to: Option<u64>,
 }
 
-/// A change that was asked for.
+/// A change that a client requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// As its event names it; the same for changes that cannot be told apart by their events.
+    /// The id that the change's event carries. Changes with indistinguishable events share an id.
     pub id: String,
     pub invoked: u64,
-    /// `u64::MAX`: not known whether it happened.
+    /// The time of the reply, or `u64::MAX` if the outcome is unknown.
     pub returned: u64,
     pub failed: bool,
 }
@@ -41,8 +41,9 @@ pub struct Change {
 /// Events by number, each with the name of the first subscription that saw it.
 type Known<'a> = BTreeMap<u64, (&'a Event, &'a str)>;
 
-/// All rules. `last` is the number of the last event that every subscription should have seen; `ours` says of what an event names
-/// whether only `changes` can have made it.
+/// Checks all rules for events.
+///
+/// Every subscription must reach event number `last`. `ours` returns whether an event id can come only from `changes`.
 pub fn check(
     subscriptions: &[Subscription],
     changes: &[Change],
@@ -74,7 +75,7 @@ pub fn check(
     against_time(changes, &events, findings);
 }
 
-/// What one command did stands side by side: no event of another log entry is between.
+/// Checks that the events of one log entry are adjacent.
 fn together(known: &Known<'_>, findings: &mut Findings) {
     let events: Vec<&Event> = known.values().map(|(event, _)| *event).filter(|event| event.index != 0).collect();
     let mut highest = 0;
@@ -88,7 +89,7 @@ fn together(known: &Known<'_>, findings: &mut Findings) {
     }
 }
 
-/// Strictly by one, from where it asked, or from where compaction was announced; up to the last.
+/// Checks that event numbers are consecutive, from the requested start or the reported compaction up to `last`.
 fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
     let mut expected = subscription.compacted_to.unwrap_or(subscription.after + 1);
     for event in &subscription.events {
@@ -104,16 +105,17 @@ fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
     }
 }
 
-/// What was asked for under one name.
+/// The counts of the changes that share an id.
 #[derive(Default)]
 struct Asked {
     acknowledged: usize,
     uncertain: usize,
-    /// When the last was.
+    /// The time of the last request.
     at: u64,
 }
 
-/// An acknowledged change has one event, a failed one none, an uncertain one at most one; no event is without a change.
+/// Checks that an acknowledged change has one event, a failed one none, and an uncertain one at most one. Every event
+/// must have a change.
 fn changed(
     changes: &[Change],
     events: &BTreeMap<&str, Vec<&Event>>,
@@ -149,11 +151,11 @@ fn changed(
     }
 }
 
-/// Answered before another was asked: its event comes first.
+/// Checks real-time order: a change that was acknowledged before another began has the earlier event.
 fn against_time(changes: &[Change], events: &BTreeMap<&str, Vec<&Event>>, findings: &mut Findings) {
     let mut asked: BTreeMap<&str, usize> = BTreeMap::new();
     changes.iter().for_each(|change| *asked.entry(&change.id).or_default() += 1);
-    // Of several that have one name nobody knows which event is whose.
+    // Changes that share an id cannot be matched to their events.
     let number = |change: &Change| match events.get(change.id.as_str()) {
         Some(events) if asked[change.id.as_str()] == 1 => Some(events[0].number),
         _ => None,

@@ -1,23 +1,23 @@
-//! P5, closed means stored: content ids per path, in the order in which they were written.
+//! Checks promise P5 (closed means stored) on the writes and reads of one path.
 
 use super::Findings;
 
 /// An upload, or a removal (`content` = `None`), of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Unique in a run; `None`: the path was removed.
+    /// The content id, which is unique in a run, or `None` for a removal.
     pub content: Option<u64>,
     pub invoked: u64,
-    /// `u64::MAX`: not known whether it happened.
+    /// The time of the reply, or `u64::MAX` if the outcome is unknown.
     pub returned: u64,
-    /// Proof that it had no effect.
+    /// Whether the write certainly had no effect.
     pub failed: bool,
-    /// Writes of one exclusive session cannot overlap those of another: an older one that was not acknowledged before a newer
-    /// one began must not appear after it.
+    /// Whether the session held the user's only slot. Such writes cannot overlap, so an older one must not appear after
+    /// a newer one, even if it was never acknowledged.
     pub exclusive: bool,
 }
 
-/// What a reader saw.
+/// A read of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
     pub saw: Seen,
@@ -25,18 +25,19 @@ pub struct Read {
     pub returned: u64,
 }
 
+/// The result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
     Absent,
     /// The whole content of one upload.
     Whole(u64),
-    /// So few bytes that any of these uploads may have left them.
+    /// Content so short that it matches any of these uploads.
     OneOf(Vec<u64>),
-    /// Anything else, described.
+    /// Any other content, with a description.
     Broken(String),
 }
 
-/// Each read must be explained by a write that may be the last one at some instant of the read.
+/// Checks that each read returns a write that may have been the latest at some instant of the read.
 pub fn check(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findings) {
     findings.checked += (writes.len() + reads.len()) as u64;
     for read in reads {
@@ -49,7 +50,7 @@ pub fn check(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findin
                     whole(path, *content, writes, read, &mut own);
                     own.violations.is_empty()
                 };
-                // None of them may be the last: what is wrong with the newest is told.
+                // If no candidate can be the latest write, report the violation for the newest.
                 if !contents.iter().any(explained) {
                     whole(path, contents.last().copied().unwrap_or(0), writes, read, findings);
                 }
@@ -65,7 +66,7 @@ fn whole(path: &str, content: u64, writes: &[Write], read: &Read, findings: &mut
     explain(path, write, Some(content), writes, read, findings);
 }
 
-/// Nothing there: fine as long as some removal, or the beginning, may be the last write.
+/// Checks a read that found no file. Either a removal or the initial state must possibly be the latest.
 fn absent(path: &str, writes: &[Write], read: &Read, findings: &mut Findings) {
     let may_be_last = writes.iter().any(|write| write.content.is_none() && covered_by(write, writes, read).is_none());
     let acknowledged = writes.iter().find(|write| !write.failed && write.returned < read.invoked);
@@ -100,7 +101,7 @@ fn explain(
     }
 }
 
-/// A write that certainly came after `write` and was acknowledged before the read began.
+/// Finds a write that certainly came after `write` and was acknowledged before the read began.
 fn covered_by<'a>(write: &Write, writes: &'a [Write], read: &Read) -> Option<&'a Write> {
     writes.iter().find(|newer| {
         let after = if write.exclusive && newer.exclusive {
@@ -116,7 +117,7 @@ fn name(write: &Write) -> String {
     write.content.map_or("a removal".to_owned(), |content| format!("content {content}"))
 }
 
-/// Once a newer content has been seen, an older one is not seen again.
+/// Checks that no read returns older content after another read returned newer content.
 fn orders(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findings) {
     let write_of = |read: &Read| match read.saw {
         Seen::Whole(content) => writes.iter().find(|write| write.content == Some(content)),

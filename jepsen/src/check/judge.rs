@@ -1,4 +1,4 @@
-//! From a history to findings: reads what workloads wrote and hands it to the checkers.
+//! Parses the workloads' records in a history and passes them to the checkers.
 
 mod balanced;
 mod events;
@@ -18,19 +18,19 @@ use super::linear::Budget;
 use super::{Findings, JUDGED_AT_REST, cluster, users};
 use crate::history::{Operation, Record, pair};
 
-/// The name of records by which a run says that it could not go on, or that the cluster did not recover: undecided.
+/// The name of records that make a run unknown: it could not continue, or the cluster did not recover.
 pub const PROBLEM: &str = "run.problem";
-/// The name of records that say which rule did not hold after the recovery: `{"rule", "text"}`.
+/// The name of records of a rule that was violated after the recovery: `{"rule", "text"}`.
 pub const BROKEN: &str = "run.broken";
-/// The name of a record which says that users live on a store, where no file grows at its name.
+/// The name of the record that marks a run on an object store, where no file grows in place.
 pub const ON_A_STORE: &str = "run.store";
 /// The rules of `BROKEN` records.
 const AT_THE_END: [&str; 2] = ["S-live", "R-live"];
 
-/// All checkers over one history. Workloads that did not run have nothing to check and no finding.
+/// Runs all checkers on a history. Workloads that did not run get no findings.
 pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
     let operations = pair(records)?;
-    // Less than this means that a run tested nothing, however green: it is then unknown.
+    // A run below these minimum counts tested too little, and is unknown.
     let least = |mut findings: Findings, what: &str, number: u64| {
         findings.require(what, number);
         findings
@@ -72,7 +72,7 @@ pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
         quota.require("times that the ledger was read beside the storage", 3);
         in_use::count(records, &operations, quota);
         if at_rest > 0 {
-            // The calm behind the recovery is long enough for each of these, whatever the faults were.
+            // The fault-free period after the recovery is long enough for each of these.
             quota.require(in_use::SCANNED, 1);
             quota.require(in_use::MET, 1);
             in_use::WAYS.iter().for_each(|way| quota.require(&format!("shared names: {way}"), 1));
@@ -95,7 +95,7 @@ pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
     Ok(all)
 }
 
-/// What had to succeed at the end. What the suite itself could not do decides nothing.
+/// Checks the final operations. A failure of the suite itself makes the result unknown.
 fn recovery(records: &[Record]) -> Findings {
     let mut findings = Findings::new("recovery");
     findings.checked = 1;
@@ -113,7 +113,7 @@ fn recovery(records: &[Record]) -> Findings {
     findings
 }
 
-/// A field of an operation's question.
+/// Returns a string field of an operation's request.
 fn text<'a>(operation: &'a Operation, name: &str) -> &'a str {
     operation.asked[name].as_str().unwrap_or_default()
 }

@@ -1,47 +1,48 @@
-//! Black-box linearizability of one key: Wing and Gong's search with Lowe's memoisation of (what is done, state).
+//! A black-box linearizability checker for one key.
 //!
-//! "Testing for linearizability", Lowe 2016; "Faster linearizability checking via P-compositionality", Horn and Kroening 2015.
+//! It uses Wing and Gong's search, with Lowe's memoization of (linearized calls, state) pairs. See "Testing for
+//! linearizability", Lowe 2016, and "Faster linearizability checking via P-compositionality", Horn and Kroening 2015.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// What a key is allowed to do, one operation at a time.
+/// The sequential specification of one key.
 pub trait Model {
     type State: Clone + Eq + Hash;
-    /// An operation together with its answer; for an open one the answer is "anything".
+    /// An operation with its reply. An operation without a reply matches any result.
     type Op;
 
     fn initial(&self) -> Self::State;
-    /// The state after the operation, or `None` if it cannot have been answered like this in that state.
+    /// Returns the state after `op`, or `None` if its reply is impossible in `state`.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Option<Self::State>;
 }
 
-/// An operation in time.
+/// An operation with its start and end times.
 #[derive(Clone, Debug)]
 pub struct Call<Op> {
     pub op: Op,
     pub invoked: u64,
-    /// `u64::MAX`: never answered. It may take effect at any time after `invoked`, or never.
+    /// The time of the reply, or `u64::MAX` if none came. The call may then take effect at any later time, or never.
     pub returned: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
-    /// The longest order that could be found; the calls missing in it hold the contradiction.
+    /// Not linearizable. The contradiction is among the calls missing from `longest`, the longest legal order found.
     Not {
         longest: Vec<usize>,
     },
-    /// Out of time or of memory: undecided.
+    /// The search ran out of time or memory.
     Unknown(String),
 }
 
-/// How much a search may cost.
+/// The time and memory limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub time: Duration,
-    /// Remembered (done, state) pairs.
+    /// The maximum number of memoized pairs.
     pub pairs: usize,
 }
 
@@ -51,7 +52,7 @@ impl Default for Budget {
     }
 }
 
-/// Decides whether some order of the calls, which keeps "returned before invoked", is legal.
+/// Searches for a legal order of the calls that respects real time.
 pub fn check<M: Model>(model: &M, calls: &[Call<M::Op>], budget: Budget) -> Verdict {
     let end = Instant::now() + budget.time;
     let mut list = List::new(calls);
@@ -97,7 +98,7 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Op>], budget: Budget) -> Verd
     Verdict::Linearizable
 }
 
-/// Which calls have been placed: one bit each.
+/// A bit set of the calls that have been linearized.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Done(Vec<u64>);
 
@@ -117,19 +118,19 @@ enum Event {
     Return,
 }
 
-/// Calls and returns in time, as a doubly linked list out of which placed calls are lifted. Slot 0 is the head.
+/// A doubly linked list of calls and returns in time order. Linearized calls are lifted out. Slot 0 is the head.
 struct List {
     events: Vec<Option<Event>>,
     next: Vec<usize>,
     previous: Vec<usize>,
     call_at: Vec<usize>,
-    /// 0: never returns.
+    /// The slot of each call's return, or 0 if it never returns.
     return_at: Vec<usize>,
 }
 
 impl List {
     fn new<Op>(calls: &[Call<Op>]) -> List {
-        // At equal times calls come first: what touches may overlap.
+        // At equal times calls sort first, so operations that touch count as concurrent.
         let mut order: Vec<(u64, bool, usize)> = Vec::new();
         for (at, call) in calls.iter().enumerate() {
             order.push((call.invoked, false, at));

@@ -1,22 +1,22 @@
-//! P2, quota: what is stored never exceeds it, what is counted is never less than what is stored, and nothing leaks.
+//! Checks promise P2 (quota): stored data never exceeds the quota, usage is never under-counted, and no quota leaks.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Findings, JUDGED_AT_REST};
 
-/// A walk over an account's storage between two instants at which everything in it certainly existed.
+/// The totals of an account's files that certainly existed at one instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Sample {
     pub at_ns: u64,
-    /// Published and staged files that were there at one instant: a lower bound of what was stored then.
+    /// The size of the published and staged files. This is a lower bound on the stored bytes.
     pub bytes: u64,
     pub files: u64,
-    /// Bytes and files of these that had no name.
+    /// The staged share of `bytes` and `files`.
     #[serde(default)]
     pub staged: (u64, u64),
 }
 
-/// The ledger and the storage when nothing was running any more.
+/// An account's counted and stored usage after all activity has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rest {
     pub at_ns: u64,
@@ -24,39 +24,39 @@ pub struct Rest {
     pub stored_files: u64,
     pub used_bytes: u64,
     pub used_files: u64,
-    /// What was left of the quota could be uploaded to the last byte, and one byte more was refused.
+    /// Whether the remaining quota could be filled exactly, and one more byte was refused.
     pub filled: Option<bool>,
 }
 
-/// An upload that was refused for want of room.
+/// An upload that was refused for exceeding the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub at_ns: u64,
-    /// In bytes or in files, as the limit.
+    /// The upload's size in the limit's unit, bytes or files.
     pub size: u64,
-    /// The most that may have been used, or held by others, at any instant of the attempt.
+    /// An upper bound on the amount that was used or reserved at any instant of the attempt.
     pub possibly_used: u64,
-    /// Part of that are uploads of which nobody knows what became.
+    /// Whether `possibly_used` includes uploads with an unknown outcome.
     pub excused: bool,
-    /// After the last fault, when all nodes were ready again.
+    /// Whether all nodes had recovered from the last fault.
     pub at_rest: bool,
 }
 
-/// A quota; 0 = unlimited.
+/// A quota, in which 0 means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     pub bytes: u64,
     pub files: u64,
 }
 
-/// An upload that may have replaced a file: how long both may have been stored, and the most that the smaller one holds.
+/// An upload that may have replaced a file: the period in which both may exist, and a bound on the smaller one's size.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overlap {
     pub during: std::ops::RangeInclusive<u64>,
     pub bytes: u64,
 }
 
-/// Q-bytes: what is stored never exceeds the quota. A file and the upload that replaces it count as the larger of the two.
+/// Checks `Q-bytes`: stored data never exceeds the quota. A file and its replacement count as the larger of the two.
 pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap], findings: &mut Findings) {
     findings.checked += samples.len() as u64;
     findings.count("samples", samples.len() as u64);
@@ -78,7 +78,7 @@ pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap
     }
 }
 
-/// What is counted as used and what nodes were granted, read while all of a sample was stored.
+/// An account's used plus granted amounts, read while all files of `sample` existed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counted {
     pub sample: Sample,
@@ -86,7 +86,7 @@ pub struct Counted {
     pub files: u64,
 }
 
-/// Q-counted: no instant at which less is counted and granted than is stored.
+/// Checks `Q-counted`: the used plus granted amounts are never less than the stored ones.
 pub fn counted(user: &str, all: &[Counted], findings: &mut Findings) {
     findings.count("times that the ledger was read beside the storage", all.len() as u64);
     for Counted { sample, bytes, files } in all {
@@ -99,7 +99,7 @@ pub fn counted(user: &str, all: &[Counted], findings: &mut Findings) {
     }
 }
 
-/// Q-ack: at rest the ledger says what is stored, exactly; all of the quota can be had.
+/// Checks that an idle account's usage equals its stored data, and that the whole quota can be used.
 pub fn at_rest(user: &str, quota: Quota, rest: &Rest, findings: &mut Findings) {
     findings.checked += 1;
     let counted = (rest.used_bytes, rest.used_files);
@@ -120,7 +120,7 @@ pub fn at_rest(user: &str, quota: Quota, rest: &Rest, findings: &mut Findings) {
     }
 }
 
-/// Q-refuse: a refusal needs that the upload may not have fitted into the limit, of bytes or of files.
+/// Checks `Q-refuse`: an upload is refused only if it may have exceeded the limit on bytes or files.
 pub fn refusals(user: &str, (limit, unit): (u64, &str), refusals: &[Refusal], findings: &mut Findings) {
     findings.count("refusals", refusals.len() as u64);
     for refusal in refusals {

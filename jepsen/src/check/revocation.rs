@@ -1,12 +1,14 @@
-//! P3, revocation: nothing asked after the reply is acknowledged, but on nodes that the reply names, for a lease time.
+//! Checks promise P3 (revocation): no request sent after the reply is acknowledged.
+//!
+//! Nodes that the reply names as unconfirmed may continue for one lease time.
 
 use std::collections::BTreeMap;
 
 use super::Findings;
 
-/// TTL: how long a node that did not confirm may go on, nanoseconds.
+/// How long an unconfirmed node may keep serving, in nanoseconds.
 const TTL: u64 = 6_000_000_000;
-/// The reply waits for confirmations at most this long; the change itself is on top, which undisturbed takes next to nothing.
+/// How long a reply may wait for confirmations. Without faults, the change itself adds almost nothing.
 const REPLY: u64 = 1_000_000_000;
 
 /// An acknowledged revocation of a user.
@@ -16,13 +18,13 @@ pub struct Revocation {
     pub invoked: u64,
     pub returned: u64,
     pub unconfirmed: Vec<u64>,
-    /// A fault was in force meanwhile, or so shortly before that its consequences may have lasted.
+    /// Whether a fault or its effects overlapped the revocation.
     pub disturbed: bool,
-    /// It is about this session alone.
+    /// The one session that is affected, or `None` for all.
     pub only: Option<u64>,
-    /// So many sessions may go on.
+    /// The number of sessions that may continue.
     pub keeps: u64,
-    /// Nobody comes in by what let the sessions in.
+    /// Whether new logins with the sessions' credential must fail.
     pub bars: bool,
 }
 
@@ -32,7 +34,7 @@ impl Revocation {
     }
 }
 
-/// An operation of a session of that user that was acknowledged, or a login that was let in.
+/// An acknowledged operation or a successful login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acknowledged {
     pub user: String,
@@ -42,7 +44,7 @@ pub struct Acknowledged {
     pub login: bool,
 }
 
-/// What came to a client after the reply, that had stopped reading before.
+/// The bytes that a stalled reader received after a revocation's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
     pub user: String,
@@ -52,7 +54,7 @@ pub struct Received {
     pub bytes: u64,
 }
 
-/// R-bytes: nothing comes from a session that is over. Whether there was a revocation to judge it by.
+/// Checks `R-bytes`: a revoked session sends nothing. Returns whether a confirmed revocation applied to the session.
 pub fn received(revocations: &[Revocation], one: &Received, findings: &mut Findings) -> bool {
     let ends_it = |revocation: &&Revocation| {
         revocation.user == one.user && revocation.concerns(one.session) && revocation.keeps == 0
@@ -69,13 +71,13 @@ pub fn received(revocations: &[Revocation], one: &Received, findings: &mut Findi
     true
 }
 
-/// Judges each acknowledged operation against the revocation of its user, if there was one.
+/// Checks each acknowledged operation against the revocation of its user, if any.
 pub fn check(revocations: &[Revocation], acknowledged: &[Acknowledged], findings: &mut Findings) {
     for revocation in revocations {
         findings.checked += 1;
         let own = || acknowledged.iter().filter(|one| one.user == revocation.user);
         let concerned = || own().filter(|one| revocation.concerns(one.session));
-        // Alive when it was asked for: these are the sessions that the reply is about.
+        // The reply concerns the sessions that were alive when the revocation was requested.
         let alive = concerned().filter(|one| {
             !one.login && one.invoked < revocation.invoked && one.invoked + 500_000_000 > revocation.invoked
         });
@@ -100,7 +102,7 @@ pub fn check(revocations: &[Revocation], acknowledged: &[Acknowledged], findings
             one.invoked > revocation.returned && (one.login || !named || one.invoked - revocation.returned > TTL)
         };
         let logins = own().filter(|one| one.login && revocation.bars).filter(late);
-        // By session, its first. Which of them may go on is the server's to choose.
+        // Each session's first late operation. The server chooses which sessions may continue.
         let mut going_on: BTreeMap<u64, &Acknowledged> = BTreeMap::new();
         for one in concerned().filter(|one| !one.login).filter(late) {
             going_on.entry(one.session).or_insert(one);

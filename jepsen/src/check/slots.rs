@@ -1,4 +1,7 @@
-//! P1, sessions within the limit: certain intervals never exceed it, refusals are explained by possible ones.
+//! Checks promise P1 (sessions).
+//!
+//! Sessions that are certainly alive never exceed the limit. Sessions that are possibly alive must explain each
+//! refusal.
 
 use super::{Findings, JUDGED_AT_REST};
 
@@ -6,21 +9,20 @@ use super::{Findings, JUDGED_AT_REST};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub name: String,
-    /// When the login was asked for.
+    /// When the login was requested.
     pub asked: u64,
-    /// When the first operation was answered; `None` if no operation ever was.
+    /// When the login succeeded, if it did.
     pub served: Option<u64>,
-    /// When the last operation that was answered had been asked. A session that is dead serves never again, so one that
-    /// served at both ends was alive between.
+    /// When the last acknowledged request was sent. A dead session never serves again, so it was alive until then.
     pub last_asked: u64,
-    /// The latest time at which it holds its slot if nothing was lost and nothing disturbed it.
+    /// The latest time at which it holds its slot, given a clean disconnect and no fault.
     pub left_by: u64,
     /// The latest time at which it may still hold its slot.
     pub gone_by: u64,
 }
 
 impl Session {
-    /// Certainly able to obtain an acknowledged operation: from its first answer to the asking of its last answered one.
+    /// Returns the period in which the session certainly worked, from its first reply to its last acknowledged request.
     fn certain(&self) -> Option<(u64, u64)> {
         self.served.map(|from| (from, self.last_asked)).filter(|(from, to)| from < to)
     }
@@ -30,9 +32,9 @@ impl Session {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
     pub max_sessions: u64,
-    /// When the command that set it was asked.
+    /// When the command that set the limit was sent.
     pub from: u64,
-    /// When the next one's reply bound every node; `u64::MAX` for the last.
+    /// When the next limit bound every node, or `u64::MAX` for the last limit.
     pub until: u64,
 }
 
@@ -41,18 +43,18 @@ pub struct Limit {
 pub struct Refusal {
     pub asked: u64,
     pub answered: u64,
-    /// After the last fault, when all nodes were ready again.
+    /// Whether all nodes had recovered from the last fault.
     pub at_rest: bool,
 }
 
-/// The changes of a count over time, summed up from intervals; at equal times ends come first.
+/// Turns intervals into sorted steps of +1 and -1. At equal times, ends come first.
 fn sweep(intervals: impl Iterator<Item = (u64, u64)>) -> Vec<(u64, i64)> {
     let mut changes: Vec<(u64, i64)> = intervals.flat_map(|(from, to)| [(from, 1), (to, -1)]).collect();
     changes.sort_unstable();
     changes
 }
 
-/// S-safe: at no instant more certain sessions than the highest limit that may have been in force.
+/// Checks `S-safe`: sessions that certainly work never exceed the highest limit that may have been in force.
 pub fn safe(user: &str, sessions: &[Session], limits: &[Limit], findings: &mut Findings) {
     findings.checked += sessions.len() as u64;
     let mut now = 0;
@@ -76,8 +78,9 @@ pub fn safe(user: &str, sessions: &[Session], limits: &[Limit], findings: &mut F
     }
 }
 
-/// S-spurious: a refusal needs an instant within it at which sessions may have filled the lowest limit in force. Counts those which no
-/// session excuses that had left already: only these are judged to the full.
+/// Checks `S-spurious`: at some instant of a refused login, sessions may have filled the lowest limit in force.
+///
+/// A refusal counts as fully checked only if no departed session could still have held a slot.
 pub fn spurious(user: &str, refusals: &[Refusal], sessions: &[Session], limits: &[Limit], findings: &mut Findings) {
     findings.count("refusals", refusals.len() as u64);
     let changes = sweep(sessions.iter().map(|session| (session.asked, session.gone_by)));

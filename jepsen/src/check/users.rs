@@ -1,4 +1,4 @@
-//! W1: a user's record with logins, as a linearizable register with revisions.
+//! Checks W1: each user record, with its logins, is a linearizable register with revisions.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,7 +12,7 @@ use crate::history::{Kind, Operation};
 /// The `node` of a login that goes through a balancer.
 pub const BALANCER: usize = 0;
 
-/// What a client asks. Each `value` is given once in a run; the password belongs to it.
+/// A client's request. Each `value` is written once per run, and determines the password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum Ask {
@@ -33,7 +33,7 @@ impl Ask {
     fn writes(&self) -> bool {
         matches!(self, Ask::Create { .. } | Ask::Update { .. } | Ask::Delete { .. })
     }
-    /// The value that a successful change leaves.
+    /// Returns the value that the request writes if it succeeds.
     fn leaves(&self) -> Option<u64> {
         match self {
             Ask::Create { value, .. } | Ask::Update { value, .. } => Some(*value),
@@ -42,11 +42,11 @@ impl Ask {
     }
 }
 
-/// What it is told. Refusals by the record's state are answers, not failures.
+/// The reply to an [`Ask`]. A refusal because of the record's state is a reply, not a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "told", rename_all = "snake_case")]
 pub enum Told {
-    /// Changed at this log index, the new revision.
+    /// The record changed at this log index, which is its new revision.
     Done {
         index: u64,
     },
@@ -61,7 +61,7 @@ pub enum Told {
     Absent {
         index: Option<u64>,
     },
-    /// There is one already.
+    /// The user already exists.
     Exists,
     /// `expect` is not the record's revision.
     Stale,
@@ -69,7 +69,7 @@ pub enum Told {
     Denied,
 }
 
-/// The record. `revision` is `None` after a change whose answer was lost and that nobody read.
+/// The state of an existing user. `revision` is `None` if the last change lost its reply and was never read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Present {
     value: u64,
@@ -77,10 +77,10 @@ pub struct Present {
     revision: Option<u64>,
 }
 
-/// An operation with its answer; `None` if it is not known.
+/// A request with its reply, if that is known.
 pub type Step = (Ask, Option<Told>);
 
-/// The rule of one key. Knows the revisions of changes whose answers were lost, where somebody read them.
+/// The model of one user record. It knows the revision of a change with a lost reply if a later read returned it.
 #[derive(Default)]
 pub struct Users {
     revisions: HashMap<u64, u64>,
@@ -145,12 +145,12 @@ impl Users {
     }
 }
 
-/// Whether a condition holds. Nobody can name a revision that nobody was told.
+/// Returns whether the expected revision matches. An unknown revision never does, because no client has seen it.
 fn fits(now: &Present, expect: Option<u64>) -> bool {
     expect.is_none_or(|expect| now.revision == Some(expect))
 }
 
-/// A change that did nothing: refused for a reason that holds, or lost and refused.
+/// Steps over a change without effect. It was either refused for a valid reason, or its reply was lost.
 fn unchanged(state: &Option<Present>, expect: Option<u64>, told: &Option<Told>) -> Option<Option<Present>> {
     let legal = match (state, told) {
         (_, None) => true,
@@ -161,7 +161,7 @@ fn unchanged(state: &Option<Present>, expect: Option<u64>, told: &Option<Told>) 
     legal.then(|| state.clone())
 }
 
-/// What a run needs some of, for each way in is a front end of its own.
+/// The counters of the access paths. A run must use each, because they are separate front ends.
 pub const OVER_REST: &str = "answered over REST";
 pub const OVER_GRPC: &str = "answered over gRPC";
 pub const BALANCED: &str = "logins answered through the balancer";
@@ -176,8 +176,7 @@ struct Timed {
 fn timed(operation: &Operation) -> Result<Option<Timed>, String> {
     let wrong = |error: serde_json::Error| format!("record {}: {error}", operation.index);
     let ask: Ask = serde_json::from_value(operation.asked.clone()).map_err(wrong)?;
-    // A change that certainly did nothing and a read without an answer say nothing. What a failed change wrote and somebody
-    // read nevertheless is found by `aborted`.
+    // Failed changes and unanswered reads constrain nothing. `aborted` detects reads of a failed change's value.
     let told = match operation.outcome {
         Kind::Ok => Some(serde_json::from_value(operation.answer.clone()).map_err(wrong)?),
         Kind::Info if ask.writes() => None,
@@ -186,7 +185,7 @@ fn timed(operation: &Operation) -> Result<Option<Timed>, String> {
     Ok(Some(Timed { step: (ask, told), invoked: operation.invoked, returned: operation.returned }))
 }
 
-/// Both tiers over all users of a history.
+/// Runs the witness check and the black-box check on every user in a history.
 pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     let mut findings = Findings::new("W1 users and logins");
     let mut keys: BTreeMap<String, Vec<Timed>> = BTreeMap::new();
@@ -212,7 +211,7 @@ pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     findings
 }
 
-/// Values of changes that were answered as certainly not done.
+/// Maps the value of each definitely failed change to its index in the history.
 fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
     let failed =
         operations.iter().filter(|operation| operation.outcome == Kind::Fail && operation.f.starts_with("W1."));
@@ -224,7 +223,7 @@ fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
         .collect()
 }
 
-/// No value of a failed change is ever read, or logs in.
+/// Checks that the value of a failed change is never read or accepted at a login.
 fn aborted(user: &str, calls: &[Timed], failed: &BTreeMap<u64, u64>, findings: &mut Findings) {
     for call in calls {
         let seen = match &call.step {
@@ -255,7 +254,7 @@ fn check_key(user: &str, calls: &[Timed], budget: Budget, findings: &mut Finding
         }
     }
     let witnessed: Vec<Witnessed<Step>> = calls.iter().filter_map(|call| witness_of(call, &model)).collect();
-    // A lost change that nobody saw leaves no trace from which its index could be known, nor whether it happened.
+    // If a change lost its reply and was never read, both its outcome and its index are unknown.
     let untraced = |call: &Timed| match &call.step {
         (ask, None) => ask.leaves().is_none_or(|value| !model.revisions.contains_key(&value)),
         _ => false,
@@ -283,7 +282,7 @@ fn check_key(user: &str, calls: &[Timed], budget: Budget, findings: &mut Finding
     }
 }
 
-/// Operations whose log index is known. Refusals and logins name none; the black box has them.
+/// Returns the operation with its log index, if known. Only the black-box check covers refusals and logins.
 fn witness_of(call: &Timed, model: &Users) -> Option<Witnessed<Step>> {
     let (at, writes) = match &call.step {
         (_, Some(Told::Done { index })) => (*index, true),

@@ -1,18 +1,18 @@
-//! Linearizability with the log as witness: each answer names the log index at which it holds. O(n log n).
+//! An O(n log n) linearizability checker that uses the log index in each reply as a witness.
 //!
-//! Sound where indices are honest: the answers must be what a replay in the order of indices gives, and the order of indices
-//! must not contradict the order in time.
+//! A replay in index order must give the same replies, and that order must respect real time. The check is sound if the
+//! server reports true indices.
 
 use std::collections::HashSet;
 
 use super::linear::Model;
 use super::{Findings, Violation};
 
-/// An answered operation that named its log index.
+/// An operation with a known log index.
 #[derive(Clone, Debug)]
 pub struct Witnessed<Op> {
     pub op: Op,
-    /// Index of the entry that made the change; for a read the index at which the state was looked at.
+    /// The index of the entry that made the change, or of the state that was read.
     pub at: u64,
     pub writes: bool,
     pub invoked: u64,
@@ -20,10 +20,10 @@ pub struct Witnessed<Op> {
     pub returned: u64,
 }
 
-/// Changes of one key in one log entry whose order is not known: all orders are tried up to this many.
+/// The maximum number of changes to one key in one log entry. Their order is unknown, so all orders are tried.
 const GROUPED: usize = 6;
 
-/// Checks one key. `name` and `show` are for the texts of violations.
+/// Checks one key. `key` and `show` are used to describe violations.
 pub fn check<M: Model>(
     model: &M,
     key: &str,
@@ -59,7 +59,7 @@ pub fn check<M: Model>(
     }
 }
 
-/// The states after the group in every legal order.
+/// Collects the states that result from each legal order of `group`.
 fn every_order<M: Model>(model: &M, state: &M::State, group: &[&Witnessed<M::Op>], found: &mut HashSet<M::State>) {
     if group.is_empty() {
         found.insert(state.clone());
@@ -73,7 +73,7 @@ fn every_order<M: Model>(model: &M, state: &M::State, group: &[&Witnessed<M::Op>
     }
 }
 
-/// `a` was answered before `b` was asked, so b's index is not lower, and higher if b is a change.
+/// Checks real-time order. If A returned before B began, B's index is at least A's, and greater if B is a change.
 fn against_time<Op>(key: &str, calls: &[Witnessed<Op>]) -> Vec<Violation> {
     let mut by_return: Vec<&Witnessed<Op>> = calls.iter().filter(|call| call.returned != u64::MAX).collect();
     by_return.sort_by_key(|call| call.returned);

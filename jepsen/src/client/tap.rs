@@ -1,4 +1,4 @@
-//! A client's end of a connection that can stop reading, and knows how many bytes came.
+//! A client socket that can pause reading and counts the received bytes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ pub(super) struct Tap {
     shared: Arc<Shared>,
 }
 
-/// Stops and counts what the client reads. Cheap to clone.
+/// A handle that pauses and counts the client's reads. Cheap to clone.
 #[derive(Clone)]
 pub struct Valve {
     shared: Arc<Shared>,
@@ -30,7 +30,7 @@ struct Shared {
     stream: TcpStream,
     closed: Mutex<Closed>,
     received: AtomicU64,
-    /// Why nothing more can be read; `None` inside: a normal end.
+    /// Set when the connection ends. The inner `None` means a clean end.
     ended: watch::Sender<Option<Option<io::ErrorKind>>>,
 }
 
@@ -53,7 +53,7 @@ impl Tap {
 }
 
 impl Valve {
-    /// From here on the client reads nothing.
+    /// Pauses the client's reads.
     pub fn close(&self) {
         self.shared.lock().closed = true;
     }
@@ -69,7 +69,7 @@ impl Valve {
         }
     }
 
-    /// Bytes that reached this machine's kernel for the client, read or not.
+    /// Returns the number of bytes that the kernel has received for the client, read or not.
     pub fn arrived(&self) -> Result<u64> {
         loop {
             let before = self.shared.received.load(Ordering::SeqCst);
@@ -85,7 +85,7 @@ impl Valve {
         self.shared.own
     }
 
-    /// Waits until the server has more to send than either kernel takes: nothing moves although its send queue is full.
+    /// Waits until the socket buffers are full: the server has queued data, but no more arrives.
     pub async fn stalled(&self, limit: Duration) -> Result<()> {
         let (own, server) = (self.shared.own, self.shared.server);
         let end = tokio::time::Instant::now() + limit;
@@ -105,7 +105,7 @@ impl Valve {
         Ok(())
     }
 
-    /// Waits until the connection is over for the reader. True: it was reset; false: it ended in order.
+    /// Waits until the client sees the connection end. Returns `true` for a reset and `false` for a clean end.
     pub async fn reset(&self, limit: Duration) -> Result<bool> {
         let mut ended = self.shared.ended.subscribe();
         match tokio::time::timeout(limit, ended.wait_for(Option::is_some)).await {
@@ -115,7 +115,7 @@ impl Valve {
     }
 }
 
-/// The kernel's IPv4 connections, read twice: it may leave a row out of one reading while sockets come and go.
+/// The kernel's table of IPv4 connections. It is read twice, because one read may miss a row while sockets change.
 pub struct Connections {
     readings: [String; 2],
 }
@@ -126,8 +126,10 @@ impl Connections {
         Ok(Connections { readings: [read()?, read()?] })
     }
 
-    /// Whether the client's end is closed in the kernel: by a reset, which on loopback is there as soon as the server has sent it,
-    /// or by an end in order after which the client closed as well. `Valve::reset` tells which.
+    /// Returns whether the client's socket is closed in the kernel.
+    ///
+    /// The cause is either a reset, which arrives at once on loopback, or a clean close by both sides. [`Valve::reset`]
+    /// distinguishes them.
     pub fn closed(&self, valve: &Valve) -> bool {
         const CLOSED: &str = "07";
         let found = self.readings.iter().find_map(|table| row(table, valve.shared.own, valve.shared.server));
@@ -135,21 +137,21 @@ impl Connections {
     }
 }
 
-/// The row of the socket between two addresses: number, local, remote, state, queues.
+/// Finds the row of the socket between two addresses. Its columns are number, local, remote, state and queues.
 fn row(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<Vec<&str>> {
     let (local, remote) = (hex(local), hex(remote));
     let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).filter(|row| row.len() > 4);
     rows.find(|row| row[1] == local && row[2] == remote)
 }
 
-/// Bytes in the send queue of the socket between two addresses, as the kernel's table says.
+/// Returns the bytes in the send queue of the socket between two addresses.
 fn send_queue(local: SocketAddr, remote: SocketAddr) -> Result<u64> {
     let table = std::fs::read_to_string("/proc/net/tcp")?;
     let sending = row(&table, local, remote).and_then(|row| row[4].split(':').next().map(str::to_owned));
     Ok(sending.and_then(|hex| u64::from_str_radix(&hex, 16).ok()).unwrap_or(0))
 }
 
-/// As `/proc/net/tcp` writes an IPv4 address.
+/// Formats an IPv4 address as `/proc/net/tcp` does.
 fn hex(address: SocketAddr) -> String {
     match address {
         SocketAddr::V4(v4) => format!("{:08X}:{:04X}", u32::from_le_bytes(v4.ip().octets()), v4.port()),

@@ -1,5 +1,5 @@
-/* Loaded before a node's process, turns the two clocks that its leases read, and no other: CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW
- * run at the rate that stands in the file $FLOTILLA_LAB_CLOCK_RATE, a double that may change at any time. */
+/* A preload library that scales only the two lease clocks, CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW.
+ * The rate is a double in the file $FLOTILLA_LAB_CLOCK_RATE, and may change at any time. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -14,14 +14,14 @@ typedef int (*reader)(clockid_t, struct timespec *);
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static reader next;
 static const volatile double *rate;
-/* By clock: the true time at the last change of its rate, what was shown then, and the rate since. */
+/* For each clock: the real and the reported time at the last rate change, and the current rate. */
 static struct { long long real_ns, shown_ns; double rate; } clocks[2];
 
 __attribute__((constructor)) static void start(void) {
     const char *path = getenv("FLOTILLA_LAB_CLOCK_RATE");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     void *mapped = file < 0 ? MAP_FAILED : mmap(NULL, sizeof *rate, PROT_READ, MAP_SHARED, file, 0);
-    /* A node with true clocks would make the run say more than it shows. */
+    /* Continuing with real clocks would make the run claim a fault that it never injected. */
     if (mapped == MAP_FAILED) abort();
     close(file);
     rate = mapped;

@@ -1,4 +1,4 @@
-//! The clocks of a node's process: a wall clock that jumps, lease clocks that run at another rate.
+//! Clock faults for a node's process: jumps of the wall clock, and rate changes of the lease clocks.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -9,15 +9,17 @@ use tokio::process::Command;
 use super::Options;
 use crate::probe::faketime;
 
-/// Turns CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW: libfaketime turns all monotonic clocks or none, and with them how long threads sleep.
+/// The source of a library that scales `CLOCK_BOOTTIME` and `CLOCK_MONOTONIC_RAW`.
+///
+/// libfaketime can only scale all monotonic clocks together, which also changes how long threads sleep.
 const RATES: &str = include_str!("clocks.c");
 
-/// What libfaketime reads at each look at the wall clock: by how much it is off.
+/// The file with the wall clock's offset. libfaketime reads it at every clock query.
 const WALL: &str = "wall";
-/// What `clocks.c` maps.
+/// The file with the clock rate, which `clocks.c` maps into memory.
 const RATE: &str = "clock-rate";
 
-/// The libraries that are loaded before a node's process, so that its clocks can be turned.
+/// The libraries that are preloaded into a node to control its clocks.
 #[derive(Clone, Debug, Default)]
 pub struct Clocks {
     wall: Option<PathBuf>,
@@ -30,7 +32,7 @@ impl Clocks {
         Ok(Clocks { wall: options.wall_clocks.then(faketime).flatten(), rates })
     }
 
-    /// For a process that keeps what it needs in `folder`. Its wall clock begins right, its rate is what it was.
+    /// Makes `command` preload the libraries, with control files in `folder`. Resets the offset, but not the rate.
     pub fn load(&self, folder: &Path, command: &mut Command) -> Result<()> {
         if self.wall.is_some() {
             set_wall(folder, 0)?;
@@ -52,7 +54,7 @@ impl Clocks {
     }
 }
 
-/// By a rename: no process reads half of it.
+/// Sets the wall clock's offset. The file is replaced by a rename, so that no process reads it half written.
 pub fn set_wall(folder: &Path, by_ms: i64) -> Result<()> {
     let (file, new) = (folder.join(WALL), folder.join("wall.new"));
     let sign = if by_ms < 0 { '-' } else { '+' };
@@ -60,7 +62,7 @@ pub fn set_wall(folder: &Path, by_ms: i64) -> Result<()> {
     Ok(std::fs::rename(new, file)?)
 }
 
-/// 1.0 is right. In place: the process has the file mapped.
+/// Sets the clock rate, where 1.0 is real time. The file is written in place, because the process has it mapped.
 pub fn set_rate(folder: &Path, rate: f64) -> Result<()> {
     let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(folder.join(RATE))?;
     Ok(file.write_all_at(&rate.to_ne_bytes(), 0)?)

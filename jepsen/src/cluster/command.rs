@@ -1,4 +1,4 @@
-//! Commands that an operator gives to a running cluster, and a machine that takes a lost one's place.
+//! Runs operator commands against the cluster, and replaces lost machines.
 
 use std::process::Stdio;
 use std::sync::PoisonError;
@@ -13,7 +13,7 @@ use crate::net::{Network, Place, Plane};
 const COMMAND: Duration = Duration::from_secs(35);
 
 impl Fleet {
-    /// The node id at a place: its own number, until the machine was replaced.
+    /// Returns the node id at `place`. The two are equal until the machine is replaced.
     pub fn id_of(&self, place: Place) -> u64 {
         self.ids.lock().unwrap_or_else(PoisonError::into_inner)[place - 1]
     }
@@ -22,7 +22,7 @@ impl Fleet {
         ids.iter().position(|own| *own == id).map(|at| at + 1)
     }
 
-    /// Runs `flotilla` against one node's administration; what it printed.
+    /// Runs `flotilla` against one node's admin API and returns its output.
     pub async fn command(&self, place: Place, arguments: &[&str]) -> Result<String> {
         let endpoint = format!("http://{}", self.network.address(Plane::Admin, place));
         let mut command = Command::new(&self.binary);
@@ -30,7 +30,7 @@ impl Fleet {
         run(command, COMMAND).await
     }
 
-    /// Makes the machine at a place a new one: an empty data folder and another identity. Its process has ended.
+    /// Empties the data folder at `place` and joins it as a new node. The old process must have exited.
     pub async fn join_anew(&self, place: Place, token: &str, limit: Duration) -> Result<()> {
         let Network::Bridge(bridge) = &self.network else {
             anyhow::bail!("a machine is replaced in namespaces only: it brings the address that peers know it by");
@@ -52,7 +52,7 @@ impl Fleet {
     }
 }
 
-/// The folder stays: a disk may be mounted there.
+/// Removes a folder's contents. The folder stays, because it may be a mount point.
 fn empty(folder: &std::path::Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
@@ -61,7 +61,7 @@ fn empty(folder: &std::path::Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// "joined … as node 4".
+/// Parses the node id from "joined … as node 4".
 fn joined_as(text: &str) -> Option<u64> {
     let (_, rest) = text.split_once("as node ")?;
     rest.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()

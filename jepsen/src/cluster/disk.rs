@@ -1,4 +1,4 @@
-//! Disks that can be filled: each node's data folder, and the storage, on a file system of its own in memory.
+//! Puts the data folders and the storage on separate in-memory file systems, which can fill up or lose power.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,20 +12,20 @@ use super::Fleet;
 use crate::disk::Lost;
 use crate::net::Place;
 
-/// Room of a node's data folder, in MiB; more than a run without the fault needs.
+/// The capacity of a node's data folder, in MiB. It exceeds the needs of a run without `disk-full`.
 pub(super) const NODE_ROOM: u32 = 384;
-/// The same of the storage, which keeps each upload of W10: some 400 MiB in five minutes.
+/// The capacity of the storage, in MiB. W10 retains every upload, about 400 MiB in five minutes.
 pub(super) const STORAGE_ROOM: u32 = 3_072;
 const BALLAST: &str = ".ballast";
 
-/// What is filled.
+/// The disk to fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
     Node(Place),
     Storage,
 }
 
-/// Puts a file system in memory at the folder, with what is in it. Only inside the mount namespace of the run.
+/// Mounts a tmpfs over `folder`, preserving its contents. Call this only inside the run's mount namespace.
 pub(super) fn mount(folder: &Path, room: u32) -> Result<()> {
     std::fs::create_dir_all(folder)?;
     let script = "set -e\ncopy=$(mktemp -d)\ncp -a \"$1/.\" \"$copy\"\nmount -t tmpfs -o size=\"$2\"m none \"$1\"\n\
@@ -36,7 +36,7 @@ pub(super) fn mount(folder: &Path, room: u32) -> Result<()> {
     Ok(())
 }
 
-/// A node's data folder on a disk of ours. Unmounted when dropped.
+/// A simulated disk that is mounted over a folder. Unmounted when dropped.
 pub(super) struct FaultDisk {
     pub disk: Arc<crate::disk::Disk>,
     _session: fuser::BackgroundSession,
@@ -59,7 +59,7 @@ impl Fleet {
         }
     }
 
-    /// A disk that can fail has room without end, but while it is full.
+    /// Returns the fault disk for `disk`, if any. Its capacity is unlimited unless it is set to be full.
     fn can_fail(&self, disk: Disk) -> Option<&crate::disk::Disk> {
         match disk {
             Disk::Node(place) => self.fault_disk(place).ok(),
@@ -67,24 +67,24 @@ impl Fleet {
         }
     }
 
-    /// The node's disk, if it is one that can fail.
+    /// Returns the node's fault disk, or an error if the run has none.
     pub fn fault_disk(&self, place: Place) -> Result<&crate::disk::Disk> {
         let found = self.disks.get(place - 1).context("this run's nodes have no disks that can fail")?;
         Ok(&found.disk)
     }
 
-    /// The machine loses power: its process ends, and what was not synced is as chance leaves it.
+    /// Simulates a power cut: kills the process and discards a random part of the unsynced data.
     pub async fn cut_power(&self, place: Place, random: &mut StdRng) -> Result<Lost> {
         self.kill(place).await?;
         Ok(self.fault_disk(place)?.cut_power(random))
     }
 
-    /// The storage loses power, if it is on a disk that can. Nobody may have anything open.
+    /// Cuts the power of the storage, which must be on a fault disk and have no open files.
     pub fn cut_storage(&self, random: &mut StdRng) -> Result<Lost> {
         Ok(self.storage.as_ref().context("this run's storage has no power to cut")?.disk.cut_power(random))
     }
 
-    /// Takes all room that is left; how many bytes that was, where there is an end to them.
+    /// Fills the disk. Returns the number of bytes written, or `None` for a fault disk.
     pub fn fill(&self, disk: Disk) -> Result<Option<u64>> {
         if let Some(disk) = self.can_fail(disk) {
             disk.be_full(true);
@@ -98,7 +98,7 @@ impl Fleet {
         let file = self.disk(disk).join(BALLAST);
         let mut ballast = std::fs::File::create(&file).with_context(|| format!("making {}", file.display()))?;
         let mut filled = 0;
-        // Ever smaller pieces: others write and remove meanwhile.
+        // Use ever smaller writes, because the nodes write and remove files concurrently.
         for piece in [1 << 20, 64 << 10, 4 << 10] {
             let zeros = vec![0; piece];
             while ballast.write_all(&zeros).is_ok() {
@@ -108,7 +108,7 @@ impl Fleet {
         Ok(Some(filled))
     }
 
-    /// Gives the room back; nothing if it was not taken.
+    /// Undoes [`Fleet::fill`], if the disk was filled.
     pub fn empty(&self, disk: Disk) -> Result<()> {
         if let Some(disk) = self.can_fail(disk) {
             disk.be_full(false);

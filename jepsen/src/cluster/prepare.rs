@@ -1,4 +1,4 @@
-//! Folders and configuration of a cluster: made by `flotilla dev`, then given the lab's addresses.
+//! Creates a cluster's folders and configuration with `flotilla dev`, then rewrites the addresses for the test network.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -11,20 +11,20 @@ use crate::launch::{self, Dev, PATIENCE};
 use crate::net::bridge::{ip, port};
 use crate::net::{Network, Place, Plane, wire};
 
-/// What `dev` made.
+/// The admin token and ports of the cluster that `flotilla dev` created.
 pub struct Prepared {
     pub token: String,
     offset: u16,
 }
 
 impl Prepared {
-    /// Where a node's listener stands after `dev`; the admin listener stays there.
+    /// Returns the address that `flotilla dev` gave a listener. The admin listener always stays there.
     pub fn listener(&self, plane: Plane, node: Place) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], launch::port(self.offset, plane, node)))
     }
 }
 
-/// Runs `dev` until it is ready, so that identities, certificates and the first records exist, and ends it.
+/// Runs `flotilla dev` until it is ready, to create the identities, certificates and first records, and stops it.
 pub async fn prepare(options: &Options, folder: &Path) -> Result<Prepared> {
     let offset = if options.namespaces { 0 } else { options.port_offset };
     let mut dev = Dev::start(&options.binary, folder, options.nodes, offset, &[]).await?;
@@ -35,7 +35,7 @@ pub async fn prepare(options: &Options, folder: &Path) -> Result<Prepared> {
     Ok(Prepared { token, offset })
 }
 
-/// The machine's configuration names no node any more, so that it can join as another; its data folder.
+/// Removes the node id from a configuration file, so that the machine can join anew. Returns its data folder.
 pub fn forget_identity(file: &Path) -> Result<std::path::PathBuf> {
     let mut config: toml::Table = std::fs::read_to_string(file)?.parse()?;
     let node = config["node"].as_table_mut().context("node")?;
@@ -45,7 +45,7 @@ pub fn forget_identity(file: &Path) -> Result<std::path::PathBuf> {
     Ok(data)
 }
 
-/// Gives each node the lab's addresses: its own listeners, and its own way to each peer.
+/// Configures each node's listeners and peer routes for the test network.
 pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()> {
     for node in 1..=options.nodes {
         let file = folder.join(format!("node{node}/flotilla.toml"));
@@ -69,7 +69,7 @@ pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()
             raft.insert("snapshot_entries".into(), (entries as i64).into());
             raft.insert("keep_entries".into(), (entries as i64 / 4).into());
         }
-        // All clients come from one address, and some give wrong passwords on purpose: who is refused for that is another's test.
+        // Exempt the clients from bans: they share one address, and some send wrong passwords on purpose.
         let sftp = config["sftp"].as_table_mut().context("sftp")?;
         let penalties = sftp.entry("penalties").or_insert_with(|| toml::Table::new().into());
         let exempt = vec![toml::Value::from(format!("{}/32", ip(0))), "127.0.0.0/8".into()];

@@ -1,4 +1,4 @@
-//! One node's process in a fault run, whose history notes each end that was not a kill.
+//! A node's process in a fault run. Every exit other than a kill is recorded in the history.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub enum Life {
     Down,
     Running,
     Frozen,
-    /// It ended although nobody killed it.
+    /// Exited without being killed.
     Ended,
 }
 
@@ -33,18 +33,18 @@ pub struct Process {
     frozen: bool,
     pub starts: u64,
     recorder: Recorder,
-    /// That it ended by itself is written down already.
+    /// Whether the exit has been recorded.
     noted: bool,
     /// Why it may end without being killed.
     excuse: Option<Excuse>,
     clocks: Clocks,
-    /// What was in the file of its errors before its last start.
+    /// The length of the stderr file before the last start.
     earlier_words: u64,
-    /// Its disk is damaged: only a new machine may be started in its place.
+    /// Whether the disk is damaged, so that only a replacement may be started.
     pub condemned: bool,
 }
 
-/// It was asked to end, or a fault of its disk may make it.
+/// The reason why an exit is allowed: a shutdown request or a disk fault.
 struct Excuse {
     why: &'static str,
     until: Option<Instant>,
@@ -52,7 +52,7 @@ struct Excuse {
 
 const ERRORS: &str = "stderr.log";
 
-/// The excuse of a process that was asked to end.
+/// The exit reason for a requested shutdown.
 pub const ASKED: &str = "asked";
 
 impl Process {
@@ -76,9 +76,9 @@ impl Process {
         }
     }
 
-    /// From here on, and for a while if one is given, it may end by itself.
+    /// Allows the process to exit from now on, for `time` if given.
     pub fn may_end(&mut self, why: &'static str, time: Option<Duration>) {
-        // What it did before is judged without the excuse.
+        // Record any earlier exit first, so that it is not allowed retroactively.
         self.life();
         self.excuse = Some(Excuse { why, until: time.map(|time| Instant::now() + time) });
     }
@@ -87,7 +87,7 @@ impl Process {
         self.excuse = None;
     }
 
-    /// Starts it where it belongs. Already running: nothing.
+    /// Starts the process on `network`, unless it is already running.
     pub fn start(&mut self, network: &Network) -> Result<()> {
         if self.life() == Life::Running || self.life() == Life::Frozen {
             return Ok(());
@@ -111,7 +111,7 @@ impl Process {
         Ok(())
     }
 
-    /// Writes down, once, that it ended although nobody killed it.
+    /// Returns the state of the process, and records an exit when it first sees one.
     pub fn life(&mut self) -> Life {
         let Some(child) = &mut self.child else { return Life::Down };
         match child.status() {
@@ -134,7 +134,7 @@ impl Process {
         self.recorder.observe(EXIT, serde_json::json!(exit));
     }
 
-    /// The last line that it wrote beside its log since its last start.
+    /// Returns the last non-empty line written to stderr since the last start.
     pub fn last_words(&self) -> String {
         let text = std::fs::read(self.folder.join(ERRORS)).unwrap_or_default();
         let text = String::from_utf8_lossy(text.get(self.earlier_words as usize..).unwrap_or_default());
@@ -168,7 +168,7 @@ impl Process {
         self.await_end(limit).await
     }
 
-    /// Waits until it has ended well, after somebody asked for it.
+    /// Waits for a clean exit after a shutdown request.
     pub async fn await_end(&mut self, limit: Duration) -> Result<()> {
         let status = self.running()?.wait(limit).await.with_context(|| format!("node {}", self.node))?;
         self.child = None;
@@ -190,7 +190,7 @@ impl Process {
         Ok(())
     }
 
-    /// Open descriptors and resident memory in KiB.
+    /// Returns the number of open descriptors and the resident memory in KiB.
     pub fn resources(&self) -> Option<(u64, u64)> {
         let folder = PathBuf::from(format!("/proc/{}", self.child.as_ref()?.pid.as_raw_pid()));
         let descriptors = std::fs::read_dir(folder.join("fd")).ok()?.count() as u64;

@@ -1,4 +1,4 @@
-//! What of a disk is durable: the journal of names, synced contents, and what a cut makes of both.
+//! The durable state of a simulated disk: the journal of name changes, synced contents, and the effect of a power cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -21,14 +21,14 @@ pub(super) enum Change {
 pub(super) struct Inner {
     pub(super) nodes: BTreeMap<Ino, Node>,
     pub(super) last: Ino,
-    /// Folders as a cut is sure to leave them.
+    /// The durable entries of each folder.
     pub(super) durable: BTreeMap<Ino, Entries>,
-    /// How many names lead to each.
+    /// The link count of each inode.
     pub(super) links: BTreeMap<Ino, u32>,
     pub(super) journal: Vec<Change>,
-    /// So many syncs from now on fail.
+    /// The number of upcoming syncs that will fail.
     pub(super) failing: u32,
-    /// How often the kernel holds each.
+    /// The kernel's reference count of each inode.
     pub(super) held: BTreeMap<Ino, u64>,
     pub(super) slow: Duration,
     pub(super) full: bool,
@@ -36,12 +36,12 @@ pub(super) struct Inner {
 }
 
 impl Change {
-    /// Without it a cut could not bring back what the journal still names.
+    /// Returns whether the change links `ino`. Such an inode must be retained, because a power cut may restore it.
     pub(super) fn names(&self, ino: Ino) -> bool {
         matches!(self, Change::Put { ino: put, .. } if *put == ino)
     }
 
-    /// The names that it gives or takes, each with its folder.
+    /// Returns the names that the change adds or removes, each with its folder.
     fn places(&self) -> Vec<(Ino, &OsStr)> {
         match self {
             Change::Put { folder, name, .. } | Change::Take { folder, name } => vec![(*folder, name)],
@@ -72,7 +72,7 @@ impl Change {
     }
 }
 
-/// Folders that a change is made in: those that everybody sees, or the durable ones.
+/// A set of folders to which a change applies, either the visible or the durable ones.
 trait Folders {
     fn entries(&mut self, folder: Ino) -> Option<&mut Entries>;
 }
@@ -95,7 +95,7 @@ impl Folders for BTreeMap<Ino, Node> {
 }
 
 impl Inner {
-    /// The power is cut, and is there again.
+    /// Simulates a power cut and restart.
     pub(super) fn cut(&mut self, random: &mut StdRng) -> Lost {
         let mut lost = Lost::default();
         let kept = random.random_range(0..=self.journal.len());
@@ -125,7 +125,7 @@ impl Inner {
         }
     }
 
-    /// Makes a change that everybody sees from now on.
+    /// Makes a change visible and appends it to the journal.
     pub(super) fn change(&mut self, change: Change) -> Done<()> {
         match &change {
             Change::Put { ino, .. } => *self.links.entry(*ino).or_default() += 1,
@@ -138,7 +138,7 @@ impl Inner {
         Ok(())
     }
 
-    /// The name will lead to nothing, or to something else.
+    /// Decrements the link count of an entry that is about to be removed or replaced.
     fn unlinked(&mut self, folder: Ino, name: &OsStr) {
         let ino = self.folder(folder).ok().and_then(|entries| entries.get(name)).copied();
         if let Some(links) = ino.and_then(|ino| self.links.get_mut(&ino)) {
@@ -146,8 +146,8 @@ impl Inner {
         }
     }
 
-    /// Makes a folder's changes durable, with those that they rest on: earlier ones of the same names, and what made the folders
-    /// themselves.
+    /// Makes a folder's changes durable with their dependencies: earlier changes to the same names, and the creation of
+    /// the folders involved.
     pub(super) fn commit_folder(&mut self, synced: Ino) {
         let (mut folders, mut places) = (BTreeSet::from([synced]), BTreeSet::new());
         let mut needed = vec![false; self.journal.len()];
@@ -167,7 +167,7 @@ impl Inner {
         self.journal = rest;
     }
 
-    /// The first changes of the journal are durable.
+    /// Makes the first `changes` entries of the journal durable.
     pub(super) fn commit(&mut self, changes: usize) {
         for change in self.journal.drain(..changes) {
             change.apply(&mut self.durable);
@@ -185,7 +185,7 @@ impl Inner {
         }
     }
 
-    /// Folders as they are durable; what nobody names any more is gone.
+    /// Resets all folders to their durable state, and drops unreachable inodes.
     fn read_folders_anew(&mut self) {
         let (mut named, mut next) = (BTreeSet::from([ROOT]), vec![ROOT]);
         while let Some(folder) = next.pop() {
@@ -209,7 +209,7 @@ impl Inner {
     }
 }
 
-/// A file after a cut: what was synced, and any of the pages and the size since. How many pages were lost.
+/// Applies a power cut to a file. The new size and each dirty page survive at random. Returns the number of lost pages.
 fn forget(bytes: &mut Vec<u8>, synced: &mut Vec<u8>, dirty: BTreeSet<usize>, random: &mut StdRng) -> u64 {
     let mut left = synced.clone();
     if left.len() != bytes.len() && random.random_bool(0.5) {

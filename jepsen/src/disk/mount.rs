@@ -1,4 +1,6 @@
-//! Mounts a disk over FUSE. Unless it is a share's client (`share.rs`), the kernel caches nothing of it, so that a cut need not unmount.
+//! Mounts a simulated disk with FUSE.
+//!
+//! Kernel caching is off, so a power cut needs no unmount. Only the clients of a share (`share.rs`) may cache.
 
 use std::ffi::OsStr;
 use std::io;
@@ -15,10 +17,10 @@ use fuser::{
 use super::share::{Client, Line};
 use super::{Body, Disk, Error, Ino, Stat, empty_file};
 
-/// Slow syncs of one file shall not hold up all others.
+/// The number of FUSE threads. With several, one slow sync does not block all other files.
 const THREADS: usize = 4;
 
-/// Mounts; ends when what it returns is dropped.
+/// Mounts the disk until the returned session is dropped.
 pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<BackgroundSession> {
     mount_as(disk, at, Client::default(), Arc::default())
 }
@@ -61,13 +63,13 @@ fn kind(stat: &Stat) -> FileType {
 }
 
 impl Mounted {
-    /// Over the client's line, which may hang.
+    /// Returns the disk, blocking while the client's link is frozen.
     fn disk(&self) -> &Disk {
         self.line.pass();
         &self.disk
     }
 
-    /// Pages are kept where attributes are.
+    /// Returns the open flags. Pages are cached only if attributes are.
     fn opened(&self) -> FopenFlags {
         if self.client.believes.is_zero() { FopenFlags::FOPEN_DIRECT_IO } else { FopenFlags::empty() }
     }
@@ -99,7 +101,7 @@ impl Mounted {
                 self.disk().looked_up(attributes.ino.0);
                 reply.entry(&self.client.believes, &attributes, Generation(0));
             }
-            // What is missing is believed to be missing, too.
+            // Missing names are cached too.
             Err(Error::Missing) if !self.client.believes.is_zero() => {
                 reply.entry(&self.client.believes, &nothing(), Generation(0));
             }
@@ -108,7 +110,7 @@ impl Mounted {
     }
 }
 
-/// Inode 0 says that there is none.
+/// Returns the attributes of a negative entry, which has inode 0.
 fn nothing() -> FileAttr {
     let never = SystemTime::UNIX_EPOCH;
     FileAttr {
@@ -356,7 +358,7 @@ impl Filesystem for Mounted {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        // Only what makes a file longer; callers write zeros where they cannot have it.
+        // Only extending is supported. For other modes, callers fall back to writing zeros.
         if mode != 0 {
             return reply.error(Errno::EOPNOTSUPP);
         }

@@ -1,5 +1,6 @@
-//! One disk with several clients, as nodes mount a share: each has a mount of its own, believes what it was told for a while, and has a line
-//! that can hang or lose answers.
+//! Simulates a network share: one disk with several clients.
+//!
+//! Each client has its own mount and cache, and a link that can hang or lose replies.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,30 +14,30 @@ use fuser::BackgroundSession;
 use super::Disk;
 use super::mount::mount_as;
 
-/// How a client sees the disk.
+/// The behaviour of a client's mount.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Client {
-    /// Names, missing names and attributes are not asked for again so long.
+    /// How long names, missing names and attributes are cached.
     pub believes: Duration,
-    /// It can neither exchange names nor refuse to replace one, as NFS.
+    /// Rejects `RENAME_EXCHANGE` and `RENAME_NOREPLACE`, as NFS does.
     pub plain: bool,
-    /// It shows each link as a file of its own, as sshfs.
+    /// Reports every link count as 1, as sshfs does.
     pub hides_links: bool,
 }
 
-/// Between a client and the disk.
+/// The link between a client and the disk.
 #[derive(Default)]
 pub(super) struct Line {
-    /// Until when it hangs.
+    /// The time until which requests hang.
     frozen: Mutex<Option<Instant>>,
     thawed: Condvar,
     asked: AtomicU64,
-    /// So many answers to renames and links are still to be lost.
+    /// The number of upcoming renames and hard links that will lose their reply.
     lost: AtomicU32,
 }
 
 impl Line {
-    /// Waits while the line hangs.
+    /// Counts a request, and blocks while the link is frozen.
     pub fn pass(&self) {
         self.asked.fetch_add(1, Ordering::Relaxed);
         let mut frozen = self.frozen();
@@ -49,13 +50,13 @@ impl Line {
         self.frozen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What was done is asked for again, and fails because it was done.
+    /// Returns whether to lose this reply. The request then fails as its retransmission would, having already run.
     pub fn loses_answer(&self) -> bool {
         self.lost.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok()
     }
 }
 
-/// A client's mount. Dropping it thaws and unmounts, whoever uses it still.
+/// A client's mount. Dropping it thaws and unmounts it, even if it is in use.
 pub struct Mounted {
     path: PathBuf,
     disk: Arc<Disk>,
@@ -76,29 +77,29 @@ impl Mounted {
         &self.path
     }
 
-    /// What all clients see.
+    /// Returns the shared disk.
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// Requests so far.
+    /// Returns the number of requests so far.
     pub fn asked(&self) -> u64 {
         self.line.asked.load(Ordering::Relaxed)
     }
 
-    /// Nothing is answered from now on, for so long at most: a program whose threads all wait could not thaw it.
+    /// Blocks all requests for up to `at_most`. Without a bound, a program with all threads blocked would deadlock.
     pub fn freeze(&self, at_most: Duration) {
         *self.line.frozen() = Some(Instant::now() + at_most);
     }
 
-    /// Whether it was frozen until now.
+    /// Unblocks the requests, and returns whether the mount was still frozen.
     pub fn thaw(&self) -> bool {
         let until = self.line.frozen().take();
         self.line.thawed.notify_all();
         until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// So many renames and links from now on are made, and reported as failed. How many were still to come.
+    /// Makes the next `times` renames and links take effect but report failure. Returns the number still pending.
     pub fn lose_answers(&self, times: u32) -> u32 {
         self.line.lost.swap(times, Ordering::AcqRel)
     }
@@ -107,7 +108,7 @@ impl Mounted {
 impl Drop for Mounted {
     fn drop(&mut self) {
         self.thaw();
-        // By force: nobody waits for those who use it still.
+        // Force the unmount, so that it does not wait for remaining users.
         let done = Command::new("umount").args(["--force", "--lazy"]).arg(&self.path).status();
         if !done.is_ok_and(|status| status.success()) {
             eprintln!("umount {} failed", self.path.display());

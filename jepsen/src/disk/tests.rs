@@ -1,4 +1,4 @@
-//! What the fault disk promises, on a real mount and without one.
+//! Tests of the simulated disk, both directly and through a real mount.
 
 use rand::SeedableRng;
 
@@ -91,7 +91,7 @@ fn a_failed_sync_takes_for_written_what_it_has_lost() {
     assert_eq!(found(&disk, "a"), Some(b"old".to_vec()));
 }
 
-/// A rename is there or not; nothing is lost or doubled by it.
+/// A rename is atomic: it neither loses nor duplicates a file.
 #[test]
 fn names_change_in_order() {
     for seed in 0..100 {
@@ -116,7 +116,7 @@ fn names_change_in_order() {
     assert_eq!(disk.rename((ROOT, OsStr::new("a")), (ROOT, OsStr::new("b")), true, false), Err(Error::Exists));
 }
 
-/// Of a move between two folders either one's sync is enough; a sync elsewhere says nothing of it.
+/// Syncing either folder makes a move between them durable. Syncing a third folder does not.
 #[test]
 fn a_sync_of_a_folder_is_for_its_own_names() {
     let left_after_sync_of = |which: usize| -> BTreeSet<Option<Vec<u8>>> {
@@ -140,7 +140,7 @@ fn a_sync_of_a_folder_is_for_its_own_names() {
     assert_eq!(left_after_sync_of(2), BTreeSet::from([None, Some(b"1".to_vec())]));
 }
 
-/// What a folder holds is not lost with the folder's own name, nor by the order in which names were changed.
+/// Syncing a folder also persists its own name, and the earlier renames that its entries depend on.
 #[test]
 fn a_sync_takes_along_what_its_names_rest_on() {
     for seed in 0..32 {
@@ -200,7 +200,7 @@ fn names_of_a_file_are_counted_also_after_a_cut() {
     assert_eq!(left, BTreeSet::from([1, 2]));
 }
 
-/// Through the kernel, where the machine can mount.
+/// Uses the disk through the kernel, if the machine can mount it.
 #[test]
 fn programs_see_an_ordinary_folder() {
     let folder = tempfile::tempdir().unwrap();
@@ -223,7 +223,7 @@ fn programs_see_an_ordinary_folder() {
     session.umount_and_join().unwrap();
 }
 
-/// Here, unlike on ext4, a synced file is lost with its name.
+/// On this disk, unlike ext4, a synced file can be lost if its folder was not synced.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_was_synced_in_place_keeps_its_name_whoever_made_it() {
     use flotilla_vfs::{LocalOptions, LocalStorage, Marker, NoGuard, OpenHow};

@@ -1,4 +1,4 @@
-//! Operations out of records: each invocation with its answer.
+//! Builds operations by pairing each invocation with its reply.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ pub struct Operation {
     pub invoked: u64,
     /// `Kind::Info` for an operation that was never answered.
     pub outcome: Kind,
-    /// When the answer came; `u64::MAX` for `info`: the effect may still be to come.
+    /// The time of the reply, or `u64::MAX` for `info`, which may still take effect.
     pub returned: u64,
-    /// When the client gave up or was answered, whatever the outcome; `u64::MAX` if it never was.
+    /// When the client got a reply or gave up, or `u64::MAX` if neither happened.
     pub answered: u64,
     pub answer: Value,
 }
@@ -31,15 +31,15 @@ impl Operation {
         self.outcome == Kind::Ok
     }
 
-    /// The process that logged in: a session that asks ahead has further processes, one for each question under way, which name it.
+    /// Returns the process that logged in. A pipelining session uses one more process for each request in flight.
     pub fn session(&self) -> u64 {
         self.asked["session"].as_u64().unwrap_or(self.process)
     }
 }
 
-/// Pairs invocations with answers, in the order of invocation. Observations (process 0) are left out.
+/// Pairs invocations with replies, in the order of invocation. Skips observations, which have process 0.
 ///
-/// Fails where a history could not have been made by processes that do one thing at a time.
+/// Fails if a process has two open operations, or a reply matches no invocation.
 pub fn pair(records: &[Record]) -> Result<Vec<Operation>> {
     let mut operations: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();

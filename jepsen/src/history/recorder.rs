@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{Kind, Record};
 
-/// Shared by all processes of a run. A record's time is taken under the lock, so times never go back.
+/// The history writer that all clients share. It reads the clock under its lock, so times never decrease.
 #[derive(Clone)]
 pub struct Recorder {
     began: Instant,
@@ -22,11 +22,11 @@ struct Inner {
     file: BufWriter<File>,
     records: Vec<Record>,
     next_process: u64,
-    /// The first write that failed: the history is then incomplete and the run's outcome unknown.
+    /// The first write error. The history is then incomplete, and the run's outcome is unknown.
     broken: Option<String>,
 }
 
-/// An operation that was asked and not answered yet. Dropped without an answer it stays open to the end.
+/// An operation that awaits its reply. If it is dropped, it stays open in the history.
 #[must_use = "an operation is closed by ok, fail or info"]
 pub struct Open {
     recorder: Recorder,
@@ -36,14 +36,14 @@ pub struct Open {
 }
 
 impl Recorder {
-    /// Writes into a new file.
+    /// Creates a recorder that writes to a new file.
     pub fn create(file: &Path) -> Result<Recorder> {
         let file = File::create(file).with_context(|| format!("making the history {}", file.display()))?;
         let inner = Inner { file: BufWriter::new(file), records: Vec::new(), next_process: 0, broken: None };
         Ok(Recorder { began: Instant::now(), inner: Arc::new(Mutex::new(inner)) })
     }
 
-    /// A number for a new client process.
+    /// Allocates a number for a new client process.
     pub fn process(&self) -> u64 {
         let mut inner = self.lock();
         inner.next_process += 1;
@@ -60,7 +60,7 @@ impl Recorder {
         Open { recorder: self.clone(), f: f.to_owned(), process, invoked_ns }
     }
 
-    /// A record that is no operation of a client: an observation of the cluster or of the storage.
+    /// Records an observation of the cluster or the storage.
     pub fn observe(&self, f: &str, value: Value) {
         self.push(Kind::Ok, f, 0, value);
     }
@@ -70,7 +70,7 @@ impl Recorder {
         self.lock().records.clone()
     }
 
-    /// Flushes; an error if any record was not written.
+    /// Flushes the file. Fails if any record was not written.
     pub fn finish(&self) -> Result<()> {
         let mut inner = self.lock();
         inner.file.flush().context("writing the history")?;
@@ -100,7 +100,7 @@ impl Recorder {
 }
 
 impl Open {
-    /// Returns the record's time, in nanoseconds since the run began.
+    /// Records success, and returns the record's time in nanoseconds since the run began.
     pub fn ok(self, value: Value) -> u64 {
         self.recorder.push(Kind::Ok, &self.f, self.process, value)
     }

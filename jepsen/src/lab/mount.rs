@@ -1,4 +1,4 @@
-//! A small file system of its own, to be filled.
+//! A small tmpfs for tests of full disks.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +11,7 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Mounts `mib` MiB at `path`, which is made. Needs the right to mount: what cannot be shown fails, it is not skipped.
+    /// Creates `path` and mounts `mib` MiB there. Without the right to mount, the test fails instead of being skipped.
     pub fn at(path: &Path, mib: u32) -> Result<Mount> {
         std::fs::create_dir_all(path)?;
         let size = format!("size={mib}m");
@@ -21,7 +21,7 @@ impl Mount {
         Ok(Mount { path: path.to_owned() })
     }
 
-    /// Takes all room there is. Dropping what it returns gives the room back.
+    /// Fills the file system until the returned guard is dropped.
     pub fn fill(&self) -> Result<Filling> {
         let path = self.path.join("filling");
         let mut file = std::fs::File::create(&path).with_context(|| path.display().to_string())?;
@@ -41,7 +41,7 @@ impl Drop for Mount {
     }
 }
 
-/// The file that takes the room.
+/// A file that takes all free space. Removed when dropped.
 pub struct Filling {
     path: PathBuf,
 }

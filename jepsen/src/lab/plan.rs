@@ -1,11 +1,11 @@
-//! A lab before it starts: how many nodes, with which settings, on which file systems.
+//! Configures a lab's nodes, settings and file systems before it starts.
 
 use anyhow::Result;
 
 use super::{Lab, Mount};
 use crate::launch::{Dev, Ports, Site, binary};
 
-/// What a lab is to be, before it starts.
+/// A builder for a [`Lab`].
 pub struct Plan {
     nodes: usize,
     arguments: Vec<String>,
@@ -19,13 +19,13 @@ impl Plan {
         Plan { nodes, arguments: Vec::new(), settings: Vec::new(), mounts: Vec::new(), ports: None }
     }
 
-    /// Further arguments for `dev`.
+    /// Adds arguments for `flotilla dev`.
     pub fn arguments(mut self, arguments: &[&str]) -> Plan {
         self.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self
     }
 
-    /// TOML that a node reads from its `conf.d`.
+    /// Adds a TOML fragment to a node's `conf.d`.
     pub fn configure(mut self, node: usize, toml: &str) -> Plan {
         self.settings.push((node, toml.to_owned()));
         self
@@ -36,14 +36,14 @@ impl Plan {
         self
     }
 
-    /// Ports that are claimed already, and TOML for nodes that was made with them.
+    /// Uses ports that are already claimed, and adds the settings that refer to them.
     pub(super) fn on(mut self, ports: Ports, settings: Vec<(usize, String)>) -> Plan {
         self.ports = Some(ports);
         self.settings.extend(settings);
         self
     }
 
-    /// A file system of `mib` MiB at a path under the lab's folder.
+    /// Adds a file system of `mib` MiB at a path under the lab's folder.
     pub fn mount(mut self, path: &str, mib: u32) -> Plan {
         self.mounts.push((path.to_owned(), mib));
         self

@@ -1,4 +1,4 @@
-//! Scripts that use a lab as people do, with real client programs.
+//! Runs shell scripts with real client programs against a lab.
 
 use anyhow::{Result, ensure};
 use tokio::process::Command;
@@ -7,7 +7,7 @@ use super::{Lab, binary};
 use crate::launch;
 
 impl Lab {
-    /// Runs a Bash script in the lab's folder, behind `shell.sh`, and returns what it has printed.
+    /// Runs a Bash script in the lab's folder, with `shell.sh` as its prelude, and returns its stdout.
     pub async fn shell(&self, script: &str) -> Result<String> {
         let mut bash = Command::new("bash");
         bash.arg("-c").arg([include_str!("shell.sh"), script].concat()).current_dir(self.folder());

@@ -1,4 +1,4 @@
-//! `flotilla dev`, up to its `ready`.
+//! Starts `flotilla dev` and parses its output up to the line `ready`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,10 +10,11 @@ use tokio::process::{ChildStdout, Command};
 
 use super::{PATIENCE, Process};
 
+/// A running `flotilla dev` and its nodes.
 pub struct Dev {
     pub process: Process,
     pub nodes: Vec<Process>,
-    /// The command that it prints for starting each node again.
+    /// Each node's restart command, as `dev` printed it.
     pub restarts: Vec<Vec<String>>,
     output: Lines<BufReader<ChildStdout>>,
 }

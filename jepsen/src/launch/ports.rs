@@ -1,4 +1,4 @@
-//! Ports for a lab: below 32768, where the kernel takes them for outgoing connections, and no other lab's.
+//! Gives each lab its own ports. They are below 32768, where the kernel's ephemeral range begins.
 
 use std::fs::{File, OpenOptions};
 
@@ -7,11 +7,12 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::net::Plane;
 
-/// An offset for `flotilla dev` is `10,000 + 1,000 block + 10 slot`. With five slots and up to seven nodes no two of them meet.
+/// The number of port blocks. An offset is `10_000 + 1_000 * block + 10 * slot`, so the ports of five slots with up to
+/// seven nodes never collide.
 const BLOCKS: u16 = 14;
 const SLOTS: u16 = 5;
 
-/// An offset that is this lab's alone for as long as the value lives, also between processes.
+/// A port offset that is reserved across processes until it is dropped.
 pub struct Ports {
     pub offset: u16,
     _lock: File,
@@ -35,7 +36,7 @@ impl Ports {
     }
 }
 
-/// Where `flotilla dev` puts a node's listener. Nodes are numbered from 1.
+/// Returns the port that `flotilla dev` gives a node's listener. Nodes are numbered from 1.
 pub fn port(offset: u16, plane: Plane, node: usize) -> u16 {
     let first = match plane {
         Plane::Clients => 2021 + node,
@@ -45,7 +46,7 @@ pub fn port(offset: u16, plane: Plane, node: usize) -> u16 {
     first as u16 + offset
 }
 
-/// Whether nobody else took one of the ports of up to seven nodes.
+/// Returns whether the ports for seven nodes are free.
 fn all_free(offset: u16) -> bool {
     let of_node = |node| [Plane::Clients, Plane::Admin, Plane::Peers].map(|plane| port(offset, plane, node));
     (1..=7).flat_map(of_node).all(|port| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok())

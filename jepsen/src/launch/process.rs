@@ -1,4 +1,4 @@
-//! A process of the product.
+//! Controls one `flotilla` process.
 
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
@@ -11,20 +11,20 @@ use tokio::process::{Child, Command};
 use super::{PATIENCE, until};
 use crate::rest::Rest;
 
-/// One that was started here is killed when it is dropped.
+/// A handle to a process. A direct child is killed when its handle is dropped.
 pub struct Process {
     pub pid: Pid,
-    /// `None`: it is a child of `dev`.
+    /// `None` for a child of `flotilla dev`.
     pub(super) child: Option<Child>,
 }
 
 impl Process {
-    /// `flotilla serve`, where `program` is the binary or something that runs it.
+    /// Starts `flotilla serve`. `program` is the binary or a wrapper that runs it.
     pub fn serve(program: &mut Command, config: &Path, errors: &Path) -> Result<Process> {
         Process::spawn(program.args(["serve", "--config"]).arg(config).stdout(Stdio::null()), errors)
     }
 
-    /// Its standard error is appended to `errors`.
+    /// Spawns `command` and appends its stderr to the file `errors`.
     pub fn spawn(command: &mut Command, errors: &Path) -> Result<Process> {
         let errors = std::fs::OpenOptions::new().create(true).append(true).open(errors)?;
         let child = command.stdin(Stdio::null()).stderr(errors).kill_on_drop(true).spawn();
@@ -34,12 +34,12 @@ impl Process {
     }
 
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        // Once it is reaped, its pid may be another's.
+        // The pid of a reaped process may have been reused.
         ensure!(self.child.as_ref().is_none_or(|child| child.id().is_some()), "the process has ended");
         kill_process(self.pid, signal).context("signalling a process")
     }
 
-    /// A thread that SIGSTOP has not reached yet may still answer, so this waits for all of them.
+    /// Sends SIGSTOP and waits until every thread has stopped, because a running thread may still reply.
     pub async fn freeze(&self) -> Result<()> {
         self.signal(Signal::STOP)?;
         let mut every = tokio::time::interval(Duration::from_millis(2));
@@ -54,18 +54,18 @@ impl Process {
         bail!("not every thread stopped within 5 s")
     }
 
-    /// How one that was started here has ended, if it has.
+    /// Returns the exit status of a direct child, if it has exited.
     pub fn status(&mut self) -> Option<ExitStatus> {
         self.child.as_mut()?.try_wait().ok()?
     }
 
-    /// Waits for one that was started here.
+    /// Waits for a direct child to exit.
     pub async fn wait(&mut self, limit: Duration) -> Result<ExitStatus> {
         let ended = tokio::time::timeout(limit, self.child.as_mut().context("it is a child of dev")?.wait()).await;
         Ok(ended.with_context(|| format!("the process did not end within {limit:?}"))??)
     }
 
-    /// Whether its last thread has ended, and with it its sockets and locks.
+    /// Returns whether the last thread has exited, which releases the sockets and locks.
     pub fn is_gone(&mut self) -> bool {
         self.status().is_some() || !Path::new(&format!("/proc/{}", self.pid.as_raw_pid())).exists()
     }

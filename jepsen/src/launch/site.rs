@@ -9,7 +9,7 @@ use super::ports::{Ports, port};
 use crate::net::Plane;
 use crate::stall::{Meter, SLOW, Stall};
 
-/// Removes its folder when it is dropped, unless the test has panicked or [`Site::keep`] was called.
+/// A test's folder and ports. Dropping it removes the folder, unless the test panicked or called [`Site::keep`].
 pub struct Site {
     meter: Option<Meter>,
     longest_stall: Arc<Mutex<Option<Stall>>>,
@@ -40,7 +40,7 @@ impl Site {
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
-    /// The storage.
+    /// Returns the storage folder.
     pub fn files(&self) -> PathBuf {
         self.folder().join("files")
     }

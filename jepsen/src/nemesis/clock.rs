@@ -1,4 +1,4 @@
-//! Clocks: the wall clock of one node jumps, and those that leases read run at rates of their own.
+//! Clock faults: jumps of one node's wall clock, and differing rates of the lease clocks.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::Nemesis;
 
 const HOUR_MS: i64 = 3_600_000;
-/// Jumps of this and more can be told from the time that goes by meanwhile.
+/// The smallest jump that can be distinguished from elapsed time.
 const FAR_MS: i64 = 30_000;
 const DAY_S: i64 = 86_400;
 
-/// What the promises assume of any clock: less than 1 % off.
+/// The maximum rate error. The protocol assumes less than 1 %.
 const DRIFT: f64 = 0.0099;
-/// Far beyond that. A node compares its clocks with the leader's at each renewal, every 1.5 s.
+/// A rate that a node must detect. It compares its clocks with the leader's at each renewal, every 1.5 s.
 const HALF_SPEED: f64 = 0.5;
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
@@ -43,8 +43,8 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "jumps_ms": jumps_ms, "process_saw_it": process_saw_it})))
     }
 
-    /// Gives each node a rate that stays until the next time. Before, one node's clocks run at half speed: unseen, that would be a lease
-    /// of twice its time.
+    /// Runs a follower's clocks at half speed, which would double its lease if it did not notice. Then gives every node
+    /// a new rate, which stays until the next call.
     pub(super) async fn clock_rates(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         if fleet.until_ready(NOTICED_WITHIN).await.is_err() {
@@ -68,14 +68,14 @@ impl Nemesis {
         for (node, rate) in fleet.places().zip(&rates) {
             fleet.set_clock_rate(node, *rate)?;
         }
-        // A new leader may be the node itself, or have cost it the renewals to compare.
+        // After an election the node may be the leader itself, or may lack the renewals to compare.
         let judged = noticed || fleet.leader().await == Some(leader);
         let noticed = judged.then_some(noticed);
         Ok(Some(json!({"node": node, "half_speed_ms": slow_ms, "process_saw_it": noticed, "rates": rates})))
     }
 }
 
-/// By how many seconds the time of a line in a log is off from now (seconds since 1970), at most half a day.
+/// Returns the distance in seconds between a log line's time and the Unix time `now_s`, at most half a day.
 fn off_by_s(line: &str, now_s: i64) -> Option<i64> {
     let line: Value = serde_json::from_str(line).ok()?;
     let mut parts = line["time"].as_str()?.get(11..19)?.split(':').map(|part| part.parse::<i64>().ok());

@@ -1,4 +1,4 @@
-//! Faults that an operator makes by command: leadership moved, a node drained, a machine replaced by a new one.
+//! Faults caused by operator commands: leadership transfers, drains and machine replacements.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use crate::cluster::{ASKED, Life};
 use crate::net::Place;
 
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
-/// A machine that was removed while it ran goes on for this long behind the reply.
+/// How long a removed node keeps running after the reply to its removal.
 const LINGERS: Duration = Duration::from_secs(2);
-/// What `cluster remove` says if it did not wait for the end of the node's lease.
+/// The text that `cluster remove` prints if it did not wait for the node's lease to end.
 const LEASE_RUNS: &str = "until its lease is over";
-/// A partition lasts ten seconds at most, an election follows; a command that fails is given again.
+/// How long a failed command is retried. This covers a partition of ten seconds and the election after it.
 const COMMAND_WITHIN: Duration = Duration::from_secs(45);
 
 impl Nemesis {
-    /// Leadership to a node, or to the one that is furthest. Refused, for instance without a quorum, it is no fault.
+    /// Transfers leadership to a random or the most up-to-date node. A refused transfer does not count as a fault.
     pub(super) async fn transfer(&mut self) -> Result<Option<Value>> {
         let (asked, to) = (self.any_node(), self.any_node());
         let id = self.world.fleet.id_of(to).to_string();
@@ -31,7 +31,7 @@ impl Nemesis {
         }
     }
 
-    /// A node drains and ends by itself; where nobody can be asked, SIGTERM asks for the same.
+    /// Drains a node and restarts it. Falls back to SIGTERM if the command fails.
     pub(super) async fn drain(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let (node, asked) = (self.target().await, self.any_node());
@@ -47,7 +47,7 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "asked": asked, "by_command": drained.is_ok()})))
     }
 
-    /// A machine is lost with its disk, or removed while it runs; a new one takes its place under a new id.
+    /// Removes a lost or running machine, and joins a new one with a new id.
     pub(super) async fn replace(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let node = self.target().await;
@@ -60,7 +60,7 @@ impl Nemesis {
         Ok(Some(what))
     }
 
-    /// Fewer machines for a while, then as many new ones: of five three are left, of three two.
+    /// Shrinks the cluster from five machines to three, or from three to two, and later joins as many new ones.
     pub(super) async fn resize(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let most = if fleet.size() < 5 { 1 } else { 2 };
@@ -87,11 +87,11 @@ impl Nemesis {
         Ok(what)
     }
 
-    /// If its process runs, it goes on for a while behind the reply and must serve nothing: from `removed_ns` to `killed_ns`.
+    /// Removes a node and kills it. A running node lingers from `removed_ns` to `killed_ns`, and must serve nothing.
     async fn remove_machine(&mut self, node: Place) -> Result<Value> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let old = fleet.id_of(node);
-        // Said to be removed already: an earlier try whose answer was lost.
+        // These errors mean that an earlier attempt succeeded, but its reply was lost.
         let removed = [format!("node {old} was removed"), format!("node {old} does not exist")];
         let removed = removed.each_ref().map(String::as_str);
         let said = self.ask_others(node, &["cluster", "remove", &old.to_string()], &removed).await.context("remove")?;
@@ -105,7 +105,7 @@ impl Nemesis {
         Ok(what)
     }
 
-    /// Its new id.
+    /// Joins and starts a new machine, and returns its node id.
     async fn join_machine(&mut self, node: Place) -> Result<u64> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let token = self.ask_others(node, &["cluster", "token"], &[]).await.context("token")?;
@@ -114,7 +114,7 @@ impl Nemesis {
         Ok(fleet.id_of(node))
     }
 
-    /// How many have a vote, as the first node says that answers.
+    /// Returns the number of voters according to the first node that replies.
     async fn voters(&self) -> Option<usize> {
         let fleet = &self.world.fleet;
         for node in fleet.places() {
@@ -128,13 +128,13 @@ impl Nemesis {
         None
     }
 
-    /// Half of the times the leader.
+    /// Picks the leader half of the time, and otherwise a random node.
     pub(super) async fn target(&mut self) -> Place {
         let leader = self.world.fleet.leader().await;
         if self.random.random_bool(0.5) { leader } else { None }.unwrap_or_else(|| self.any_node())
     }
 
-    /// Gives a command to one of the other nodes after the other, until one has done it or says one of `done`.
+    /// Tries a command on the other nodes in turn, until it succeeds or its error contains one of `done`.
     async fn ask_others(&mut self, node: Place, arguments: &[&str], done: &[&str]) -> Result<String> {
         let end = tokio::time::Instant::now() + COMMAND_WITHIN;
         let others: Vec<Place> = self.world.fleet.places().filter(|other| *other != node).collect();

@@ -1,4 +1,4 @@
-//! Faults of disks.
+//! Disk faults: power cuts, failed syncs, slow disks and full disks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,13 @@ use super::Nemesis;
 use crate::cluster::Disk;
 use crate::net::Place;
 
-/// A node in a cluster that is used syncs several times a second.
+/// How long to wait for an injected sync failure. A busy node syncs several times a second.
 const FAILS_WITHIN: Duration = Duration::from_secs(20);
-/// What it says then: a snapshot is asked for again, a move of the log tried again, each in another file.
+/// The log events of a node that abandons a file after a failed sync. It retries the snapshot or log move in a new
+/// file.
 const GIVES_UP_A_FILE: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
 
-/// A node that met a full disk has ended this long after there is room again.
+/// How long a node may still exit after its full disk was emptied.
 const ENDS_AFTER: Duration = Duration::from_secs(10);
 
 impl Nemesis {
@@ -45,7 +46,7 @@ impl Nemesis {
         Ok(Some(json!({"nodes": nodes, "lost_pages": pages, "lost_names": names})))
     }
 
-    /// The storage and all machines lose power at once: each upload that was acknowledged is there afterwards, each removal too.
+    /// Cuts the power of the storage and all machines. Acknowledged uploads and removals must survive.
     pub(super) async fn storage_power_cut(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         for node in fleet.places() {
@@ -61,8 +62,9 @@ impl Nemesis {
         Ok(Some(json!({"lost_pages": lost.pages, "lost_names": lost.names})))
     }
 
-    /// After the failure nobody knows what is on the disk: what the node goes on with must come from the others. Only where the sync was
-    /// of a file that the log does not need, and that is given up with a word, does it go on.
+    /// Fails one sync. The disk's content is then unknown, so the node must exit and recover from its peers.
+    ///
+    /// It may continue only if the Raft log does not need the file, and the node logs that it abandoned it.
     pub(super) async fn sync_error(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.any_node();
@@ -104,8 +106,10 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "by_ms": by.as_millis() as u64, "ms": time.as_millis() as u64})))
     }
 
-    /// A node whose disk is full ends by itself, with a reason; with room again it goes on where it was. Uploads to a full storage
-    /// fail, and leave nothing behind.
+    /// Fills a data folder or the storage for a while.
+    ///
+    /// A node with a full disk exits with a reason, and resumes when restarted with free space. Uploads to a full
+    /// storage fail without leftovers.
     pub(super) async fn disk_full(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.any_node();

@@ -1,4 +1,4 @@
-//! Flipped bits in the files of one node while it is down: it must refuse to start, be refused by its peers, or not be harmed.
+//! Flips bits in the files of a stopped node. It must then refuse to start, be refused by its peers, or be unharmed.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,14 +12,16 @@ use serde_json::{Value, json};
 
 use super::Nemesis;
 
-/// The excuse of a node that ends because of them.
+/// The exit reason for a node with flipped bits.
 const FLIPPED: &str = "flipped-bits";
-/// A node that refuses its files does so within this time; one that takes them is watched for it.
+/// How long to wait for a node to refuse its files.
 const SHOWS: Duration = Duration::from_secs(8);
 
 impl Nemesis {
-    /// The machine is replaced by a new one whatever it did: it may have met its peers before it ended, so that its bits of before would
-    /// set back what it told them; and what is damaged may show at any later time.
+    /// Damages a node's files, restarts it, and records its reaction.
+    ///
+    /// The machine is always replaced afterwards. Restoring the files could undo acknowledgements that it sent in the
+    /// meantime, and the damage may surface at any later time.
     pub(super) async fn flipped_bits(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.target().await;
@@ -46,8 +48,9 @@ impl Nemesis {
     }
 }
 
-/// Flips one to four bits of one file: mostly of the log, which is the largest, else of any other one.
-/// The log's file has been written full of zeros in advance: only bytes that are none say something.
+/// Flips one to four bits in one file, usually the largest, which is the log.
+///
+/// Only non-zero bytes are chosen, because the log file is preallocated with zeros.
 fn flip(data: &Path, random: &mut StdRng) -> Result<Vec<String>> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
@@ -66,7 +69,7 @@ fn flip(data: &Path, random: &mut StdRng) -> Result<Vec<String>> {
     Ok(flipped)
 }
 
-/// Files that hold something; keys and certificates are an operator's to look after.
+/// Collects the files with non-zero content. Skips keys and certificates, which are the operator's responsibility.
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;

@@ -1,4 +1,4 @@
-//! Faults of the network.
+//! Network faults: partitions, packet loss, resets, delay and corruption.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::admin::Ask;
 use crate::net::wire::Quality;
 use crate::net::{Cut, Place, Plane, both};
 
-/// Entries after which a node that is behind gets a snapshot: more than are kept for followers.
+/// The lag in entries at which a node needs a snapshot. It exceeds the number retained for followers.
 const LACKS: u64 = 60;
-/// The leader keeps what it has sent until it has waited for an answer, for two seconds.
+/// The minimum isolation. The leader retains sent entries for two seconds while it waits for a reply.
 const GIVEN_UP: Duration = Duration::from_millis(2_400);
-/// A renewal may have been applied a quarter of a lease before, and the snapshot has to come before the lease is over.
+/// The maximum isolation. The last renewal may be a quarter of a lease old, and the snapshot must beat the expiry.
 const SHORTER_THAN_A_LEASE: Duration = Duration::from_millis(3_200);
 /// The user whose changes fill the log meanwhile.
 const FILLS: &str = "fills-the-log";
@@ -33,7 +33,7 @@ enum Shape {
     Bridge,
     /// Each node sees its two neighbours only.
     Ring,
-    /// What one node sends is lost, what is sent to it arrives.
+    /// One node's outgoing packets are lost, but its incoming packets arrive.
     OneWay,
 }
 
@@ -62,7 +62,7 @@ impl Nemesis {
         let Some(leader) = fleet.leader().await else { return Ok(None) };
         let node = fleet.places().filter(|node| *node != leader).choose(&mut self.random).unwrap_or(1);
         let Some(before) = fleet.view(leader).await else { return Ok(None) };
-        // Made once.
+        // The user already exists after the first time.
         let _ = self.world.make_user(FILLS, 0, 0, 0).await;
         let others = fleet.places().filter(|other| *other != node);
         self.cuts = others.flat_map(|other| both(Plane::Peers, node, other)).collect();
@@ -75,7 +75,7 @@ impl Nemesis {
             let admin = fleet.admin(leader);
             let body = json!({"username": FILLS, "status": 1, "permissions": {"/": ["*"]}});
             let path = format!("/api/v2/users/{FILLS}");
-            // Whether they are answered does not matter: the count tells.
+            // The replies do not matter, because the applied index shows the progress.
             let changes = (0..4).map(|_| {
                 let (path, body) = (path.as_str(), Some(&body));
                 let change = Ask { method: "PUT", path, body, ..Ask::default() };
@@ -86,7 +86,7 @@ impl Nemesis {
                 lacks = now.applied.saturating_sub(before.applied);
             }
         }
-        // Whether it was away for long enough is seen in the count of snapshots.
+        // The count of installed snapshots shows whether the isolation was long enough.
         self.cuts.clear();
         fleet.network.cut(&self.cuts).await?;
         let ms = began.elapsed().as_millis() as u64;
@@ -108,7 +108,7 @@ impl Nemesis {
         Ok(Some(json!({"percent": percent, "ms": time.as_millis() as u64})))
     }
 
-    /// Connections are reset in one or all nodes, a few times in a row; clients' ones too, half of the times.
+    /// Repeatedly resets the peer connections of one node or all. Half of the time it includes client connections.
     pub(super) async fn resets(&mut self) -> Result<Option<Value>> {
         let nodes: Vec<Place> =
             if self.random.random_bool(0.5) { vec![self.any_node()] } else { self.world.fleet.places().collect() };
@@ -124,7 +124,7 @@ impl Nemesis {
         Ok((reset > 0).then(|| json!({"nodes": nodes, "peers_only": peers_only, "times": times, "connections": reset})))
     }
 
-    /// Late by a LAN's or a continent's time, one node's wires or all.
+    /// Adds LAN or WAN latency to the peer links of one node or all.
     pub(super) async fn delay(&mut self) -> Result<Option<Value>> {
         let delay_ms = if self.random.random_bool(0.5) { 0 } else { self.random.random_range(5..150) };
         let jitter_ms = self.random.random_range(5..250);
@@ -152,7 +152,7 @@ impl Nemesis {
         Ok(Some(json!({"nodes": nodes, "quality": quality, "ms": time.as_millis() as u64})))
     }
 
-    /// Cuts for a while; at times it flaps.
+    /// Applies `cuts` for a random time. One time in four, the cuts flap.
     async fn hold(&mut self, cuts: Vec<Cut>, from: f64, to: f64, mut what: Value) -> Result<Option<Value>> {
         let flaps = if self.random.random_ratio(1, 4) { self.random.random_range(3..12) } else { 1 };
         let time = self.seconds(from, to) / flaps;

@@ -1,4 +1,4 @@
-//! Faults of processes: killed, frozen, restarted.
+//! Process faults: kills, freezes and restarts.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use super::Nemesis;
 use crate::net::Place;
 use crate::workload::Serving;
 
-/// TTL(1 + 2ρ) + margin: when an expiry may be proposed, at the earliest.
+/// The earliest time at which a lease's expiry may be proposed: TTL(1 + 2ρ) + margin.
 const EXPIRY: Duration = Duration::from_millis(6_620);
-/// The other sessions serve for this long before the thaw, so that the frozen one's client has asked meanwhile.
+/// How long the other sessions work before the thaw, so that the frozen session's client sends a request meanwhile.
 const OVERLAP: Duration = Duration::from_millis(350);
 /// Three lease times.
 const LONGEST_PAUSE: Duration = Duration::from_secs(18);
@@ -34,7 +34,8 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "leader": Some(node) == leader, "down_ms": down_ms, "killed_ns": killed_ns})))
     }
 
-    /// How long its peers missed it decides whether this was within an election timeout. No node tells a term while nobody leads.
+    /// Kills and immediately restarts the leader. Records the downtime and the terms, which show whether it beat the
+    /// election timeout. Nodes report no term while there is no leader.
     pub(super) async fn fast_restart(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let Some(leader) = fleet.leader().await else { return Ok(None) };
@@ -56,7 +57,7 @@ impl Nemesis {
         Ok(Some(json!({"node": leader, "down_ms": down_ms, "term": term, "term_after": term_after})))
     }
 
-    /// The highest that any node tells.
+    /// Returns the highest term that any node reports.
     async fn term(&self) -> Option<u64> {
         let views = self.world.fleet.places().map(|node| self.world.fleet.view(node));
         futures::future::join_all(views).await.into_iter().flatten().map(|view| view.term).max()
@@ -72,7 +73,7 @@ impl Nemesis {
         Ok(Some(json!({})))
     }
 
-    /// One node, half of the times the leader; at times all but one, for which nobody has a quorum.
+    /// Freezes one node, which is the leader half of the time. Sometimes freezes all but one, which removes the quorum.
     pub(super) async fn pause(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let leader = fleet.leader().await;
@@ -93,11 +94,13 @@ impl Nemesis {
         Ok(Some(json!({"nodes": nodes, "leader": leads, "paused_ms": time.as_millis() as u64})))
     }
 
-    /// Freezes the node of a session of a user with few slots. Its client goes on asking, so a request waits in the frozen node's
-    /// socket. Thawed once another session of that user has begun to serve elsewhere and the expiry is past; counts only then.
+    /// Freezes a node that serves a user with few slots. The client keeps sending, so a request waits in the socket.
+    ///
+    /// The node is thawed once its lease has expired and a new session of that user works elsewhere. Only then does the
+    /// pause count.
     pub(super) async fn pause_holder(&mut self) -> Result<Option<Value>> {
         let mut held = self.world.sessions();
-        // Of a user with one slot each takeover is one of all slots.
+        // Prefer users with one slot, because any takeover then fills all their slots.
         let one_slot = |session: &Serving| matches!(session.user.as_str(), "w2-1" | "w5");
         let any = held.iter().any(one_slot);
         held.retain(|session| if any { one_slot(session) } else { session.user == "w2-2" });
@@ -110,7 +113,7 @@ impl Nemesis {
         let began = tokio::time::Instant::now();
         let mut every = tokio::time::interval(Duration::from_millis(50));
         let slots = if victim.user == "w2-2" { 2 } else { 1 };
-        // Since when sessions elsewhere fill all slots; the freed one is among them.
+        // The time since which sessions on other nodes have filled all slots, including the freed one.
         let mut full: Option<tokio::time::Instant> = None;
         let mut takeover = false;
         while began.elapsed() < LONGEST_PAUSE && !self.world.faults_over() {

@@ -1,5 +1,6 @@
-//! A TCP balancer in front of the nodes, as operators have one: new connections go in turn to the nodes whose `/readyz` says 200.
-//! Clients whose checkers have to know the node choose one themselves, and go through it all the same.
+//! A round-robin TCP balancer over the nodes whose `/readyz` returns 200.
+//!
+//! It also has one port per node, for clients whose checker must know the node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use crate::cluster::Fleet;
 const LOOK: Duration = Duration::from_millis(250);
 const CONNECT: Duration = Duration::from_secs(1);
 
-/// Ends with its last handle.
+/// A running balancer. Dropping it aborts its tasks.
 pub struct Balancer {
     address: SocketAddr,
-    /// By place, from 1.
+    /// The address for each node, starting with node 1.
     toward: Vec<SocketAddr>,
     tasks: JoinSet<()>,
 }
@@ -46,21 +47,21 @@ impl Balancer {
         Ok(Balancer { address, toward, tasks })
     }
 
-    /// Where it chooses the node.
+    /// Returns the address at which the balancer chooses the node.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
-    /// Where the client has chosen it.
+    /// Returns the address that forwards only to `place`.
     pub fn toward(&self, place: usize) -> SocketAddr {
         self.toward[place - 1]
     }
-    /// Returns once nothing of it runs.
+    /// Stops all tasks and waits for them.
     pub async fn end(mut self) {
         self.tasks.shutdown().await;
     }
 }
 
-/// Nodes are given with their places in `ready`.
+/// Opens a port that balances over `nodes`. Each node comes with its index in `ready`.
 async fn listen(
     tasks: &mut JoinSet<()>,
     nodes: Vec<(usize, SocketAddr)>,
@@ -87,7 +88,7 @@ async fn accept(listener: TcpListener, nodes: Vec<(usize, SocketAddr)>, ready: A
     }
 }
 
-/// To the next node that is ready and takes the connection; to none, the client's connection is closed.
+/// Forwards a connection to the next ready node that accepts it, or closes it if none does.
 async fn hand_on(mut client: TcpStream, nodes: &[(usize, SocketAddr)], ready: &[AtomicBool], turn: &AtomicUsize) {
     let first = turn.fetch_add(1, Ordering::AcqRel);
     let order = (0..nodes.len()).map(|step| nodes[(first + step) % nodes.len()]);

@@ -1,4 +1,4 @@
-//! Network namespaces on one bridge, inside a namespace of our own: nothing of it is seen outside, all of it ends with us.
+//! Network namespaces on one bridge. They are nested in a private namespace, which hides them and ends with the run.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -18,9 +18,9 @@ pub struct Bridge {
     nodes: usize,
 }
 
-/// Runs this program again, with the same arguments, inside namespaces of its own; returns its exit code. `None`: this is it.
+/// Runs this program again in new namespaces and returns its exit code. Returns `None` if it is already inside.
 ///
-/// As first process of its process namespace it takes all that it started with it when it ends, however it ends.
+/// The new process is PID 1 of its namespace, so all its descendants end with it.
 pub fn enter() -> Result<Option<i32>> {
     if std::env::var_os(INSIDE).is_some() {
         return Ok(None);
@@ -59,7 +59,7 @@ fn mac(place: Place) -> String {
 }
 
 impl Bridge {
-    /// Makes the network. Only inside `enter`.
+    /// Creates the network. This works only in the namespaces from [`enter`].
     pub async fn build(nodes: usize) -> Result<Bridge> {
         ensure!(std::env::var_os(INSIDE).is_some(), "the bridge is made inside namespaces of our own only");
         let mut script = String::from("set -e\nmkdir -p /run/netns\nmount -t tmpfs none /run/netns\n");
@@ -76,7 +76,7 @@ impl Bridge {
                 ip(node)
             );
         }
-        // Neighbours are written down: an entry that aged during a cut would make the cut outlast its end.
+        // Use static neighbour entries. An entry that expired during a cut would prolong the cut.
         for (from, to) in (0..=nodes).flat_map(|from| (0..=nodes).map(move |to| (from, to))).filter(|(a, b)| a != b) {
             let (space, device) =
                 if from == 0 { (String::new(), "lab") } else { (format!("-n {}", name(from)), "eth0") };
@@ -91,14 +91,14 @@ impl Bridge {
         SocketAddr::from((ip(node), port(plane)))
     }
 
-    /// A command that runs on a node.
+    /// Returns a command that runs in the node's namespace.
     pub fn command(&self, node: Place, program: &Path) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &name(node)]).arg(program);
         command
     }
 
-    /// One transaction: the kernel sees the old cuts or the new ones, never a mixture.
+    /// Replaces the cuts in one transaction, so the kernel never sees a mixture of old and new.
     pub async fn cut(&self, cuts: &Cuts) -> Result<()> {
         let mut script = String::new();
         for plane in [Plane::Clients, Plane::Peers, Plane::Admin] {
@@ -119,7 +119,7 @@ impl Bridge {
         }
         filter += " )";
         let mut command = self.command(node, Path::new("ss"));
-        // Listening sockets are not among those that are shown without `-l`.
+        // Without `-l`, listening sockets are not affected.
         let output = command.args(["-H", "-t", "-K", &filter]).stdin(Stdio::null()).output().await?;
         ensure!(output.status.success(), "ss -K: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8_lossy(&output.stdout).lines().count())
@@ -143,7 +143,7 @@ fn set(plane: Plane) -> &'static str {
     }
 }
 
-/// Frames between nodes pass `forward`, those from and to the controller `input` and `output`.
+/// Returns the nftables rules. Frames between nodes pass `forward`, and the controller's pass `input` and `output`.
 fn rules() -> String {
     let mut text = String::from("add table bridge lab\n");
     for plane in [Plane::Clients, Plane::Peers, Plane::Admin] {

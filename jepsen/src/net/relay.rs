@@ -1,11 +1,11 @@
-//! Hands TCP connections on: the administration's way to a listener that is open to its own machine only.
+//! A TCP relay that lets the controller reach an admin listener on a node's loopback.
 
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Connections at one time.
+/// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 512;
 
 /// Listens until the process ends.

@@ -1,6 +1,6 @@
-//! The degraded network of a machine without namespaces: nodes share loopback, a relay of our own stands in each direction.
+//! The fallback network for machines without namespaces. Nodes share loopback and connect through relays.
 //!
-//! A cut holds the bytes of its direction back, as a network that loses packets does to TCP; when it ends they go on.
+//! A cut holds back the bytes of one direction until it ends, as packet loss does with TCP.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ pub struct Switch {
 }
 
 impl Switch {
-    /// Opens a door in front of each listener. `listeners` gives where a node's plane really listens.
+    /// Opens the relays. `listeners` returns the real address of a node's plane.
     pub async fn build(
         nodes: usize,
         first_port: u16,
@@ -49,12 +49,12 @@ impl Switch {
         self.cuts.send_replace(Arc::new(cuts.clone()));
     }
 
-    /// The controller's door to a node.
+    /// Returns the address of the controller's relay to a node.
     pub fn address(&self, plane: Plane, node: Place) -> SocketAddr {
         self.doors[&(plane, 0, node)]
     }
 
-    /// A node's door to another.
+    /// Returns the address of the relay from one node to another.
     pub fn peer_door(&self, from: Place, to: Place) -> SocketAddr {
         self.doors[&(Plane::Peers, from, to)]
     }
@@ -92,7 +92,7 @@ async fn passes(cuts: &mut Watch, direction: Cut) -> Result<(), watch::error::Re
     cuts.wait_for(|cuts| !cuts.contains(&direction)).await.map(drop)
 }
 
-/// Ends with the stream, or when either side is gone.
+/// Copies one direction of a connection until either side closes it.
 async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, direction: Cut, mut cuts: Watch) {
     let mut buffer = vec![0; 64 << 10];
     while let Ok(length @ 1..) = from.read(&mut buffer).await {

@@ -1,8 +1,7 @@
-//! The wire between peers where the kernel has no netem: in front of each peer's listener stands a relay of ours, in the namespace of
-//! the node that connects, so that cuts and losses hold for it as for the node itself. It delays, and flips bits.
+//! Relays that delay and corrupt peer traffic without netem.
 //!
-//! What is sent on one connection stays in order, as TCP would have it; connections overtake each other, since each piece is
-//! held back for a time of its own. A flipped bit ends a TLS connection.
+//! Each relay runs in the namespace of the connecting node, so cuts and packet loss apply to it too. Every chunk gets
+//! its own delay, so connections overtake each other, but each stays in order. A flipped bit ends a TLS connection.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -22,20 +21,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::bridge::{Bridge, ip, port};
 use super::{Place, Plane};
 
-/// Bytes that travel together, and how many such are on the wire of a connection.
+/// The maximum size of a chunk, in bytes.
 const PIECE: usize = 16 << 10;
+/// The maximum number of chunks in flight in one direction of a connection.
 const ON_THE_WIRE: usize = 512;
-/// Connections at one time.
+/// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 512;
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// What a node's wire does to what it sends to peers and hears from those that it connected to.
+/// The delay and corruption on a node's outgoing peer connections, in both directions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quality {
-    /// Least time on the way, in ms, and by how much it varies.
+    /// The minimum delay. A random time of up to `jitter_ms` is added.
     pub delay_ms: u64,
     pub jitter_ms: u64,
-    /// Of ten thousand pieces, those in which a bit is flipped.
+    /// The number of chunks in 10,000 that get a flipped bit.
     pub flipped: u32,
 }
 
@@ -53,12 +53,12 @@ impl Quality {
     }
 }
 
-/// Where a node finds its wire to another: on its own loopback.
+/// Returns the loopback address of a node's relay to the peer `to`.
 pub fn door(to: Place) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 9_100 + to as u16))
 }
 
-/// The relays of all nodes. They end with this.
+/// The relay processes of all nodes. Killed when dropped.
 pub struct Wires {
     nodes: Vec<(Child, tokio::sync::Mutex<ChildStdin>)>,
 }
@@ -75,7 +75,7 @@ impl Wires {
         Ok(Wires { nodes: (1..=nodes).map(lay).collect::<Result<_>>()? })
     }
 
-    /// From now on a node's wires are like this.
+    /// Sets the quality of a node's links.
     pub async fn set(&self, node: Place, quality: Quality) -> Result<()> {
         let mut line = serde_json::to_vec(&quality)?;
         line.push(b'\n');
@@ -84,7 +84,7 @@ impl Wires {
     }
 }
 
-/// The relay's process: doors to these nodes, and a quality per line of standard input, until that ends.
+/// Runs the relays to `nodes`. Reads one [`Quality`] per line of stdin, and returns when stdin closes.
 pub async fn run(nodes: &[Place]) -> Result<()> {
     let quality = watch::Sender::new(Quality::default());
     let mut doors = tokio::task::JoinSet::new();
@@ -124,7 +124,7 @@ async fn relay(from: TcpStream, to: SocketAddr, quality: &watch::Receiver<Qualit
     tokio::join!(pump(from_reads, to_writes, quality), pump(to_reads, from_writes, quality));
 }
 
-/// Ends with the stream once all of it has arrived, or when the other side takes no more.
+/// Copies one direction of a connection until all data is delivered or a write fails.
 async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, quality: &watch::Receiver<Quality>) {
     let (sender, mut wire) = mpsc::channel::<(Instant, Vec<u8>)>(ON_THE_WIRE);
     let send = async move {
@@ -159,7 +159,7 @@ async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, quality: &watch::
 mod tests {
     use super::*;
 
-    /// What comes back through a wire to somebody who says all again, and after how long.
+    /// Sends bytes through a relay to an echo server. Returns the echo and the elapsed time.
     async fn through(quality: Quality, sent: &[u8]) -> (Vec<u8>, Duration) {
         let far = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let near = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Text as HTML.
+//! HTML escaping.
 
 pub fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")

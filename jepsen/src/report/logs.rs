@@ -1,4 +1,4 @@
-//! What the nodes' logs say around an instant.
+//! Renders the nodes' log lines around a violation.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -6,12 +6,14 @@ use std::path::Path;
 use super::html::escape;
 use super::zoom::AROUND;
 
-/// Most lines of one node, and letters of one line, that a page holds.
+/// The maximum number of lines per node.
 const LINES: usize = 200;
+/// The maximum number of characters per line.
 const LETTERS: usize = 500;
 const DAY_MS: i64 = 86_400_000;
 
-/// The lines of each node within `AROUND` of an instant of a run, by the clocks on the wall: one that a fault has set is elsewhere.
+/// Renders each node's log lines within [`AROUND`] of `at_ns`. It goes by wall time, so a clock fault shifts the
+/// window.
 pub fn around(folder: &Path, began_ms: u64, at_ns: u64) -> String {
     let mut text = String::new();
     for node in 1.. {
@@ -32,7 +34,7 @@ pub fn around(folder: &Path, began_ms: u64, at_ns: u64) -> String {
     text
 }
 
-/// Milliseconds since midnight of a line that begins with `{"time":"2026-11-27T12:34:56.789…`.
+/// Returns the milliseconds since midnight of a line that begins with `{"time":"2026-11-27T12:34:56.789…`.
 fn time_of_day(line: &str) -> Option<i64> {
     let (_, time) = line.split_once("\"time\":\"")?.1.split_once('T')?;
     let number = |from: usize, to: usize| time.get(from..to)?.parse::<i64>().ok();

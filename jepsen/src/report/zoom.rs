@@ -1,4 +1,4 @@
-//! The two seconds before and after a violation, operation by operation.
+//! Renders the operations within two seconds of a violation.
 
 use super::html::escape;
 use crate::history::Operation;

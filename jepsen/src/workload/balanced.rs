@@ -1,5 +1,6 @@
-//! W10: clients that upload through a balancer and try again as scripts do. Whatever happens to single nodes, every upload is stored
-//! in the end, and nobody is refused for a slot that a drained node has left behind.
+//! W10: clients upload through a balancer and retry as scripts do.
+//!
+//! Every upload must eventually be stored, despite faults of single nodes. A drained node must leave no slot taken.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +14,12 @@ use super::ssh::{self, Ended, Refused};
 use crate::content::{content, recognise};
 
 const USER: &str = "w10";
-/// As many as the user may have sessions.
+/// The number of clients, which is also the user's session limit.
 const CLIENTS: u64 = 4;
 const LOGIN: Duration = Duration::from_secs(10);
 const STEP: Duration = Duration::from_secs(15);
 const AGAIN: Duration = Duration::from_millis(300);
-/// Tries of one upload end after this: lost nodes, a lease, an election and a recovery are shorter.
+/// How long an upload is retried. This outlasts a node's loss, a lease, an election and a recovery.
 const UPLOAD: Duration = Duration::from_secs(50);
 
 pub async fn prepare(world: &World) -> Result<()> {
@@ -44,7 +45,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(clients.collect::<Vec<_>>()).await;
 }
 
-/// One upload with all its tries; each try has a content of its own, so that a read says which one it was.
+/// Uploads one file with retries. Each attempt has its own content, so that a read identifies it.
 async fn upload(world: &World, address: std::net::SocketAddr, path: &str, size: usize) {
     let process = world.recorder.process();
     let whole = world.recorder.invoke(process, "W10.upload", json!({"path": path}));
@@ -80,7 +81,7 @@ async fn upload(world: &World, address: std::net::SocketAddr, path: &str, size: 
     whole.info(format!("after {tries} tries, {limits} of them refused for the limit: {last}"));
 }
 
-/// Every upload that was acknowledged is read whole, through the nodes in turn.
+/// Reads every uploaded file back, through the nodes in turn.
 pub async fn settle(world: &World) -> Result<()> {
     let records = world.recorder.records();
     let operations = crate::history::pair(&records)?;

@@ -1,5 +1,6 @@
-//! W6 and W7: the event stream, read through all nodes, resumed from token to token, while records change; changes whose answer
-//! was lost are asked again under their id, and some that were answered are asked again as well.
+//! W6 and W7: subscribers follow the event stream from node to node while writers change records.
+//!
+//! Writers repeat changes with a lost reply under the same request id, and also some acknowledged ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +15,14 @@ use crate::admin::{self, Answer, Frame, NoAnswer};
 
 const WRITERS: u64 = 2;
 const FOLLOWERS: u64 = 3;
-/// Short, so that lost answers are frequent under faults.
+/// The timeout of a change. It is short, so that replies are often lost under faults.
 const ADMIN: Duration = Duration::from_secs(1);
 const OPEN: Duration = Duration::from_secs(3);
-/// Repetitions of a change under its request id.
+/// The maximum number of retries under one request id.
 const AGAIN: usize = 40;
-/// The last change is made, and every follower has seen it, this long after the stop; the recovery is part of it.
+/// The time after the stop in which the last change must reach every subscriber, including any recovery.
 const END_WITHIN: Duration = Duration::from_secs(58);
-/// The folder whose making is the last event that all must see.
+/// The folder whose creation is the last event that all subscribers must see.
 const END: &str = "w6-end";
 
 pub async fn run(world: Arc<World>) {
@@ -43,7 +44,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(tasks).await;
 }
 
-/// Each node tells all of the history that is kept, page by page.
+/// Pages through the retained events of each node.
 pub async fn settle(world: &World) -> Result<()> {
     for node in world.fleet.places() {
         let name = format!("pages of node {node}");
@@ -66,7 +67,7 @@ pub async fn settle(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Number, hash, what it says and log index, as histories keep it.
+/// Converts an event to its form in a history: number, hash, id and log index.
 fn seen(event: &Value) -> Value {
     let name = event["object_name"].as_str().unwrap_or_default();
     let kind = event["kind"].as_str().unwrap_or_default();
@@ -80,7 +81,7 @@ fn seen(event: &Value) -> Value {
     json!([event["number"], event["hash"], id, event["log_index"]])
 }
 
-/// One reader of the whole history: it stays at a node for a while, then goes on at another from where it stood.
+/// Follows all events, periodically resuming on another node.
 async fn follow(world: &World, number: u64) {
     let mut random = world.random(6_500 + number);
     let name = format!("follower {number}");
@@ -121,7 +122,7 @@ async fn follow(world: &World, number: u64) {
     }
 }
 
-/// The change that ends the history; tried until it is answered.
+/// Makes the final change, retrying until it succeeds.
 async fn last_change(world: &World) {
     let mut writer = Writer::new(world, 6_400);
     while !writer.change(1, Change::Create(END.to_owned()), AGAIN).await {
@@ -136,7 +137,7 @@ enum Change {
 }
 
 impl Change {
-    /// As the event says it.
+    /// Returns the id that the change's event will have.
     fn id(&self) -> String {
         match self {
             Change::Create(name) => format!("folder_created:{name}"),
@@ -153,7 +154,7 @@ struct Writer<'a> {
     next: u64,
 }
 
-/// Folders of its own: made, changed, removed.
+/// Creates, updates and deletes folders that only this writer uses.
 async fn write(world: &World, number: u64) {
     let mut writer = Writer::new(world, number);
     let mut own: Vec<String> = Vec::new();
@@ -174,7 +175,7 @@ async fn write(world: &World, number: u64) {
         if writer.change(node, change, again).await {
             own.extend(made);
         } else if let Some(name) = changed {
-            // Not known: nothing more is asked of it.
+            // The folder's state is unknown, so stop using it.
             own.retain(|one| *one != name);
         }
         let rest = Duration::from_millis(writer.random.random_range(20..150));
@@ -187,7 +188,7 @@ impl<'a> Writer<'a> {
         Writer { world, random: world.random(number), process: world.recorder.process(), next: 0 }
     }
 
-    /// Whether it was answered as done.
+    /// Sends a change with up to `again` retries, and returns whether it was acknowledged.
     async fn change(&mut self, node: usize, change: Change, again: usize) -> bool {
         let request = uuid::Uuid::now_v7();
         let asked = json!({"id": change.id(), "node": node, "request": request});
@@ -199,7 +200,7 @@ impl<'a> Writer<'a> {
             }
             tokio::time::sleep(Duration::from_millis(250)).await;
             let other = (node - 1 + attempt) % self.world.fleet.size() + 1;
-            // A definite failure of a repetition says nothing of the first attempt.
+            // The first attempt may have succeeded even if a retry definitely fails.
             last = self.ask(&change, other, request).await.map_err(|error| NoAnswer { definite: false, ..error });
         }
         match last {
@@ -223,7 +224,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Asks for what was answered once more.
+    /// Repeats a request that already got a reply.
     async fn repeat(&mut self, change: &Change, node: usize, request: uuid::Uuid, asked: Value) {
         let open = self.world.recorder.invoke(self.process, "W6.again", asked);
         match self.ask(change, node, request).await {
@@ -248,7 +249,7 @@ impl<'a> Writer<'a> {
         let answer = self.world.fleet.admin(node).call(ask, ADMIN).await?;
         match answer.status {
             200..300 => Ok(answer),
-            // Answers by the record's state, which a repetition that is taken again would get.
+            // A request that is applied twice gets one of these statuses, so record them as replies.
             404 | 409 if answer.body["definite"] != false => Ok(answer),
             status => {
                 let definite = answer.body["definite"].as_bool().unwrap_or(true);

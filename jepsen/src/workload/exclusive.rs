@@ -1,5 +1,6 @@
-//! W5: one session at a time may write, through any node; more clients than that want to, over the same few names. What a session that
-//! was lost had begun must not appear behind what the next one was told is stored.
+//! W5: several clients compete for one session slot, and write the same few names through any node.
+//!
+//! A lost session's write must not replace an acknowledged write of a later session.
 
 mod grown;
 
@@ -20,9 +21,9 @@ use crate::content::{content, recognise};
 const USER: &str = "w5";
 const CLIENTS: u64 = 3;
 const NAMES: u64 = 3;
-/// A login in the way of a ghost waits up to 8 s.
+/// The timeout of a login, which may wait up to 8 s for a dead session's slot.
 const LOGIN: Duration = Duration::from_secs(12);
-/// Longer than any pause: an upload to a frozen node is still asked for when the node goes on.
+/// The timeout of a request. It outlasts any pause, so that an upload is still pending when its node thaws.
 const STEP: Duration = Duration::from_secs(30);
 
 pub async fn prepare(world: &World) -> Result<()> {
@@ -38,7 +39,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(clients.collect::<Vec<_>>()).await;
 }
 
-/// Bytes of an upload: none, one, those around a client's usual write, a large one now and then.
+/// Picks an upload size. It favours 0, 1 and sizes around a typical write, and is occasionally large.
 fn size(random: &mut StdRng) -> usize {
     const KIB: usize = 1 << 10;
     match random.random_range(0..400) {
@@ -71,7 +72,7 @@ async fn one_client(world: &World, files: &Files, number: u64) {
             next += 1;
             well = match random.random_range(0..10) {
                 0..4 => put(world, process, &session, node, &path, (next, size(&mut random))).await,
-                // A store keeps nothing at a sync.
+                // An object store persists nothing at a sync.
                 4..6 if world.filesystem.is_none() => {
                     Writer { world, process, session: &session, node }.grow(files, &mut random, next).await
                 }
@@ -86,7 +87,7 @@ async fn one_client(world: &World, files: &Files, number: u64) {
     }
 }
 
-/// Whether it was answered for certain.
+/// Uploads a file, and returns whether the outcome is known.
 async fn put(world: &World, process: u64, session: &Sftp, node: usize, path: &str, what: (u64, usize)) -> bool {
     let (id, size) = what;
     let asked = json!({"path": path, "content": id, "size": size, "node": node});
@@ -102,7 +103,7 @@ async fn remove(world: &World, process: u64, session: &Sftp, node: usize, path: 
 
 fn close(open: crate::history::Open, ended: &Ended) -> bool {
     ended.close(open);
-    // A failure that left the session alive is met again at the next request.
+    // If the failure also broke the session, the next request detects that.
     !matches!(ended, Ended::Unknown(_))
 }
 
@@ -120,7 +121,7 @@ async fn read(world: &World, process: u64, session: &Sftp, node: usize, path: &s
     }
 }
 
-/// After the recovery every node shows the same.
+/// Reads all files through every node after the recovery, and uploads once more.
 pub async fn settle(world: &World) -> Result<()> {
     for node in world.fleet.places() {
         let session = super::login_after_recovery(world, node, USER).await?;

@@ -1,5 +1,6 @@
-//! W4: uploads that do not all fit, over the same names, from all nodes at once, and files that are changed where they lie; what is
-//! stored is looked at from outside.
+//! W4: clients on all nodes upload more than fits the quota to the same names, and change files in place.
+//!
+//! A sampler measures the storage directly.
 
 mod resumed;
 mod scans;
@@ -23,33 +24,33 @@ use crate::client::Sftp;
 use crate::content::{content, recognise};
 
 const MIB: u64 = 1 << 20;
-/// Limited by bytes, and by files.
+/// The users and their quotas.
 const USERS: [(&str, Quota); 3] = [
     ("w4-bytes", Quota { bytes: 4 * MIB, files: 0 }),
     ("w4-files", Quota { bytes: 0, files: 5 }),
     (shared::USER, Quota { bytes: 4 * MIB, files: 0 }),
 ];
 const CLIENTS: u64 = 3;
-/// Files of its own that a client has at most.
+/// The maximum number of private files per client.
 const OWN: usize = 2;
-/// Where those lie. Little happens there, so that nothing else soon makes a removal durable that was acknowledged before it was.
+/// The folder for private files. It is rarely synced, so a power cut can expose an unsynced removal.
 const APART: &str = "/apart";
-/// Names that the clients of a user share.
+/// The number of names that a user's clients share.
 const NAMES: u64 = 8;
 const STEP: Duration = Duration::from_secs(20);
 const LOGIN: Duration = Duration::from_secs(10);
-/// Size of the upload by which a staging folder is found: nothing else has it, and the next user's is a byte longer, since all are looked
-/// for at once.
+/// The unique size of the probe upload that locates a staging folder. Each further user adds a byte, because the probes
+/// run concurrently.
 const PROBE: usize = 54_321;
 fn probe_size(user: &str) -> Option<usize> {
     Some(PROBE + USERS.iter().position(|(name, _)| *name == user)?)
 }
 
-/// No such upload is longer.
+/// An upper bound on the size of a probe upload.
 pub const LONGEST_PROBE: u64 = (PROBE + USERS.len()) as u64;
-/// How long clients are refused at the end.
+/// How long clients provoke refusals at the end.
 const CALM: Duration = Duration::from_secs(5);
-/// After the last session: closes, settlements, an expiry and an idle scan.
+/// How long usage may take to become exact after the last session: closes, settlements, an expiry and an idle scan.
 const AT_REST: Duration = Duration::from_secs(60);
 
 pub async fn prepare(world: &World) -> Result<()> {
@@ -82,7 +83,7 @@ pub async fn run(world: Arc<World>) {
     tokio::join!(futures::future::join_all(tasks), resumed::one_client(&world, USERS[0].0));
 }
 
-/// A client with its session, made anew on any node when it is lost.
+/// A client, which reconnects to a random node when its session is lost.
 struct Client<'a> {
     world: &'a World,
     user: &'static str,
@@ -90,12 +91,12 @@ struct Client<'a> {
     random: StdRng,
     node: usize,
     session: Option<Sftp>,
-    /// Tells its sessions apart in the history.
+    /// The id of the current session in the history.
     login: u64,
     next_content: u64,
-    /// Files of its own, which it moves: each by its first name, with the names that it may have now.
+    /// The private files, each with its original name and its possible current names.
     own: Vec<(String, Vec<String>)>,
-    /// The last of them that it removed: first name and last.
+    /// The original and final names of the private file that was removed last.
     gone: Option<(String, String)>,
 }
 
@@ -149,12 +150,12 @@ impl<'a> Client<'a> {
         ended
     }
 
-    /// Makes a file of its own, moves one or removes one. Histories call it by its first name, which nobody else uses.
+    /// Creates, renames or removes a private file. The history uses its original name, which is unique.
     async fn move_own(&mut self, session: &Sftp) -> Ended {
         if self.own.is_empty() || (self.own.len() < OWN && self.random.random_ratio(1, 3)) {
             self.next_content += 1;
             let path = format!("{APART}/own-{}", self.next_content);
-            // The first one makes it.
+            // The folder may already exist.
             let _ = tokio::time::timeout(STEP, session.raw.mkdir(APART, FileAttributes::empty())).await;
             self.own.push((path.clone(), vec![path.clone()]));
             let size = self.random.random_range(100..60_000);
@@ -201,12 +202,12 @@ impl<'a> Client<'a> {
         ended
     }
 
-    /// Whether it was answered.
+    /// Reads a file, and returns whether the read succeeded.
     async fn read(&mut self, session: &Sftp, path: &str) -> bool {
         self.read_at(session, path, path).await
     }
 
-    /// `path` is what histories call it.
+    /// Reads the file `name`, which the history calls `path`.
     async fn read_at(&mut self, session: &Sftp, path: &str, name: &str) -> bool {
         let open = self.world.recorder.invoke(self.process, "W4.read", self.asked(path));
         match ssh::read(session, name, STEP).await {
@@ -230,12 +231,12 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
             continue;
         };
         let path = format!("/n{}", client.random.random_range(0..NAMES));
-        // Few bytes for the one that is limited by files: those are to be many.
+        // The user with a file limit uploads many small files.
         let most = if user == "w4-files" { 2_000 } else { 1_200_000 };
         let size = client.random.random_range(200..most);
         let goes_on = match client.random.random_range(0..100) {
             0..50 => !matches!(client.put(&session, &path, size, None).await, Ended::Unknown(_)),
-            // In the calm all uploads are whole, so that nothing excuses a refusal.
+            // Abort no uploads in calm phases, because that could explain a refusal.
             50..58 if !world.is_calm() && !world.stopping() => {
                 client.put(&session, &path, size, Some(1)).await;
                 false
@@ -251,7 +252,7 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
                 continue;
             }
         };
-        // A session that answered goes on; one that was lost, or whose upload was cut, is dropped without a word.
+        // Keep a working session. Drop a lost or aborted one without disconnecting.
         client.session = goes_on.then_some(session).filter(|session| !session.ssh.is_closed());
     }
     if let Some(session) = client.session {
@@ -259,7 +260,7 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
     }
 }
 
-/// Looks at the storage all the time.
+/// Samples the user's storage until the run stops.
 async fn sample(world: &World, user: &'static str) {
     let account = loop {
         if world.stopping() {
@@ -284,8 +285,8 @@ async fn sample(world: &World, user: &'static str) {
     }
 }
 
-/// At each instant at least as much is counted or granted as is stored. What was there before the ledger was read and is there after
-/// it was there while it was read.
+/// Records the reported usage with the files that existed both before and after it was read. The used plus granted
+/// amounts must cover those files.
 async fn compare(world: &World, user: &'static str, account: &Arc<Account>, node: usize) {
     let own = Arc::clone(account);
     let Ok(first) = tokio::task::spawn_blocking(move || own.walk()).await else { return };
@@ -296,7 +297,7 @@ async fn compare(world: &World, user: &'static str, account: &Arc<Account>, node
     world.recorder.observe("W4.counted", json!({"user": user, "sample": sample, "said": said}));
 }
 
-/// Writes a file of a size of its own and finds the folder in which it is staged; never closes it.
+/// Finds the account's staging folder by writing a probe of unique size, which is never closed.
 async fn find_account(world: &World, user: &'static str) -> Option<Account> {
     for node in world.fleet.places() {
         if let Some(account) = find_account_at(world, user, world.fleet.sftp(node)).await {
@@ -315,13 +316,13 @@ async fn find_account_at(world: &World, user: &'static str, node: SocketAddr) ->
     session.raw.write(&handle, 0, vec![1; size]).await.ok()?;
     let account = Account::find(&world.fleet.files(), world.fleet.files().join(user), size as u64);
     let account = account.map(|found| Account { staged_grow: user != shared::USER, ..found });
-    // A slow one would be kept, and make way for the upload that is to be refused at the end.
+    // A slow probe would be retained for resuming, and then evicted for the final upload that must be refused.
     ssh::remove(&session, "/probe", STEP).await;
     session.leave().await;
     account
 }
 
-/// What the ledger says, through any node that answers.
+/// Returns the user's counted bytes and files, from the first node that replies.
 async fn used(world: &World, user: &str) -> Result<(u64, u64)> {
     let path = format!("/api/v2/users/{user}");
     for node in world.fleet.places() {
@@ -336,7 +337,7 @@ async fn used(world: &World, user: &str) -> Result<(u64, u64)> {
     bail!("no node answers {path} after the recovery")
 }
 
-/// Whether a scan of the user's account is wanted or under way, as any node says that answers.
+/// Returns whether a scan of the user's account is pending or running, from the first node that replies.
 async fn waits_for_scan(world: &World, user: &str) -> Result<bool> {
     for node in world.fleet.places() {
         if let Ok(answer) = world.fleet.admin(node).get("/api/v2/quotas/users/scans", Duration::from_secs(3)).await {
@@ -347,7 +348,7 @@ async fn waits_for_scan(world: &World, user: &str) -> Result<bool> {
     bail!("no node answers about scans after the recovery")
 }
 
-/// At rest the ledger and the storage agree, every name reads the same through every node, and the rest of the quota can be had.
+/// Records each idle account's counted and stored usage, reads its files through every node, and fills its quota.
 pub async fn settle(world: &World) -> Result<()> {
     let all = futures::future::join_all(USERS.map(|(user, quota)| settle_one(world, user, quota))).await;
     all.into_iter().collect()
@@ -360,13 +361,13 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
             if let Some(account) = find_account(world, user).await {
                 return account;
             }
-            // Where all of the quota is taken, a file has to go before another can be staged.
+            // If the quota is full, the probe fits only after a file is removed.
             let _ = make_room(world, user).await;
             tokio::time::sleep(Duration::from_millis(300)).await;
         }
     });
     let account = account.await.with_context(|| format!("{user}: no upload is staged after the recovery"))?;
-    // Whether they agree is the checker's to say. What stopped nodes held comes back by a scan, for which nobody must be there.
+    // The checker reports any mismatch. Quota held by stopped nodes returns by a scan, which needs an idle account.
     let agree = async || Ok(used(world, user).await? == account.stored() && !waits_for_scan(world, user).await?);
     let _ = super::eventually(AT_REST, "ledger and storage agree", agree).await;
     let (used_bytes, used_files) = used(world, user).await?;
@@ -379,7 +380,7 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
     refuse_in_calm(world, user).await
 }
 
-/// Nothing is held by nodes that are gone, and little is stored: from here on a refusal needs uploads that this run saw.
+/// Empties the account and runs the clients again. No dead node holds quota now, so uploads must explain each refusal.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;
@@ -397,7 +398,7 @@ async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     Ok(())
 }
 
-/// Of all files of an account.
+/// Returns the paths of all the user's files.
 fn paths(world: &World, user: &str) -> Vec<String> {
     let files_in = |folder: &str| {
         let entries = std::fs::read_dir(world.fleet.files().join(format!("{user}{folder}"))).into_iter().flatten();
@@ -432,7 +433,7 @@ async fn read_all(world: &World, user: &'static str) -> Result<()> {
     Ok(())
 }
 
-/// Uploads what is left to the last byte or file, and one more. Whether the first was stored and the second refused.
+/// Fills the quota exactly, then uploads one more file. Returns whether only that last upload was refused.
 async fn fill(world: &World, user: &'static str, quota: Quota, used: (u64, u64)) -> Result<bool> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;

@@ -1,5 +1,6 @@
-//! W3: users with sessions on every node that ask all the time, and one that has stopped reading, until something is taken from them:
-//! the user, a credential, a permission, slots, one connection.
+//! W3: revokes a user, a credential, a permission, slots or one connection while the user is active.
+//!
+//! The user has a busy session on every node, and one session that has stopped reading.
 
 mod reader;
 
@@ -21,50 +22,50 @@ use crate::client::Sftp;
 use crate::net::Network;
 
 const LOGIN: Duration = Duration::from_secs(6);
-/// Longer than a lease: a session that goes on after the reply is to be seen to the end.
+/// The timeout of a request. It exceeds a lease, so that a session that outlives the reply is observed to its end.
 const ASK: Duration = Duration::from_secs(20);
-/// The reply takes at most a second more than the change itself, which may wait for an election.
+/// The timeout of a revocation. It may wait for an election, and then up to a second for confirmations.
 const REVOKE: Duration = Duration::from_secs(8);
-/// A node that did not confirm may serve for a lease time.
+/// How long sessions are observed after the reply. An unconfirmed node may serve for one lease time.
 const AFTER: Duration = Duration::from_secs(8);
-/// Sessions that are to go on do so for this long where every node has confirmed.
+/// How long surviving sessions are observed if every node has confirmed.
 const GOES_ON: Duration = Duration::from_millis(500);
 
-/// The hash of another password: a busy machine takes a second to make one, and what is judged is the time that a revocation takes.
+/// The hash of a different password. Hashing takes a second on a busy machine, which would distort the reply time.
 const ANOTHER: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$5TZ+mW+AO1BlZwUWNl8M0gQQ6hY4rPpr0rT3zpMmWXk";
 
-/// Users that are revoked at one time, each at its own moments.
+/// The number of users that are revoked concurrently.
 const CLIENTS: u64 = 2;
 
-/// What is taken away.
+/// A kind of revocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 enum How {
     Disable,
     Delete,
-    /// The password is another one.
+    /// Changes the password.
     Password,
-    /// The public key is removed.
+    /// Removes the public key.
     Key,
-    /// Nothing but listing and reading is allowed any more.
+    /// Allows only listing and downloading.
     Permissions,
-    /// One session may stay.
+    /// Lowers the session limit to one.
     Limit,
-    /// One session ends.
+    /// Ends one session.
     Kick,
 }
 
 const ALL: [How; 7] = [How::Disable, How::Kick, How::Password, How::Limit, How::Key, How::Permissions, How::Delete];
 
 impl How {
-    /// Whether what let a session in lets nobody in any more.
+    /// Returns whether the revocation prevents new logins with the same credential.
     fn bars(self) -> bool {
         matches!(self, How::Disable | How::Delete | How::Password | How::Key)
     }
     fn ends_all(self) -> bool {
         !matches!(self, How::Limit | How::Kick)
     }
-    /// The request that does it. `connection`: the one that is to end.
+    /// Returns the method, path and body of the request. `connection` is the id of the session to kick.
     fn request(self, user: &str, connection: &str) -> (&'static str, String, Option<Value>) {
         let one = format!("/api/v2/users/{user}");
         let changed = |name: &str, value: Value| {
@@ -84,7 +85,7 @@ impl How {
     }
 }
 
-/// What this run can take away. Behind a relay nobody knows which connection is whose.
+/// Returns the kinds that this run supports. A relay hides the client address that a kick needs.
 fn ways(world: &World) -> Vec<How> {
     let direct = matches!(world.fleet.network, Network::Bridge(_));
     ALL.into_iter().filter(|how| direct || *how != How::Kick).collect()
@@ -107,7 +108,7 @@ async fn one_client(world: &World, client: u64) {
     }
 }
 
-/// After the recovery every node confirms, whatever is taken away.
+/// Checks that all nodes confirm each kind of revocation after the recovery.
 pub async fn settle(world: &World) -> Result<()> {
     for (how, node) in ways(world).into_iter().zip(world.fleet.places().cycle()) {
         let user = format!("w3-final-{how:?}").to_lowercase();
@@ -120,7 +121,7 @@ pub async fn settle(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// What a user's sessions log in with: each its own key, which nobody else has.
+/// A user's credential: a unique key, or else the password.
 struct Credentials {
     user: String,
     key: Option<Arc<PrivateKey>>,
@@ -144,14 +145,14 @@ impl Credentials {
     }
 }
 
-/// The nodes that did not confirm.
+/// Creates a user, opens sessions, and revokes access after `time`. Returns the nodes that did not confirm.
 async fn one_user(world: &World, user: &str, node: usize, how: How, time: Duration) -> Result<Vec<u64>> {
     let credentials = Credentials::of(user, how);
     world.make(user, json!({"public_keys": credentials.public_keys()?})).await?;
     let credentials = &credentials;
     let logins = world.fleet.places().map(|node| async move {
         let process = world.recorder.process();
-        // One that is to be ended alone is found by its own address.
+        // A kick finds its session by the client's address, so bypass the balancer.
         let address = if how == How::Kick { world.fleet.sftp(node) } else { world.sftp(node, process) };
         (node, process, credentials.login(address).await)
     });
@@ -159,7 +160,7 @@ async fn one_user(world: &World, user: &str, node: usize, how: How, time: Durati
     let (logins, reader) = futures::future::join(futures::future::join_all(logins), reader).await;
     let (over, watch) = tokio::sync::watch::channel(false);
     let mut sessions = tokio::task::JoinSet::new();
-    // Who may be the one that is ended alone: the process in the history, and the client's address.
+    // The candidates for a kick, each with its process and client address.
     let mut there: Vec<(u64, SocketAddr)> = reader.iter().map(|reader| (reader.process, reader.address())).collect();
     for (node, process, login) in logins {
         if let Ok(sftp) = login {
@@ -192,7 +193,7 @@ async fn one_user(world: &World, user: &str, node: usize, how: How, time: Durati
     revoked
 }
 
-/// With what let the sessions in.
+/// Tries to log in again with the revoked credential.
 async fn come_back(world: &World, credentials: &Credentials, node: usize) {
     let asked = json!({"user": credentials.user, "node": node});
     let open = world.recorder.invoke(world.recorder.process(), "W3.login", asked);
@@ -226,7 +227,7 @@ async fn ask(
     sftp.leave().await;
 }
 
-/// Ends one connection, found by its client's address, which nodes see where nothing stands between.
+/// Ends one connection. It is found by its client address, so it must not pass through a relay.
 async fn kick(world: &World, user: &str, node: usize, victim: Option<(u64, SocketAddr)>) -> Result<Vec<u64>> {
     let (process, address) = victim.context("nobody could log in")?;
     let listed = world.fleet.admin(node).get("/api/v2/connections", REVOKE).await;
@@ -254,7 +255,7 @@ async fn revoke(
     match world.fleet.admin(node).call(request, REVOKE).await {
         Ok(answer) if answer.status == 200 => {
             let unconfirmed = answer.body["unconfirmed_nodes"].as_array().cloned().unwrap_or_default();
-            // By place, as everything else in a history; a node that was replaced meanwhile has none.
+            // Histories use positions, not node ids. A node that was replaced meanwhile has none.
             let places = unconfirmed.iter().filter_map(|id| world.fleet.place_of(id.as_u64()?));
             let unconfirmed: Vec<u64> = places.map(|place| place as u64).collect();
             open.ok(json!({"unconfirmed": unconfirmed}));

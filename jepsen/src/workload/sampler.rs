@@ -1,4 +1,4 @@
-//! Looks at a storage while clients change it: what was certainly there at one instant.
+//! Samples a storage while clients change it, to find files that certainly existed at one instant.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -7,12 +7,12 @@ use std::time::SystemTime;
 
 use crate::check::quota::Sample;
 
-/// A file as one walk saw it. Two walks that saw the same inode with the same change time saw the same file all along.
+/// A file's metadata in one walk. If two walks find the same inode and change time, the file did not change in between.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     size: u64,
     changed: (i64, i64),
-    /// Inode numbers are reused at once.
+    /// The creation time, which is needed because inode numbers are reused at once.
     born: Option<SystemTime>,
     only_grows: bool,
     is_staged: bool,
@@ -21,16 +21,16 @@ pub struct Seen {
 /// Files by inode.
 pub type Walk = BTreeMap<u64, Seen>;
 
-/// Where an account's files lie: the published ones and its staging folders.
+/// An account's root and staging folders.
 pub struct Account {
     pub root: PathBuf,
     pub staging: PathBuf,
-    /// What is staged only grows: nobody holds a file open in place that is replaced or removed, and makes it shorter there.
+    /// Whether staged files only grow. This is false if a client may truncate an open file after its capture.
     pub staged_grow: bool,
 }
 
 impl Account {
-    /// Finds the staging folder by a file of a size that nothing else has, while its upload is under way.
+    /// Finds the staging folder that holds an open upload with the unique `size`.
     pub fn find(storage: &Path, root: PathBuf, size: u64) -> Option<Account> {
         let accounts = std::fs::read_dir(storage.join(".flotilla")).ok()?;
         accounts.flatten().map(|entry| entry.path()).find_map(|staging| {
@@ -41,19 +41,20 @@ impl Account {
         })
     }
 
-    /// A lower bound of what was stored at the instant between two walks: files that both saw. Where staged files only grow, their
-    /// earlier size counts; one that may have shrunk and grown counts only if it did not change.
+    /// Walks twice and returns a lower bound on the data stored between the walks.
+    ///
+    /// A file that only grows counts with its earlier size. Any other file's size counts only if it did not change.
     pub fn sample(&self, now_ns: impl Fn() -> u64) -> Sample {
         let first = self.walk();
         self.since(&first, now_ns())
     }
 
-    /// What was there at a walk and still is: a lower bound of what was stored at `at_ns`, an instant after that walk.
+    /// Walks again and returns a lower bound on the data stored at `at_ns`, which must be after `first`.
     pub fn since(&self, first: &Walk, at_ns: u64) -> Sample {
         Account::both(first, &self.walk(), at_ns)
     }
 
-    /// What two walks both saw.
+    /// Sums the files that appear in both walks.
     pub fn both(first: &Walk, second: &Walk, at_ns: u64) -> Sample {
         let mut sample = Sample { at_ns, ..Sample::default() };
         for (inode, before) in first {
@@ -69,7 +70,7 @@ impl Account {
         sample
     }
 
-    /// Bytes and files, when nothing changes.
+    /// Returns the stored bytes and files. The account must be idle.
     pub fn stored(&self) -> (u64, u64) {
         let files = self.walk();
         (files.values().map(|seen| seen.size).sum(), files.len() as u64)
@@ -77,7 +78,7 @@ impl Account {
 
     pub fn walk(&self) -> Walk {
         let mut found = BTreeMap::new();
-        // Staging first: what is published meanwhile is seen twice under one inode, not missed.
+        // Walk staging first, so that a file published meanwhile is seen twice under one inode instead of missed.
         walk(&self.staging, self.staged_grow, &mut found);
         found.values_mut().for_each(|seen| seen.is_staged = true);
         walk(&self.root, false, &mut found);
@@ -85,7 +86,7 @@ impl Account {
     }
 }
 
-/// Files that vanish during the walk are not there.
+/// Adds the files under `folder` to `found`, skipping any that vanish meanwhile.
 fn walk(folder: &Path, only_grows: bool, found: &mut BTreeMap<u64, Seen>) {
     let Ok(entries) = std::fs::read_dir(folder) else { return };
     for entry in entries.flatten() {

@@ -1,4 +1,4 @@
-//! W2: users with few slots, more clients than slots, sessions through all nodes that ask for something all the time.
+//! W2: clients compete for a user's few session slots through all nodes, and send requests continuously.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,18 +13,19 @@ use super::ssh::{self, Refused};
 use super::{Broken, Serving, World};
 use crate::client::Sftp;
 
-/// Limits, each with a user and two clients more than slots, and enough of them that some are free while others wait for a frozen node.
+/// The session limits. Each has its own user, with at least two more clients than slots.
 const LIMITS: [u64; 3] = [1, 2, 5];
+/// The minimum number of clients per user, so that some are free while others wait for a frozen node.
 const LEAST_CLIENTS: u64 = 5;
-/// A login in the way of a ghost waits up to 8 s; one in an election 5 s.
+/// The timeout of a login, which may wait 8 s for a dead session's slot and 5 s for an election.
 const LOGIN: Duration = Duration::from_secs(16);
-/// Longer than any pause: a client that gave up would close the connection, and the request that waits in the paused server's
-/// socket, which is what a pause is to test, would be gone.
+/// The timeout of a request. It outlasts any pause, because closing the connection would discard the request in the
+/// frozen node's socket, which the pause is meant to test.
 const ASK: Duration = Duration::from_secs(40);
-/// Questions of one session that may be under way. The next is asked without waiting for the last, so that a paused server finds
-/// questions in its socket that came during the pause: to its end, after another session has taken the slot.
+/// The maximum number of requests in flight per session. Pipelining keeps requests arriving at a frozen node until the
+/// pause ends, even after another session has taken the slot.
 const UNDER_WAY: usize = 72;
-/// So many at 40 ms from each other, more of them only every 300 ms: they last for the longest pause.
+/// The number of requests in flight that are sent 40 ms apart. More follow every 300 ms, to span the longest pause.
 const QUICK: usize = 8;
 const SLOW: Duration = Duration::from_millis(300);
 
@@ -57,7 +58,7 @@ async fn one_client(world: &World, limit: u64, number: u64) {
         let node = world.any_node(&mut random);
         match acquire(world, process, &user(limit), node).await {
             Ok(sftp) => {
-                // Mostly short; every fifth stays, so that a pause finds a holder.
+                // Every fifth session may stay long, so that a pause finds a slot holder.
                 let stays = if random.random_ratio(1, 5) { 12_000 } else { 1_500 };
                 let time = Duration::from_millis(random.random_range(200..stays));
                 let drops = random.random_ratio(1, 4);
@@ -68,7 +69,7 @@ async fn one_client(world: &World, limit: u64, number: u64) {
     }
 }
 
-/// A login and its first answered operation.
+/// Logs in and completes one request.
 async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Sftp, Refused> {
     let open = world.recorder.invoke(process, "W2.acquire", json!({"user": user, "node": node}));
     let sftp = match ssh::login(world.sftp(node, process), user, LOGIN).await {
@@ -95,7 +96,7 @@ async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result
     }
 }
 
-/// Asks for something all the time, for a while; then leaves in order, or drops the connection.
+/// Sends requests for `time`, then disconnects cleanly or drops the connection.
 async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp, time: Duration, drops: bool) {
     world.serves(process, Serving { user: user.to_owned(), node, since_ns: world.recorder.now_ns() });
     let answered = ask_ahead(world, process, user, node, &sftp, time).await;
@@ -103,7 +104,7 @@ async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp,
     if !answered {
         return;
     }
-    // In the calm clients leave in order.
+    // Clients always disconnect cleanly in calm phases.
     if drops && !world.is_calm() {
         world.recorder.invoke(process, "W2.release", json!({"user": user, "node": node})).info("dropped");
         drop(sftp);
@@ -114,7 +115,8 @@ async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp,
     }
 }
 
-/// Asks every 40 ms, up to `UNDER_WAY` questions ahead, and waits for all answers. False if one did not come: the session is over.
+/// Sends a request every 40 ms, with up to `UNDER_WAY` in flight, and waits for the replies. Returns `false` if one
+/// fails, which ends the session.
 async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &Sftp, time: Duration) -> bool {
     let (over, _) = watch::channel(false);
     let mut idle: Vec<u64> = (0..UNDER_WAY).map(|_| world.recorder.process()).collect();
@@ -123,7 +125,7 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
     let mut every = tokio::time::interval(Duration::from_millis(40));
     let (mut well, mut last, mut heard) = (true, tokio::time::Instant::now(), tokio::time::Instant::now());
     loop {
-        // One that gets no answers goes on asking: its node may be frozen, and must not answer what came after its lease.
+        // Keep sending while no replies come. The node may be frozen, and must not answer after its lease.
         let stuck = !under_way.is_empty() && heard.elapsed() > SLOW;
         let asks = well && (stuck || tokio::time::Instant::now() < end) && !world.stopping();
         if !asks && under_way.is_empty() {
@@ -161,7 +163,7 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
     }
 }
 
-/// After the recovery: for want of a quorum it is asked for again.
+/// Like [`acquire`], but retries while the cluster is unavailable after the recovery.
 async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Sftp, Refused>) {
     let end = tokio::time::Instant::now() + super::AFTER_RECOVERY;
     loop {
@@ -174,7 +176,7 @@ async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<S
     }
 }
 
-/// A slot that must be free and is not; without an answer nothing is known.
+/// Returns the error for a slot that should be free. A refusal is a violation, but unavailability is only unknown.
 fn not_had(refused: &Refused, number: u64, limit: u64) -> anyhow::Error {
     let text = format!("slot {number} of {limit}: {refused:?}");
     match refused {
@@ -183,7 +185,7 @@ fn not_had(refused: &Refused, number: u64, limit: u64) -> anyhow::Error {
     }
 }
 
-/// S-live: exactly as many as the limit can be had at once, one more is refused, and none of them is a ghost.
+/// Checks `S-live`: all slots can be taken at once, so none has leaked, and one more login is refused.
 pub async fn settle(world: &World) -> Result<()> {
     for limit in LIMITS {
         let mut held = Vec::new();

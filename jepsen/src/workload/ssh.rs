@@ -1,4 +1,4 @@
-//! SFTP for workloads: each step with a time limit, and with the certainty of its failure.
+//! SFTP operations for workloads. Each has a timeout, and reports whether a failure is definite.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use tokio::time::timeout;
 use crate::client::{Greeted, NoLogin, Sftp};
 use crate::history::Open;
 
-/// Why there is no session.
+/// The reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
     /// The credential is wrong, or the user may not log in.
     Denied,
-    /// As many sessions as allowed.
+    /// The session limit is reached.
     Limit(String),
-    /// No quorum, no answer, no connection.
+    /// There was no quorum, reply or connection.
     Unavailable(String),
 }
 
-/// Logs in as the workload's user, with the password that belongs to its name.
+/// Logs in with the password derived from the user's name.
 pub async fn login(address: SocketAddr, user: &str, limit: Duration) -> Result<Sftp, Refused> {
     login_with(address, user, &crate::lab::password_of(user), limit).await
 }
@@ -34,7 +34,7 @@ pub async fn login_with(address: SocketAddr, user: &str, password: &str, limit: 
     told(timeout(limit, Sftp::login_at(address, user, password)).await, limit)
 }
 
-/// Over a connection that stands already.
+/// Logs in over an existing connection.
 pub async fn login_over(greeted: Greeted, user: &str, password: &str, limit: Duration) -> Result<Sftp, Refused> {
     told(timeout(limit, greeted.login(user, password)).await, limit)
 }
@@ -54,7 +54,7 @@ fn told(login: Login, limit: Duration) -> Result<Sftp, Refused> {
     match login {
         Ok(Ok(Ok(sftp))) => Ok(sftp),
         Ok(Ok(Err(NoLogin::Denied))) => Err(Refused::Denied),
-        // The refusal by limit, as the model words it: "NAME has N of M sessions".
+        // The state machine reports the session limit as "NAME has N of M sessions".
         Ok(Ok(Err(NoLogin::Disconnected(text)))) if text.contains(" sessions") && text.contains(" of ") => {
             Err(Refused::Limit(text))
         }
@@ -64,20 +64,20 @@ fn told(login: Login, limit: Duration) -> Result<Sftp, Refused> {
     }
 }
 
-/// How a change of a file ended.
+/// The outcome of a change to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
     Done,
-    /// The server said no before anything could be visible.
+    /// It failed before any effect could be visible.
     Failed(String),
     /// It may have happened, or may happen yet.
     Unknown(String),
-    /// CLOSE was answered with OK although a WRITE had failed, with its text.
+    /// CLOSE succeeded although a WRITE had failed with this message.
     ClosedAnyway(String),
 }
 
 impl Ended {
-    /// Writes it into the history.
+    /// Records the outcome in the history.
     pub fn close(&self, open: Open) {
         match self {
             Ended::Done => open.ok(Value::Null),
@@ -88,7 +88,7 @@ impl Ended {
     }
 }
 
-/// What a status says that is not OK; anything else leaves the connection of no use.
+/// Returns `Ok` with the text of an error status, or `Err` for any other error, which makes the connection unusable.
 fn status(error: Error) -> Result<String, String> {
     match error {
         Error::Status(status) => Ok(format!("{:?}: {}", status.status_code, status.error_message)),
@@ -96,7 +96,7 @@ fn status(error: Error) -> Result<String, String> {
     }
 }
 
-/// Uploads a content in chunks, each awaited, and closes; `cut_after` chunks it stops without a close.
+/// Uploads `content` one chunk at a time and closes the file. Stops without closing after `cut_after` chunks.
 pub async fn upload(sftp: &Sftp, path: &str, content: &[u8], cut_after: Option<usize>, limit: Duration) -> Ended {
     let steps = async {
         let flags = OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::TRUNCATE;
@@ -129,10 +129,10 @@ pub async fn upload(sftp: &Sftp, path: &str, content: &[u8], cut_after: Option<u
     timeout(limit, steps).await.unwrap_or_else(|_| Ended::Unknown(format!("no answer within {limit:?}")))
 }
 
-/// Bytes of one write.
+/// The size of one write, in bytes.
 pub const CHUNK: usize = 64 << 10;
 
-/// Removes a file; absent is a failure for certain.
+/// Removes a file. A missing file is a definite failure.
 pub async fn remove(sftp: &Sftp, path: &str, limit: Duration) -> Ended {
     gone(timeout(limit, sftp.raw.remove(path)).await.map(|done| done.map(|_| ())), limit)
 }
@@ -148,12 +148,12 @@ fn gone(answer: Result<Result<(), Error>, Elapsed>, limit: Duration) -> Ended {
     }
 }
 
-/// Moves a file to a name that nobody else uses; absent is a failure for certain.
+/// Renames a file to an unused name. A missing source is a definite failure.
 pub async fn rename(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> Ended {
     gone(timeout(limit, sftp.raw.rename(from, to)).await.map(|done| done.map(|_| ())), limit)
 }
 
-/// Moves a file to a name where another one may be, which it replaces; an absent source is a failure for certain.
+/// Renames a file, replacing any target. A missing source is a definite failure.
 pub async fn rename_over(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> Ended {
     let name = |name: &str| [&(name.len() as u32).to_be_bytes(), name.as_bytes()].concat();
     let data = [name(from), name(to)].concat();
@@ -166,7 +166,7 @@ pub async fn rename_over(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> 
     gone(done, limit)
 }
 
-/// A change of a file that is there, where it lies.
+/// An in-place change to an existing file.
 #[derive(Clone, Copy, Debug)]
 pub enum Change {
     Write { at: u64, bytes: usize },
@@ -174,7 +174,7 @@ pub enum Change {
     Resize { size: u64 },
 }
 
-/// Opens a file that is there, changes it by one request, and closes it. What is refused has no effect.
+/// Opens an existing file, changes it with one request, and closes it. A refused request has no effect.
 pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) -> Ended {
     let steps = async {
         let append = if matches!(change, Change::Append { .. }) { OpenFlags::APPEND } else { OpenFlags::empty() };
@@ -201,7 +201,7 @@ pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) ->
     timeout(limit, steps).await.unwrap_or_else(|_| Ended::Unknown(format!("no answer within {limit:?}")))
 }
 
-/// The whole file; `None` if there is none.
+/// Reads a whole file. Returns `None` if it does not exist.
 pub async fn read(sftp: &Sftp, path: &str, limit: Duration) -> Result<Option<Vec<u8>>, String> {
     let steps = async {
         let handle = match sftp.raw.open(path, OpenFlags::READ, FileAttributes::empty()).await {

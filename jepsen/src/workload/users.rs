@@ -1,8 +1,10 @@
-//! W1: records of users changed and read through all nodes, over REST and gRPC, and logins with what may be the password, to a node or
-//! through a balancer. Right behind half of the changes comes a login, and most go over a connection that stood before.
+//! W1: clients change and read users through all nodes over REST and gRPC, and log in directly or through a balancer.
 //!
-//! Half of the changes whose answer is lost are asked again under the same request id through another node until they are
-//! answered: one operation of the history, which must have happened once (W7).
+//! A login with the last known password directly follows half of the changes. Most logins use a connection that was
+//! opened earlier.
+//!
+//! Half of the changes with a lost reply are retried on other nodes under the same request id. The history records them
+//! as one operation, which must take effect once (W7).
 
 mod by_grpc;
 
@@ -21,18 +23,18 @@ use crate::admin::{self, NoAnswer};
 use crate::check::users::{Ask, BALANCER, Told};
 use crate::client::Greeted;
 
-/// Users that are worked on at one time.
+/// The number of users that are changed concurrently.
 const KEYS: u64 = 2;
-/// Processes on one user.
+/// The number of clients per user.
 const CLIENTS: u64 = 3;
-/// Operations of one process on one user: keeps the black-box search small.
+/// The number of rounds per client and user. It keeps the black-box search small.
 const ROUNDS: usize = 20;
-/// Lost answers after which a process leaves a user: each open operation doubles the search.
+/// The number of lost replies beyond which a client abandons a user. Each open operation doubles the search.
 const LOST: usize = 2;
-/// Short, so that lost answers are frequent under faults.
+/// The timeout of an admin call. It is short, so that replies are often lost under faults.
 const ADMIN: Duration = Duration::from_secs(1);
 const LOGIN: Duration = Duration::from_secs(8);
-/// Repetitions of a change under its request id.
+/// The maximum number of retries under one request id.
 const AGAIN: usize = 40;
 
 pub async fn run(world: Arc<World>) {
@@ -56,7 +58,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(keys).await;
 }
 
-/// After the recovery: a user is made, changed, read and logged in through every node.
+/// Changes, reads and logs in a user through every node after the recovery.
 pub async fn settle(world: &World) -> Result<()> {
     let mut client = Client::new(world, "w1-final", u64::MAX / 2, None);
     for node in world.fleet.places() {
@@ -94,13 +96,13 @@ async fn one_client(world: &World, user: &str, number: u64, balancer: SocketAddr
         }
     }
     if client.greeted.is_some() {
-        // Connections that come to nothing count against their source.
+        // A connection without a login earns its address a penalty.
         client.balancer = None;
         client.do_one(1, 0, Kind::Login).await;
     }
 }
 
-/// By what an operation goes; one that is repeated keeps to it.
+/// The API that an operation and all its retries use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Over {
@@ -121,12 +123,12 @@ struct Client<'a> {
     user: String,
     random: StdRng,
     process: u64,
-    /// What this process last saw: value and revision.
+    /// The value and revision that this client saw last.
     known: Option<(u64, u64)>,
     next_value: u64,
     lost: usize,
     balancer: Option<SocketAddr>,
-    /// For the next login, with its node: one that is frozen meanwhile has it before what the others tell.
+    /// A node and an open connection for the next login. A thawed node then gets the login before it has caught up.
     greeted: Option<(usize, Greeted)>,
 }
 
@@ -153,7 +155,7 @@ impl<'a> Client<'a> {
         self.greeted = connecting.await.ok().and_then(Result::ok).map(|greeted| (node, greeted));
     }
 
-    /// Whether it was answered.
+    /// Performs one operation, and returns whether it got a reply.
     async fn do_one(&mut self, node: usize, again: usize, kind: Kind) -> bool {
         let ask = self.choose(node, kind);
         let over = if self.random.random_bool(0.5) { Over::Rest } else { Over::Grpc };
@@ -228,7 +230,7 @@ impl<'a> Client<'a> {
                 Ok(Told::LoggedIn)
             }
             Err(Refused::Denied) => Ok(Told::Denied),
-            // A login changes nothing of the record: one without an answer says nothing.
+            // A login never changes the record, so an unanswered one has no effect.
             Err(Refused::Limit(text) | Refused::Unavailable(text)) => Err(NoAnswer { definite: true, text }),
         }
     }
@@ -266,7 +268,7 @@ impl<'a> Client<'a> {
             }
             tokio::time::sleep(Duration::from_millis(250)).await;
             let other = (node - 1 + attempt) % self.world.fleet.size() + 1;
-            // A definite failure of a repetition says nothing of the first attempt.
+            // The first attempt may have succeeded even if a retry definitely fails.
             last = once(other).await.map_err(|error| NoAnswer { definite: false, ..error });
         }
         last
@@ -285,7 +287,7 @@ impl<'a> Client<'a> {
         let answer = self.world.fleet.admin(node).call(request, ADMIN).await?;
         match (answer.status, answer.index) {
             (200 | 201, Some(index)) => Ok(Told::Done { index }),
-            // A repetition whose record is gone since is told so, not for certain.
+            // A retry whose record was deleted in the meantime gets an indefinite error.
             (404 | 409 | 412, _) if answer.body["definite"] == false => {
                 Err(NoAnswer { definite: false, text: answer.body.to_string() })
             }

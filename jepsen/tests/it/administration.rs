@@ -1,4 +1,4 @@
-//! Administration through three real nodes: what one of them answered holds at all of them from then on.
+//! Tests that an admin change acknowledged by one of three nodes holds on all of them.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const MIB: u64 = 1 << 20;
 /// `boss:correct horse`, as basic authentication writes it.
 const BASIC: &str = "Basic Ym9zczpjb3JyZWN0IGhvcnNl";
 
-/// A token for the admin's password, from a node.
+/// Requests a token from a node with the admin's password.
 async fn logged_in(lab: &Lab, node: usize) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let ask = async {
@@ -40,7 +40,7 @@ async fn logged_in(lab: &Lab, node: usize) -> String {
     body["access_token"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
 }
 
-/// What each node answers to each token: the status of a read over REST, of a change over REST, the code of a read over gRPC.
+/// Returns the results of a REST read, a REST change and a gRPC read, for each token on each node.
 async fn answers(lab: &Lab, tokens: &[String]) -> Vec<(u16, u16, Code)> {
     let all = tokens.iter().flat_map(|token| (1..=3).map(move |node| (node, token)));
     join_all(all.map(|(node, token)| async move {
@@ -61,7 +61,7 @@ async fn answers(lab: &Lab, tokens: &[String]) -> Vec<(u16, u16, Code)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_of_one_node_work_on_all_and_what_is_taken_from_an_admin_is_gone_at_the_next_call_everywhere() {
     let lab = Lab::start(3).await.unwrap();
-    // The password is no part of a change: a new one ends tokens, too.
+    // Changes omit the password, because a new password also revokes tokens.
     let boss =
         |status: u8, permissions: &[&str]| json!({"username": "boss", "status": status, "permissions": permissions});
     let mut made = boss(1, &["*"]);
@@ -134,7 +134,7 @@ async fn a_write_through_any_node_is_read_at_once_through_every_other_over_rest_
     }
 }
 
-/// Reads a stream until it ends or `enough` says so.
+/// Reads a stream until it ends or `enough` returns true.
 async fn follow(
     grpc: &Grpc,
     resume: &str,
@@ -193,7 +193,7 @@ async fn events_are_resumed_from_another_node_after_a_kill_without_gap_or_double
         };
         async move { follow(&grpc, &resume, None, told).await }
     });
-    // The stream is under way when its node dies, which leads, too.
+    // Kill the leader while it is serving the stream.
     tokio::time::timeout(SOON, telling.wait_for(|told| *told >= 20)).await.expect("events go on").unwrap();
     lab.kill(first).unwrap();
     seen.extend(watching.await.unwrap());
@@ -221,7 +221,7 @@ async fn events_are_resumed_from_another_node_after_a_kill_without_gap_or_double
     let dense: Vec<u64> = (1..=numbers.len() as u64).collect();
     assert_eq!(numbers, dense, "broken promise P6: cut at {cut}");
     assert!(cut > 60 && numbers.len() as u64 >= last, "{cut} before the kill, {} in all, {last}", numbers.len());
-    // Each node tells the same history.
+    // Every node returns the same history.
     for node in 1..=3 {
         let all = follow(&Grpc::of(&lab, node), "", Some(0), |events| events.len() >= seen.len()).await;
         let differs = seen.iter().zip(&all).find(|(one, other)| one != other);
@@ -234,7 +234,7 @@ async fn events_are_resumed_from_another_node_after_a_kill_without_gap_or_double
     assert!(!made.is_empty());
 }
 
-/// What a stream of progress tells, to its end.
+/// Collects all messages of a progress stream.
 async fn to_the_end(mut stream: tonic::Streaming<v1::Progress>) -> Vec<v1::Progress> {
     let mut told = Vec::new();
     let reading = async {
@@ -258,7 +258,7 @@ async fn a_scan_of_a_folder_in_use_is_asked_of_one_node_told_by_another_and_coun
         assert!(matches!(session.upload(&format!("/own{node}"), MIB, 32768).await, Upload::Stored));
         sessions.push(session);
     }
-    // What came behind the server's back is not counted until somebody asks.
+    // Files written directly to the storage count only after a scan.
     for n in 0..40 {
         lab.seed("scanned", &format!("restored{n}"), MIB / 4).unwrap();
     }
@@ -274,7 +274,7 @@ async fn a_scan_of_a_folder_in_use_is_asked_of_one_node_told_by_another_and_coun
         assert_eq!((quota.used_size, quota.used_files), (13 * MIB, 43), "broken promise P2: node {node}: {quota:?}");
         assert!(!quota.scanning && !quota.uncertain, "node {node}: {quota:?}");
     }
-    // The sessions went on, and what they do now counts on top.
+    // The sessions survived, and their new uploads add to the scanned usage.
     for (n, session) in sessions.iter().enumerate() {
         assert!(matches!(session.upload(&format!("/after{n}"), MIB, 32768).await, Upload::Stored));
     }

@@ -1,5 +1,6 @@
-//! The restore drill of `docs/backup.md`: save from a running cluster, lose it, begin another one, log in. And one that is saved
-//! from under many writers, and restored beside nodes of the old cluster.
+//! Tests the restore drill of `docs/backup.md`: save a running cluster, lose it, restore it and log in.
+//!
+//! Another test saves during concurrent writes, and restores while nodes of the old cluster still run.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -93,7 +94,7 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     let (ok, text) = flotilla(&lab, &restore).await;
     assert!(!ok && text.contains("data"), "a second restore into the same folder is refused: {text}");
 
-    // The operator's word that no old node uses the storage any more.
+    // By removing the marker, the operator confirms that no old node uses the storage.
     std::fs::remove_file(lab.files().join(".flotilla/marker")).unwrap();
     let log = std::fs::File::create(new.join("stderr.log")).unwrap();
     let mut serve = tokio::process::Command::new(binary().unwrap())
@@ -110,7 +111,7 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     ready.await.unwrap_or_else(|error| panic!("{error:#}\n{}", tail()));
     assert_eq!(host_key(lab.sftp_port(1)), keys_before, "broken promise P7: clients notice nothing");
 
-    // The admin token of the backup works; nobody is connected; usage becomes exact by the scan that was asked for.
+    // The saved admin token works, no session is open, and the requested scan makes the usage exact.
     let rest = lab.rest(1).unwrap();
     let (status, rows) = rest.get("/api/v2/connections").await.unwrap();
     assert_eq!((status, rows.as_array().map(Vec::len)), (200, Some(0)), "{rows}");
@@ -135,7 +136,7 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     serve.wait().await.unwrap();
 }
 
-/// Makes users one after the other through a node; how many were asked for and how many were acknowledged so far.
+/// Creates users one by one, and publishes how many were requested and acknowledged.
 async fn write(rest: Rest, name: String, counts: watch::Sender<(usize, usize)>, over: watch::Receiver<bool>) {
     for n in 0.. {
         if *over.borrow() {
@@ -212,7 +213,7 @@ async fn a_backup_under_writers_is_one_cut_and_the_restored_cluster_refuses_the_
     .await
     .unwrap_or_else(|error| panic!("{error:#}\n{}", log()));
 
-    // One cut: of each writer all up to some point, not less than it had been told, not more than it had asked for.
+    // The backup has a prefix of each writer's users: at least the acknowledged ones, at most the requested ones.
     for n in 0..WRITERS {
         let count = async |upper: usize| {
             let (mut there, mut missing) = (0, false);
@@ -232,7 +233,7 @@ async fn a_backup_under_writers_is_one_cut_and_the_restored_cluster_refuses_the_
         assert!((least..=most).contains(&there), "broken promise P4: writer {n}: {there}, not {least} to {most}");
     }
 
-    // It has a CA of its own: the old leader, which goes on calling that address, does not take it for its member.
+    // The new cluster has its own CA, so the old leader rejects the node at that address.
     let refuses = async || Ok([2, 3].iter().any(|old| lab.log(*old).contains("UnknownIssuer")));
     // If the address was silent at first, the next line about it comes after a minute.
     lab.until(Duration::from_secs(60) + SOON, "the old leader refuses who answers at that address", refuses)

@@ -1,4 +1,4 @@
-//! What an operator gets wrong: each a clear error that names it, and nothing is lost.
+//! Tests that operator mistakes produce clear errors and lose no data.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -16,7 +16,7 @@ fn flotilla(arguments: &[&str]) -> (bool, String) {
     (output.status.success(), String::from_utf8_lossy(&text).into_owned())
 }
 
-/// Every text must be in what was said.
+/// Asserts that the output contains all `texts`.
 fn says(said: &str, texts: &[&str]) {
     for text in texts {
         assert!(said.contains(text), "{text:?} is not in: {said}");
@@ -113,14 +113,14 @@ async fn data_of_others(lab: &mut Lab) {
     let right = std::fs::read_to_string(&config).unwrap();
     let other_id = "00000000-0000-4000-8000-000000000000";
     std::fs::write(&config, right.replace(own_id.trim(), other_id)).unwrap();
-    // Certificates of one cluster, configuration of another: found before the folder is touched, or by the folder.
+    // The certificates and the configuration name different clusters. Startup or the data folder detects that.
     let said = lab.refuses_to_start(1).await.unwrap();
     says(&said, &["cluster", other_id]);
     std::fs::write(&config, &right).unwrap();
 
     let version = lab.folder().join("node1/data/VERSION");
     let own = std::fs::read(&version).unwrap();
-    // CRC32 of the one byte behind it, little-endian: version 99.
+    // A little-endian CRC32, followed by the byte for version 99.
     std::fs::write(&version, [0x6f, 0xdf, 0xb9, 0x06, 99]).unwrap();
     let said = lab.refuses_to_start(1).await.unwrap();
     says(&said, &["version 99", "newer"]);
@@ -169,7 +169,7 @@ async fn a_data_folder_set_back_to_an_older_copy_is_refused_by_the_peers() {
         "broken promise P8: a node that was set back lets users in"
     );
 
-    // The right folder put back is taken: nothing was lost.
+    // The node accepts the correct folder again, so nothing was lost.
     lab.stop(3).await.unwrap();
     std::fs::remove_dir_all(&data).unwrap();
     copy(&newer, &data);

@@ -26,7 +26,7 @@ async fn login(lab: &Lab, balancer: &Balancer) -> anyhow::Result<Held> {
     Held::login(CLIENT, balancer.port(), "demo", &lab.folder().join("demo.key")).await
 }
 
-/// Sessions by node, and the addresses they are shown with, as a node that is alive says.
+/// Returns the session count per node and the sessions' remote addresses.
 async fn sessions(lab: &Lab, through: usize) -> (BTreeMap<String, usize>, Vec<String>) {
     let (status, rows) = lab.rest(through).unwrap().get("/api/v2/connections").await.unwrap();
     assert_eq!(status, 200, "{rows}");
@@ -60,10 +60,10 @@ async fn connections_are_balanced_and_show_the_clients_own_address_and_nobody_ca
     // From the balancer's address without a header: not served either.
     let answer = talk("127.0.0.1", balancer.proxied_port(1), b"SSH-2.0-headless\r\n");
     assert_eq!(String::from_utf8_lossy(&answer), "", "the header is mandatory");
-    // The plain listener does not believe a header from anybody.
+    // The plain listener trusts no PROXY header.
     let answer = talk("127.0.0.1", lab.sftp_port(1), forged);
     assert!(!String::from_utf8_lossy(&answer).contains("203.0.113.9"));
-    // A client has left before its node has: the close of the session is on its way.
+    // The session's close may still be in flight after the client has left.
     lab.until(Duration::from_secs(20), "no session is left", async || Ok(sessions(&lab, 1).await.0.is_empty()))
         .await
         .unwrap();

@@ -1,4 +1,4 @@
-//! The checkers can fail: each against histories that must pass and histories that must not.
+//! Tests each checker with histories that must pass and histories that must fail.
 
 mod cluster;
 mod feed;

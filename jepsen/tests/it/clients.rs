@@ -1,4 +1,4 @@
-//! Real client programs against real nodes, in what each of them does that others do not.
+//! Tests the quirks of real client programs against real nodes.
 
 use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::{Lab, password_of};
@@ -12,7 +12,7 @@ const MIB: u64 = 1 << 20;
 const PARAMIKO: &str = "paramiko==5.1.0";
 const ASYNCSSH: &str = "asyncssh==2.24.1";
 
-/// Connects as the user that the arguments name, as `sftp`; whatever the server owes for a minute is an error.
+/// A prelude that opens the session `sftp` for the user in the arguments, with a timeout of one minute.
 const CONNECT: &str = r#"
 import io, os, sys, paramiko
 port, user, password = int(sys.argv[1]), sys.argv[2], sys.argv[3]
@@ -22,7 +22,7 @@ sftp = paramiko.SFTPClient.from_transport(transport)
 sftp.get_channel().settimeout(60)
 "#;
 
-/// `putfo` sends all WRITEs at once and takes each answer for that to its oldest one.
+/// `putfo` sends all WRITEs at once, and matches each reply to its oldest request.
 const PUTS: &str = r#"
 content = os.urandom(20 << 20)
 for n in range(8):
@@ -41,7 +41,7 @@ assert back.getvalue() == content, "broken promise P5: other bytes came back"
 print("right")
 "#;
 
-/// Reads no answer to its READs, then leaves. Looks at the memory of the node's process.
+/// Sends READs without reading the replies, disconnects, and checks the node's memory.
 const FLOODS: &str = r#"
 import struct, time
 def resident():
@@ -116,7 +116,7 @@ assert (home.get_int(), home.get_string()) == (1, b"/")
 print("right")
 "#;
 
-/// Runs the script as a user, with a Python that has the package; it ends with "right".
+/// Runs the script as `user` in a Python with `package`. The script must print "right".
 async fn drive(lab: &Lab, package: &str, user: &str, script: &str) {
     let (module, _) = package.split_once("==").unwrap();
     let mut drive = Command::new(python(package, module).await.unwrap());
@@ -154,7 +154,7 @@ async fn paramiko_gets_checksums_and_copies_of_ranges_but_none_onto_itself() {
     drive(&lab, PARAMIKO, "sums", &[CONNECT, EXTENSIONS].concat()).await;
 }
 
-/// flock(1) over sshfs opens its lock file so.
+/// flock(1) over sshfs opens its lock file this way.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_to_read_and_create_makes_the_file_with_the_rights_and_quota_of_any() {
     let lab = Lab::start(2).await.unwrap();
@@ -172,7 +172,7 @@ async fn an_open_to_read_and_create_makes_the_file_with_the_rights_and_quota_of_
     assert!(sftp.raw.write(&handle, 0, vec![1]).await.is_err(), "broken promise: a read-only handle wrote");
     assert!(matches!(other.upload("/full", 10, 10).await, Upload::Stored));
     assert_eq!(other.download("/full").await.unwrap().len(), 10);
-    // What is there is opened as it is, what is not there needs room in the quota.
+    // An existing file is opened unchanged. A new one needs quota.
     let full = open(&sftp, "/full", OpenFlags::empty()).await.unwrap().handle;
     assert_eq!(sftp.raw.read(&full, 0, 100).await.unwrap().data.len(), 10);
     let refused = open(&sftp, "/third", OpenFlags::empty()).await.expect_err("two files are allowed");

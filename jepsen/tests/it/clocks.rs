@@ -1,6 +1,6 @@
-//! Clocks that jump: nothing exclusive depends on the wall clock, and boot clocks are never compared between machines.
+//! Tests that no lease or slot depends on the wall clock, and that boot clocks are never compared between machines.
 //!
-//! Clocks that run at other rates are a fault of the suite (`clock-rates`), and of `raft/`'s tests with the `Clock` trait.
+//! Clock rates are covered by the fault `clock-rates`, and by the tests in `raft/` that use the `Clock` trait.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use serde_json::json;
 
 const SOON: Duration = Duration::from_secs(20);
 
-/// What is loaded before a process whose clock is to be turned.
+/// Returns the path of libfaketime.
 pub fn library() -> String {
     let found = faketime().expect("libfaketime is needed: apt-get install faketime (make test-needs does)");
     found.to_str().expect("a path that is text").to_owned()
 }
 
-/// The wall clock of one node, offset by what the file says; its other clocks start at other values.
+/// One node's wall clock, whose offset is read from a file. The node's other clocks start at shifted values.
 struct Wall {
     file: std::path::PathBuf,
 }
@@ -30,7 +30,7 @@ impl Wall {
     }
 
     fn jump(&self, offset: &str) {
-        // By a rename: the library reads it at every look at the clock.
+        // Use a rename, because the library reads the file at every clock query.
         let new = self.file.with_extension("new");
         std::fs::write(&new, format!("{offset}\n")).unwrap();
         std::fs::rename(new, &self.file).unwrap();

@@ -1,5 +1,6 @@
-//! The container's entrypoint with the configuration that the image has, outside a container: the first start makes a node, a later
-//! one only serves, and the process that is told to stop is the node itself.
+//! Tests the image's entrypoint and configuration outside a container.
+//!
+//! The first start creates a node, and later starts only serve. The stop signal must reach the node itself.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -14,7 +15,7 @@ use tokio::time::timeout;
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// One machine of a fleet as a container would be.
+/// A machine of a fleet that is run like a container.
 struct Container<'a> {
     fleet: &'a Fleet,
     machine: usize,
@@ -77,7 +78,7 @@ impl Container<'_> {
             .unwrap()
     }
 
-    /// Exit code and what was said on both streams.
+    /// Runs the entrypoint to its end, and returns the exit code and output.
     async fn ends(&self, words: &[&str], environment: &[(&str, &str)]) -> (i32, String) {
         let status = timeout(SOON, self.run(words, environment).wait()).await.expect("it ends").unwrap();
         (status.code().unwrap(), std::fs::read_to_string(self.log()).unwrap())
@@ -89,7 +90,7 @@ impl Container<'_> {
         self.fleet.until("the container is ready", ready).await.unwrap();
     }
 
-    /// What `docker stop` does.
+    /// Sends SIGTERM, as `docker stop` does, and returns the exit code.
     async fn stopped(&self, mut process: Child) -> Option<i32> {
         kill_process(Pid::from_raw(process.id().unwrap() as i32).unwrap(), Signal::TERM).unwrap();
         timeout(SOON, process.wait()).await.expect("it ends").unwrap().code()
@@ -120,14 +121,14 @@ async fn a_container_makes_or_joins_a_cluster_at_its_first_start_and_only_serves
     let (authority, secret) = (text(first.data().join("identity/ca.pem")), text(first.data().join("admin.token")));
     let admin = ["--endpoint", &endpoint, "--ca-file", &authority, "--token-file", &secret];
     let made = fleet.run(&[&admin[..], &["cluster", "token"]].concat()).await.unwrap().ok().unwrap();
-    // Whole at once, as the compose file does it.
+    // Write the token atomically, as the compose file does.
     std::fs::write(token.with_extension("new"), made).unwrap();
     std::fs::rename(token.with_extension("new"), &token).unwrap();
     second.until_ready().await;
 
     assert_eq!(second.stopped(joining).await, Some(0));
     std::fs::remove_file(&token).unwrap();
-    // The token is used up and gone: the node is there, and nothing is asked of it again.
+    // The node exists now, so it starts without a token.
     let again = second.run(&[], &[]);
     second.until_ready().await;
     let status = fleet.run(&[&admin[..], &["cluster", "status", "-o", "json"]].concat()).await.unwrap().ok().unwrap();

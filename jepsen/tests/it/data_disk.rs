@@ -1,4 +1,4 @@
-//! A full disk under a node's data: it ends with the reason, and nothing that was acknowledged is lost.
+//! Tests that a node with a full data disk exits with the reason, and loses no acknowledged change.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,10 +22,10 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         let victim = if round == 0 { leader % 3 + 1 } else { leader };
         let other = (1..=3).find(|node| *node != victim).unwrap();
         let filling = lab.mounted(&format!("node{victim}/data")).unwrap().fill().unwrap();
-        // What is acknowledged while the disk fills up must be there afterwards.
+        // Changes that are acknowledged while the disk fills up must survive.
         let mut acknowledged = Vec::new();
         for batch in 0..MOST_BATCHES {
-            // A log has room laid out in advance, which must be used up first.
+            // The log's preallocated space must be used up first.
             let names: Vec<_> = (0..AT_ONCE).map(|n| format!("r{round}n{}", batch * AT_ONCE + n)).collect();
             let made = join_all(names.iter().map(|name| make(&lab, other, name))).await;
             let taken = names.into_iter().zip(made).filter(|(_, status)| matches!(status, Ok(201)));
@@ -37,7 +37,7 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         lab.gone(victim).await.unwrap();
         assert!(!acknowledged.is_empty(), "something was acknowledged while the disk filled up");
         let log = lab.log(victim);
-        // The engine's own tasks may say that they end, too.
+        // The Raft engine's tasks may also log their exit.
         let last: Vec<&str> = log.lines().rev().take(5).collect();
         let says_why = |line: &&str| line.contains("consensus has stopped") && line.contains("No space left");
         assert!(last.iter().any(says_why), "{last:?}");
@@ -48,7 +48,7 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         .unwrap();
         acknowledged.push(format!("r{round}-meanwhile"));
 
-        // Started again without room it ends again, and says so.
+        // A restart on the full disk fails with the same reason.
         let said = lab.refuses_to_start(victim).await.unwrap();
         assert!(said.contains("No space left"), "{said}");
         drop(filling);
@@ -77,7 +77,7 @@ async fn users(lab: &Lab, node: usize) -> BTreeSet<String> {
     }
 }
 
-/// Makes a large user through a node; the answer's status.
+/// Creates a large user through a node, and returns the HTTP status.
 async fn make(lab: &Lab, node: usize, name: &str) -> anyhow::Result<u16> {
     let text = "x".repeat(4_000);
     let body = serde_json::json!({"username": name, "status": 1, "permissions": {"/": ["*"]},

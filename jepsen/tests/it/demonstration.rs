@@ -1,4 +1,4 @@
-//! A new user's first minutes, with OpenSSH's own client.
+//! Tests a new user's first steps with OpenSSH's client.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -86,16 +86,16 @@ async fn openssh_shows_why_a_second_session_is_refused_and_who_is_in_the_way() {
     assert!(ok, "the slot was freed at once: {out}{errors}\n{}", lab.log_tails());
 }
 
-/// What `make dev` printed until `ready`, and its process group, which gets Ctrl-C when dropped.
+/// A running `make dev` and its output up to `ready`. Dropping it sends Ctrl-C to the process group.
 struct Dev {
     lines: Vec<String>,
     make: tokio::process::Child,
-    // Read by nobody, but open: a closed pipe would end what prints to it.
+    // Kept open, because a closed pipe would kill the writer.
     _output: tokio::io::Lines<BufReader<tokio::process::ChildStdout>>,
 }
 
 impl Dev {
-    /// In `folder`, with a `cargo` that builds nothing: where it would have put the program lies the one under test.
+    /// Runs `make dev` in `folder`, with a fake `cargo` whose target folder holds the binary under test.
     async fn make(folder: &Path, offset: u16) -> Dev {
         use std::os::unix::fs::PermissionsExt;
         let target = folder.join("target");
@@ -135,7 +135,7 @@ impl Dev {
         dev
     }
 
-    /// What stands behind a word at the beginning of a line.
+    /// Returns the rest of the line that starts with `word`.
     fn printed(&self, word: &str) -> &str {
         let found = self.lines.iter().find_map(|line| line.strip_prefix(word));
         found.unwrap_or_else(|| panic!("{word:?} is not printed: {:#?}", self.lines)).trim()
@@ -164,7 +164,7 @@ async fn the_readmes_first_command_makes_three_nodes_and_what_it_prints_works() 
     let ports = Ports::claim().unwrap();
     let mut dev = Dev::make(folder.path(), ports.offset).await;
 
-    // The command that is printed, as it is printed; only that nobody is asked about the host key.
+    // Run the printed command, without the host key prompt.
     let connect = dev.printed("connect:").split("   (").next().unwrap();
     let quiet = "-b - -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes";
     let script = format!("echo 'mkdir made' | {}", connect.replacen("sftp ", &format!("sftp {quiet} "), 1));
@@ -184,7 +184,7 @@ async fn the_readmes_first_command_makes_three_nodes_and_what_it_prints_works() 
         String::from_utf8_lossy(&shell.stdout).into_owned()
     };
     assert!(in_folder(dev.printed("admin:")).await.contains("demo"));
-    // What the README has the reader type next, as it stands there.
+    // Run the README's next commands verbatim.
     let next: Vec<&str> = readme.lines().skip_while(|line| !line.contains(". dev-data/env")).collect();
     let next = next.split(|line| !line.starts_with("    ")).next().unwrap().join("\n");
     in_folder(&next).await;
@@ -224,7 +224,7 @@ async fn dev_started_again_goes_on_with_what_is_there() {
     assert_eq!(secrets[0], secrets[1]);
 }
 
-/// As the refusal proposes.
+/// The error message suggests using other ports.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dev_goes_on_at_other_ports_where_one_was_occupied() {
     let folder = tempfile::tempdir().unwrap();
@@ -248,7 +248,7 @@ fn dev(folder: &Path, nodes: u16, offset: u16) -> Command {
     dev
 }
 
-/// Returns what it goes on to print into.
+/// Waits for `ready`, and returns the pipe for the remaining output.
 async fn until_ready(dev: &mut Child) -> Lines<BufReader<ChildStdout>> {
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let ready = async {

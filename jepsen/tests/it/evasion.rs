@@ -67,7 +67,7 @@ async fn two_nodes_on_one_name_never_leave_less_counted_than_stored() {
         }
     };
     join_all([work(1), work(2)]).await;
-    // A session is closed in the log behind its settlement; until then its part stands in what the node was granted.
+    // A session's close follows its settlement in the log. Until then, its usage is part of the node's grant.
     lab.sessions_left(0).await.unwrap();
     let stored = lab.stored("races").unwrap();
     let used = || async {

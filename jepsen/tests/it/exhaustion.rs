@@ -1,4 +1,4 @@
-//! A node that runs out of file descriptors stays alive, says so, and recovers.
+//! Tests that a node without file descriptors stays alive, reports the problem and recovers.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -28,7 +28,7 @@ async fn a_node_without_descriptors_stays_alive_says_so_and_recovers() {
     })
     .await
     .unwrap();
-    // Who is in is served, the other nodes do not notice.
+    // Existing sessions and the other nodes keep working.
     before.raw.stat("/").await.expect("a session that was there goes on");
     let elsewhere = Sftp::login(lab.sftp_port(2), "patient").await.unwrap().expect("login");
     assert!(matches!(elsewhere.upload("/elsewhere", 100_000, 32768).await, Upload::Stored));
@@ -43,7 +43,7 @@ async fn a_node_without_descriptors_stays_alive_says_so_and_recovers() {
     assert!(matches!(before.upload("/before", 100_000, 32768).await, Upload::Stored));
     lab.until_ready(SOON).await.unwrap();
     assert!(!lab.log(1).contains("panicked"), "{}", lab.log(1));
-    // One line per while, not one per attempt.
+    // The log message is rate-limited.
     let lines = lab.log(1).matches("connections cannot be accepted").count();
     assert!(lines < 20, "{lines} lines");
     prlimit(Pid::from_raw(lab.pid(1)), Resource::Nofile, old).unwrap();

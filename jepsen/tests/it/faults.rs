@@ -1,4 +1,4 @@
-//! P8 and more by hand: kill -9, restarts, a minority.
+//! Scripted tests of kills, restarts and a minority, including promise P8 (honest failure).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -60,7 +60,7 @@ async fn killed_leader_is_survived_and_rejoins() {
     assert_eq!(back.download("/acknowledged").await.unwrap().len(), 1 << 20, "broken promise P5");
 }
 
-/// Makes users through a node, one after the other, until it is gone; the names of those that were acknowledged.
+/// Creates users through a node until it is gone, and returns the acknowledged names.
 async fn make_until_gone(lab: &Lab, node: usize, prefix: String, acknowledged: &watch::Sender<usize>) -> Vec<String> {
     let rest = lab.rest(node).unwrap();
     let mut made = Vec::new();
@@ -90,7 +90,7 @@ async fn what_a_leader_acknowledged_right_before_it_was_killed_is_in_the_log_of_
         let makers = (0..8).map(|maker| make_until_gone(&lab, leader, format!("r{round}m{maker}"), &acknowledged));
         let killer = async {
             seen.wait_for(|count| *count >= 60).await.unwrap();
-            // Directly behind the answer to a change.
+            // Kill the leader directly after it replies to a change.
             let mut body = lab.rest(leader).unwrap().get("/api/v2/users/changed").await.unwrap().1;
             body["description"] = format!("round {round}").into();
             let (status, answer) = lab.rest(leader).unwrap().put("/api/v2/users/changed", &body).await.unwrap();

@@ -1,4 +1,4 @@
-//! Clients of a node's gRPC.
+//! gRPC clients for the tests.
 
 use flotilla_jepsen::lab::Lab;
 use flotilla_proto::admin::v1::cluster_client::ClusterClient;
@@ -20,7 +20,7 @@ impl Interceptor for Bearer {
     }
 }
 
-/// A connection to a node with somebody's token.
+/// An authenticated connection to a node.
 #[derive(Clone)]
 pub struct Grpc {
     channel: Channel,
@@ -36,7 +36,7 @@ impl Grpc {
         Grpc { channel, bearer: Bearer(format!("Bearer {token}").parse().unwrap()) }
     }
 
-    /// With the first administrator's token.
+    /// Connects with the first administrator's token.
     pub fn of(lab: &Lab, node: usize) -> Grpc {
         Grpc::with(lab, node, &lab.admin_token().unwrap())
     }

@@ -1,4 +1,4 @@
-//! Bringing users: real databases, the command line and real nodes.
+//! Tests user imports with real databases, the command line and real nodes.
 
 mod connections;
 mod dirty;
@@ -23,7 +23,7 @@ const HASH: &str = "$1$NgSPkLGY$gZ252iwevZ5HctmL5GVPi.";
 const PASSWORD: &str = "clear-md5crypt-1";
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q";
 
-/// Somebody at a shell in the lab's folder.
+/// Runs commands in the lab's folder as an operator would.
 struct Operator(Lab);
 
 impl Operator {
@@ -35,7 +35,7 @@ impl Operator {
         std::fs::write(self.0.folder().join(name), text).unwrap();
     }
 
-    /// `flotilla` with these words, as a shell reads them. It asks node `first`, then the others.
+    /// Builds a `flotilla` command from shell words. It tries node `first`, then the others.
     fn command(&self, first: usize, words: &str) -> Command {
         let nodes =
             (first..=self.0.size()).chain(1..first).map(|node| format!("127.0.0.1:{}", self.0.admin_port(node)));
@@ -75,7 +75,7 @@ impl Operator {
         self.0.rest(1).unwrap().get(&format!("/api/v2/{path}")).await.unwrap().1
     }
 
-    /// With their hashes.
+    /// Returns all users with their password hashes.
     async fn users(&self) -> Vec<Value> {
         serde_json::from_value(self.get("dumpdata?output-data=1").await["users"].take()).unwrap()
     }

@@ -1,4 +1,4 @@
-//! A cluster's life, by the commands that an operator types.
+//! Tests a cluster's lifecycle with the commands that an operator types.
 
 use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::fleet::Fleet;
@@ -34,7 +34,7 @@ async fn three_machines_become_a_cluster_and_every_wrong_token_is_told_why() {
     assert!(status.stderr.contains("a learner serves sessions"), "{}", status.stderr);
     assert!(status.ok().unwrap().contains("learner"));
 
-    // Used; expired; the same name; through a follower.
+    // Try a used token, an expired token, a duplicate name, and a join through a follower.
     let text = fleet.join(3, &first).await.unwrap().refused().unwrap();
     assert!(text.contains("was used for node 2"), "{text}");
     let short = fleet.admin(1, &["cluster", "token", "--life", "1"]).await.unwrap().ok().unwrap();
@@ -88,7 +88,7 @@ fn named_like(fleet: &Fleet, machine: usize, name: &str) -> String {
     )
 }
 
-/// The fourth machine founds a cluster of its own and meets the first one's tokens.
+/// A fourth machine that starts its own cluster, to test tokens from another cluster.
 struct Fleet4<'a>(&'a Fleet);
 
 impl Fleet4<'_> {
@@ -128,7 +128,7 @@ async fn a_machine_that_comes_back_at_another_address_is_found_there() {
     let text = std::fs::read_to_string(&config).unwrap();
     let new = format!("127.0.0.2:{}", fleet.peer_port(3));
     assert!(text.contains(&old), "{text}");
-    // Nobody can tell it who leads instead.
+    // The moved node cannot be notified of the new leader.
     fleet.admin(1, &["cluster", "transfer"]).await.unwrap().ok().unwrap();
     std::fs::write(&config, text.replace(&old, &new)).unwrap();
     fleet.serve(3).await.unwrap();
@@ -225,7 +225,7 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     assert_eq!(fleet.with_role(3, &["leader", "voter", "learner"]).await.unwrap(), [3]);
     assert_eq!(stored(&fleet, 3, "survivor", "/kept").await.len(), 100_000, "broken promise P5");
 
-    // Nobody wiped the others: they are a majority of the old cluster, and know that it is over.
+    // The other nodes still have their data and form a majority of the old cluster, but must learn of their removal.
     for machine in [1, 2] {
         fleet.serve(machine).await.unwrap();
     }

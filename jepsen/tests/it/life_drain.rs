@@ -1,4 +1,4 @@
-//! A drain: transfers that run may end, logins go elsewhere, then leadership is handed over and the process ends.
+//! Tests a drain: running transfers finish, logins go elsewhere, leadership moves, and the process exits.
 
 use std::time::Duration;
 
@@ -97,7 +97,7 @@ async fn what_does_not_end_in_time_is_cut_and_who_waits_for_the_drain_is_told_ho
         fleet.until_ready(node).await.unwrap();
     }
 
-    // A wait that is too short is told from the drain's end.
+    // A wait that times out is reported as such.
     let busy = login(&fleet, 2).await;
     let _handle = begun(&busy, "/endless.bin").await;
     let short = fleet.admin(1, &["cluster", "drain", "2", "--wait", "--within", "1"]).await.unwrap();
@@ -107,7 +107,7 @@ async fn what_does_not_end_in_time_is_cut_and_who_waits_for_the_drain_is_told_ho
     fleet.serve(2).await.unwrap();
     fleet.until_ready(2).await.unwrap();
 
-    // Asked twice to stop it does not wait for transfers.
+    // A second stop signal skips the wait for transfers.
     let busy = login(&fleet, 2).await;
     let _handle = begun(&busy, "/endless.bin").await;
     fleet.signal(2, Signal::TERM).unwrap();
@@ -131,7 +131,7 @@ async fn the_end_of_a_drain_is_told_from_the_loss_of_whoever_was_asked() {
     });
     let said = waited.unwrap().refused().unwrap();
     assert!(said.contains("whether it has ended is not known"), "{said}");
-    // It has not, and a first signal to a node that drains already cuts nothing.
+    // The node is still draining, and the first signal cuts no transfer.
     fleet.signal(2, Signal::TERM).unwrap();
     fleet.until("the signal is met", async || Ok(fleet.log_contains(2, "it drains already"))).await.unwrap();
     busy.raw.close(handle).await.expect("the transfer ends well");

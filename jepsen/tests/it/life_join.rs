@@ -1,4 +1,6 @@
-//! Joins that meet trouble: an election, no quorum, a full disk, a wrong clock. Each ends well or says what to do; nothing half done.
+//! Tests joins during an election, without a quorum, on a full disk and with a wrong clock.
+//!
+//! Each join either succeeds or fails cleanly with advice.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -28,7 +30,7 @@ async fn leader(fleet: &Fleet, through: usize) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_join_goes_on_over_an_election_and_its_token_lets_in_that_machine_only() {
     let mut fleet = Fleet::cluster_in(3, 6, &[]).await.unwrap();
-    // The leader is dead before the call; it dies while the call is under way; it stands still for a while.
+    // The leader dies before the call, dies during the call, or is frozen for a while.
     for (machine, signal) in [(4, Some(Signal::KILL)), (5, None), (6, Some(Signal::STOP))] {
         let leads = leader(&fleet, 1).await;
         let follower = leads % 3 + 1;
@@ -107,7 +109,7 @@ async fn a_join_on_a_full_disk_uses_no_token_up_and_one_that_fails_half_way_is_m
     assert!(belongs_nowhere(&fleet, 2));
     assert_eq!(members(&fleet, 1).await.len(), 1, "the cluster knows of nobody");
     drop(full);
-    // Then the disk fails when the cluster has answered: a file stands where the identity is to be written.
+    // Make the write fail after the cluster has replied, by putting a file where the identity belongs.
     let obstacle: PathBuf = folder.join("identity.new");
     std::fs::write(&obstacle, "").unwrap();
     let half = fleet.join(2, &token).await.unwrap().refused().unwrap();
@@ -139,7 +141,7 @@ async fn a_machine_with_a_wrong_clock_is_told_so_and_joins_when_it_is_right() {
         assert!(belongs_nowhere(&fleet, 2), "{offset}");
         assert_eq!(members(&fleet, 1).await.len(), 1, "{offset}");
     }
-    // Within what is allowed.
+    // This offset is within the tolerance.
     let clock = [("LD_PRELOAD", library.as_str()), ("FAKETIME", "+120"), ("DONT_FAKE_MONOTONIC", "1")];
     let joined = fleet.join_in(&clock, 2, &token, &[]).await.unwrap();
     assert!(joined.stderr.contains("as node 2"), "{}", joined.stderr);

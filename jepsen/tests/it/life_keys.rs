@@ -1,4 +1,4 @@
-//! Keys that are replaced under running processes: the nodes' certificates by themselves, the host keys by an operator.
+//! Tests automatic certificate renewal and manual host key rotation on running nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ async fn login(fleet: &Fleet, machine: usize) -> Sftp {
     session.unwrap_or_else(|no| panic!("login on machine {machine}: {no:?}\n{}", fleet.log(machine)))
 }
 
-/// Uploads one file after another on one session, until it is told to stop: how many, all of them stored.
+/// Uploads until `stop` is set, and counts the uploads in `stored`. Each must succeed.
 async fn upload_on(session: Sftp, name: String, stored: Arc<AtomicU64>, stop: Arc<AtomicBool>) -> Sftp {
     while !stop.load(Ordering::Acquire) {
         let outcome = session.upload(&format!("/{name}"), MIB, 32_768).await;
@@ -86,7 +86,7 @@ async fn certificates_are_renewed_in_time_under_running_transfers_and_the_old_on
         })
         .await
         .unwrap();
-    // The first ones have expired. Connections that begin now show the new ones: a node that starts has none from before.
+    // The first certificates have expired. A restarted node opens new connections, which must use the renewed ones.
     time.set("+40d");
     let before = stored.load(Ordering::Acquire);
     fleet.kill(3).await.unwrap();
@@ -110,7 +110,7 @@ async fn certificates_are_renewed_in_time_under_running_transfers_and_the_old_on
     }
 }
 
-/// What a node shows as its keys, both algorithms.
+/// Returns a node's Ed25519 and ECDSA host keys.
 fn host_keys(port: u16) -> BTreeSet<String> {
     let scan = std::process::Command::new("ssh-keyscan")
         .args(["-T", "5", "-t", "ed25519,ecdsa", "-p", &port.to_string(), "127.0.0.1"])

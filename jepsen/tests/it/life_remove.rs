@@ -1,4 +1,4 @@
-//! A node that is removed while it runs: its clients and its peer connections end at once, its number is used up.
+//! Tests the removal of a running node: its client and peer connections end at once, and its id is never reused.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -85,7 +85,7 @@ async fn a_removed_nodes_clients_and_peer_connections_end_at_once() {
         assert_eq!(status, 503, "{why}");
         assert!(matches!(elsewhere.upload(&path, 100_000, 32_768).await, Upload::Stored), "the others go on");
         fleet.until_voters(1, 2).await.unwrap();
-        // What it says of itself, and after a start too.
+        // The node reports its removal, also after a restart.
         let told = format!("node {id} was removed from the cluster");
         fleet.until("it knows why", async || Ok(fleet.log_contains(machine, &told))).await.unwrap();
         fleet.kill(machine).await.unwrap();
@@ -97,7 +97,7 @@ async fn a_removed_nodes_clients_and_peer_connections_end_at_once() {
             })
             .await
             .unwrap();
-        // The engine asks for votes several times a second, and says each time who refuses.
+        // The Raft engine requests votes several times a second, and its message for each refusal must not be logged.
         assert!(!fleet.log_contains(machine, "pre-vote"), "{}", fleet.log(machine));
         fleet.kill(machine).await.unwrap();
         std::fs::remove_dir_all(fleet.data(machine)).unwrap();

@@ -1,4 +1,4 @@
-//! Moving leadership, draining, restarting one node after another under OpenSSH clients, new host keys.
+//! Tests leadership transfers, drains and rolling restarts under OpenSSH clients, and new host keys.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,26 +8,26 @@ use std::time::Duration;
 use flotilla_jepsen::client::{openssh_sftp, pattern};
 use flotilla_jepsen::fleet::Fleet;
 
-/// What clients saw over the restarts.
+/// The clients' results during the restarts.
 #[derive(Default)]
 pub struct Seen {
     pub uploads: AtomicU64,
     pub retried: AtomicU64,
-    /// The server said no to a right credential.
+    /// Valid credentials that were denied.
     pub denied: AtomicU64,
-    /// Nobody listened.
+    /// Connections that were refused.
     pub refused: AtomicU64,
     /// There was no session yet.
     pub without_session: AtomicU64,
-    /// The node was going: what clients said of it.
+    /// Client errors caused by a shutdown.
     pub going: Mutex<Vec<String>>,
-    /// What no restart explains.
+    /// Client errors that no restart explains.
     pub unexplained: Mutex<Vec<String>>,
 }
 
-/// What a line of a client's words says, each, when the node it speaks to goes or has gone.
+/// The messages that a client may print when its node shuts down.
 const GOING: [&str; 4] = ["this node is shutting down", "Connection closed", "Connection reset", "Broken pipe"];
-/// One node at a time is away: twice round all of them is more than enough.
+/// The attempts per upload. Only one node is down at a time, so two rounds are enough.
 const ATTEMPTS: usize = 6;
 const ONE_UPLOAD: Duration = Duration::from_secs(60);
 
@@ -42,7 +42,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Uploads one file after another; each is tried at the next node until it is stored, as a balancer's client would.
+    /// Uploads files until `stop` is set, retrying each on the next node as a balancer's client would.
     pub async fn run(self, stop: Arc<AtomicBool>) -> Vec<String> {
         let mut stored = Vec::new();
         let mut at = self.number;
@@ -78,7 +78,7 @@ impl Client {
         } else if errors.contains("Connection refused") {
             self.seen.refused.fetch_add(1, Ordering::AcqRel);
         } else {
-            // By line: sftp ends whatever happened with a line that says that the connection is closed.
+            // Check each line, because `sftp` ends every error with "Connection closed".
             let mut lines = errors.lines().filter(|line| !line.trim().is_empty());
             let explained =
                 !errors.trim().is_empty() && lines.all(|line| GOING.iter().any(|going| line.contains(going)));

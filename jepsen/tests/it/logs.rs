@@ -1,4 +1,4 @@
-//! What an operator reads in the logs of a bad day: each line JSON, each event with who, where and why.
+//! Tests the logs during failures. Each line is JSON, and each event names its subject, place and reason.
 
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
     tells(&lab, 1, "event", "lease_lost", &[]).await;
     tells(&lab, 1, "sender", "session_end", &[("username", "logged"), ("reason", "lost its lease")]).await;
 
-    // Who was away is told when it goes and when it is back, not at every heartbeat.
+    // A peer's loss and return are each logged once, not at every heartbeat.
     lab.restart(3).await.unwrap();
     tells(&lab, 1, "event", "peer_back", &[]).await;
     let about = lab.logged(1, "event", "peer_away").unwrap();

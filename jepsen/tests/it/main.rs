@@ -1,4 +1,4 @@
-//! The main job, end to end, against real processes: what `docs/` promises a new user by hand, twenty times over.
+//! End-to-end tests of the behaviour that `docs/` promises, against real processes.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,4 @@
-//! Bytes that no client should send: answered, refused or cut off, and the node serves on.
+//! Tests that malformed input is answered, refused or disconnected, and that the node keeps serving.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The longest patience with a client that says nothing that can be read is the grace time, 30 s.
+/// Longer than the grace time of 30 s, which bounds the wait for a client that sends nothing valid.
 const SOON: Duration = Duration::from_secs(40);
 
 /// Sends bytes instead of an SSH handshake; returns when the server has closed the connection.
@@ -28,7 +28,7 @@ fn packet(length: u32, padding: u8, body: &[u8]) -> Vec<u8> {
     [b"SSH-2.0-test\r\n".as_slice(), &length.to_be_bytes(), &[padding], body].concat()
 }
 
-/// One raw SFTP channel: sends bytes, returns what came back until the server closed it.
+/// Sends bytes on a raw SFTP channel, and returns the reply bytes once the server closes it.
 async fn frames(own: &LoggedIn, bytes: &[u8]) -> Vec<u8> {
     let mut channel = own.ssh.channel_open_session().await.expect("the connection lives on");
     channel.request_subsystem(true, "sftp").await.unwrap();
@@ -109,7 +109,7 @@ async fn sftp_frames(own: &LoggedIn) {
         let answers = frames(own, &[first, bytes].concat()).await;
         assert!(answers.len() < 4096, "{what}: {} bytes of answers", answers.len());
     }
-    // A type that nobody knows is answered, and the channel goes on: OP_UNSUPPORTED under its id, then a good request.
+    // An unknown type gets OP_UNSUPPORTED under its id, and the channel then serves a valid request.
     let mut channel = own.ssh.channel_open_session().await.unwrap();
     channel.request_subsystem(true, "sftp").await.unwrap();
     let realpath = frame(16, &[9u32.to_be_bytes().to_vec(), string(b".")].concat());
@@ -127,7 +127,7 @@ async fn sftp_frames(own: &LoggedIn) {
     assert!(answers.windows(9).any(|window| window == unsupported), "{answers:?}");
 }
 
-/// Names that are none are refused by a status; `..` never leaves the home.
+/// Checks that invalid names get an error status, and that `..` never leaves the home.
 async fn names(good: &Sftp) {
     let long = "n".repeat(256);
     let deep = "d/".repeat(4000);

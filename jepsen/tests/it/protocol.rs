@@ -1,4 +1,4 @@
-//! Version 3 of the protocol, request by request, through a real node and through OpenSSH's `sftp-server`: the same answers.
+//! Compares a real node's replies to each SFTP version 3 request with those of OpenSSH's `sftp-server`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -30,7 +30,7 @@ async fn openssh(folder: &Path) -> (tokio::process::Child, RawSftpSession) {
     (server, raw)
 }
 
-/// What was asked, and what came of it, in words that do not depend on the server's folder.
+/// A transcript of requests and results that does not depend on the server's folder.
 #[derive(Default)]
 struct Told(Vec<(String, String)>);
 
@@ -87,7 +87,7 @@ async fn content(raw: &RawSftpSession, path: &str) -> Result<Vec<u8>, Error> {
     }
 }
 
-/// Opens a file that is there or not, writes and reads as the flags allow, closes; what came of each step and what is left.
+/// Opens an existing or missing file, uses it as `flags` allow, and closes it. Records each result and the content.
 async fn open_with(told: &mut Told, raw: &RawSftpSession, flags: OpenFlags, there: bool) {
     let name = format!("flags{}{there}", flags.bits());
     if there {
@@ -119,7 +119,7 @@ fn every_combination() -> impl Iterator<Item = (OpenFlags, bool)> {
     flags.flat_map(|flags| [(flags, false), (flags, true)])
 }
 
-/// Whether the flags mean what they say: without WRITE there is nothing to cut or append to.
+/// Returns whether the flags are consistent: TRUNCATE and APPEND need WRITE.
 fn is_sound(flags: OpenFlags) -> bool {
     flags.contains(OpenFlags::WRITE) || !flags.intersects(OpenFlags::TRUNCATE | OpenFlags::APPEND)
 }
@@ -132,7 +132,7 @@ async fn every_flag(raw: &RawSftpSession) -> Told {
     told
 }
 
-/// What OpenSSH does without WRITE all the same, we do not: APPEND means it, and TRUNCATE is refused.
+/// Checks the deliberate differences from OpenSSH: APPEND implies WRITE, and TRUNCATE without WRITE is refused.
 async fn unsound_flags(raw: &RawSftpSession) {
     for (flags, there) in every_combination().filter(|(flags, _)| !is_sound(*flags)) {
         let (mut told, mut sound) = (Told::default(), Told::default());
@@ -235,7 +235,7 @@ async fn names(raw: &RawSftpSession) -> Told {
 
     let base = raw.realpath(".").await.unwrap().files[0].filename.clone();
     for path in ["n", "n/../n/./c", "n//c", "../n/c", "n/no"] {
-        // What is above a home differs.
+        // Paths above the home differ between the servers.
         if path.starts_with("..") && base != "/" {
             continue;
         }
@@ -261,22 +261,24 @@ async fn names(raw: &RawSftpSession) -> Told {
     told
 }
 
-/// OpenSSH has codes of errno for what is no handle and no folder (NoSuchFile) or no link (BadMessage): this server says Failure, which
-/// nobody takes for a missing file.
+/// Returns whether a difference is intended.
+///
+/// OpenSSH returns `NoSuchFile` for a bad handle or a non-folder, and `BadMessage` for a non-link. Flotilla returns
+/// `Failure`, which no client mistakes for a missing file.
 fn is_otherwise(asked: &str, own: &str, other: &str) -> bool {
     let about = ["no handle", "again", "of a file", "handle that reads"];
-    // Of an OPEN, and of what is done behind it, nothing is excused.
+    // An OPEN and the requests after it must match exactly.
     let opens = asked.contains("of a file that is ");
     let excused = !opens && about.iter().any(|what| asked.contains(what));
     own == "Failure" && ["NoSuchFile", "BadMessage"].contains(&other) && excused
 }
 
-/// What differs, and how many answers were compared.
+/// Returns the differences and the number of replies compared.
 fn compared(ours: Told, theirs: Told) -> (Vec<String>, usize) {
     let theirs: std::collections::BTreeMap<String, String> = theirs.0.into_iter().collect();
     let (mut differ, mut compared) = (Vec::new(), 0);
     for (asked, own) in ours.0 {
-        // What lies above a home is asked of ours only.
+        // Only Flotilla gets requests for paths above the home.
         let Some(other) = theirs.get(&asked) else { continue };
         compared += 1;
         if own != *other && !is_otherwise(&asked, &own, other) {
@@ -317,7 +319,7 @@ async fn statvfs_shows_the_quota_of_all_nodes_and_limits_and_fsync_are_served() 
     };
     assert_eq!(shown(&one).await, (10 * MIB, 10 * MIB, 20, 20));
     assert!(matches!(one.upload("/three", 3 * MIB, 32768).await, Upload::Stored));
-    // What was granted ahead is on its way to the node for a moment.
+    // A prefetched grant may still be in flight to the node.
     lab.until(std::time::Duration::from_secs(10), "what is left is shown", async || {
         Ok(shown(&one).await == (10 * MIB, 7 * MIB, 20, 19))
     })

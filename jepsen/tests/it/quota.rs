@@ -1,4 +1,4 @@
-//! P2 by hand: what is stored never passes the quota, and exactly as many uploads succeed as fit.
+//! Scripted tests of promise P2: stored data never exceeds the quota, and exactly as many uploads succeed as fit.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -33,13 +33,13 @@ fn staging(lab: &Lab) -> BTreeSet<OsString> {
     accounts.map(|entry| entry.unwrap()).filter(|entry| entry.path().is_dir()).map(|entry| entry.file_name()).collect()
 }
 
-/// Looks at the files of a user, published and staged, again and again: the most bytes and files that lay there at one instant.
+/// Samples a user's published and staged files to find the peak usage.
 struct Watch {
     over: Arc<AtomicBool>,
     most: tokio::task::JoinHandle<Seen>,
 }
 
-/// The most that lay there, how often somebody looked, and the two walks that saw the most bytes.
+/// The peak usage, the number of samples, and the two walks that found the most bytes.
 #[derive(Default)]
 struct Seen {
     bytes: u64,
@@ -49,7 +49,7 @@ struct Seen {
 }
 
 impl Watch {
-    /// Before the user's first upload, whose account is the next that gets a folder.
+    /// Starts sampling. Call this before the user's first upload, because it watches the next new staging folder.
     fn begin(lab: &Lab, user: &str) -> Watch {
         let (files, root, before) = (lab.files(), lab.files().join(user), staging(lab));
         let over = Arc::new(AtomicBool::new(false));
@@ -82,8 +82,8 @@ impl Watch {
     }
 }
 
-/// One run: the right number succeeds, the rest are refused by a status, what is stored is exactly what was told OK.
-/// Returns how often somebody looked at what lay there meanwhile.
+/// Checks that `expected` uploads succeed, the others get an error status, and exactly the successful ones are stored.
+/// Returns the number of samples taken.
 async fn check(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize], expected: usize, limit: (u64, u64)) -> u64 {
     let watch = Watch::begin(lab, user);
     let outcomes = race(lab, user, sizes, nodes).await;
@@ -141,7 +141,7 @@ async fn of_24_uploads_of_one_mebibyte_exactly_ten_fit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_files_that_do_not_fit_together_exactly_one_succeeds() {
     let lab = Lab::start(3).await.unwrap();
-    // Two small files are over soon: some runs are not looked at.
+    // Two small uploads finish quickly, so some runs get no sample.
     let mut looks = 0;
     for run in 0..RUNS {
         for (name, nodes) in [("twonodes", [1, 2]), ("others", [3, 1]), ("onenode", [2, 2])] {
@@ -187,7 +187,7 @@ async fn log_commands_do_not_depend_on_the_number_of_writes() {
     }
     eprintln!("quota commands of a 1 GiB upload: {} at 32 KiB, {} at 252 KiB", commands[0], commands[1]);
     assert!(commands.iter().all(|count| *count > 0.0 && *count <= 40.0), "{commands:?}");
-    // 32,768 writes and 4,162: what differs is how much room was asked for ahead.
+    // The uploads take 32,768 and 4,162 writes. Only the amount of quota requested ahead differs.
     assert!((commands[0] - commands[1]).abs() <= 10.0, "{commands:?}");
 }
 

@@ -1,5 +1,6 @@
-//! What `/readyz` of a real node says, cause by cause, and that it is over when the cause is. Storages have theirs in `storages`; a full
-//! data folder ends the process (`data_disk`).
+//! Tests that `/readyz` reports each cause of unreadiness while it lasts.
+//!
+//! `storages.rs` covers storages, and `data_disk.rs` a full data folder, which ends the process.
 
 use std::time::Duration;
 

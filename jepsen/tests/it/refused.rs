@@ -1,4 +1,4 @@
-//! Why somebody cannot log in, as an operator finds it out: from any node, for all nodes.
+//! Tests that any node can show why logins were refused on all nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 use crate::sftpgo_client::run;
 
-/// Two wrong passwords are enough, from loopback too, and nothing runs off during a test.
+/// Bans an address after two wrong passwords, even on loopback, for longer than a test lasts.
 const STRICT: &str = "[sftp.penalties]\nauth_failed_seconds = 300\nmin_seconds = 500\nmax_seconds = 900\nexempt = []\n";
 
 async fn wrong(lab: &Lab, node: usize, user: &str) {
@@ -54,7 +54,7 @@ async fn one_command_shows_refused_logins_and_held_addresses_of_all_nodes_and_an
     guesses_are_counted(&lab).await.unwrap();
 }
 
-/// The filter of the manual, on the lines that the nodes wrote.
+/// Runs the manual's fail2ban filter on the nodes' logs.
 async fn guesses_are_counted(lab: &Lab) -> Result<()> {
     let manual = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/administer.md"))?;
     let (_, behind) = manual.split_once("```ini\n# /etc/fail2ban/filter.d/flotilla.conf\n").context("the filter")?;

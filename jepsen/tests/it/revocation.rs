@@ -1,4 +1,4 @@
-//! P3 by hand: what takes something away has ended everything concerned, on every node, by the time it answers.
+//! Scripted tests of promise P3: a revocation ends all affected sessions on every node before it replies.
 
 use std::time::{Duration, SystemTime};
 
@@ -69,12 +69,12 @@ impl Crowd {
         [&self.stalled.valve, &self.uploading.valve, &self.idle.valve, &self.bare.valve]
     }
 
-    /// What the client ends hold at the answer.
+    /// Captures the state of the client sockets at the reply.
     fn at_the_answer(&self, now: &Connections) -> [AtAnswer; 4] {
         self.valves().map(|valve| AtAnswer { closed: now.closed(valve), arrived: valve.arrived().unwrap() })
     }
 
-    /// Every connection was closed by the answer, by a reset, and what had arrived by then is all. A channel needs a connection.
+    /// Asserts that every connection, and so every channel, was reset before the reply, and that no byte came later.
     async fn is_cut(&self, answered: [AtAnswer; 4], what: &str) {
         for (at, which) in answered.iter().zip(WHICH) {
             assert!(at.closed, "broken promise P3: {what}: the {which} connection was still there at the answer");
@@ -111,7 +111,7 @@ async fn cuts_everything(lab: &Lab, user: &str, verb: &[&str]) {
     }
     let what = format!("{verb:?}");
     let (ok, text) = lab.cli(2, verb).await.unwrap();
-    // Before anything is awaited: nothing may end later than by the answer.
+    // Capture this before any await, because the connections must be closed by the time of the reply.
     let now = Connections::now().unwrap();
     let answered: Vec<[AtAnswer; 4]> = crowds.iter().map(|crowd| crowd.at_the_answer(&now)).collect();
     assert!(ok, "{what}: {text}");
@@ -149,7 +149,7 @@ async fn what_revokes_has_cut_stalled_running_and_idle_sessions_on_every_node_by
         matches!(again.upload("/new", 1000, 1000).await, Upload::Refused(text) if text.contains("PermissionDenied")),
         "broken promise P3"
     );
-    // What only adds ends nothing, and is there at the next request.
+    // Adding a permission ends no session, and applies to the next request.
     let (ok, text) = lab.cli(3, &["user", "update", "narrowed", "--permission", "/=*"]).await.unwrap();
     assert!(ok, "{text}");
     lab.until(SOON, "the session may write", async || {
@@ -292,8 +292,8 @@ impl Case {
     }
 }
 
-/// The node confirms nothing, and its sessions may go on for as long as its lease. Whoever asks again wants to know that all is over.
-/// On a slow machine not all cases fit into one lease. The others then get another round.
+/// A frozen node confirms nothing, and its sessions may last until its lease ends. So a repeated command must name it
+/// too. On a slow machine, cases that do not fit into one lease get another round.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_node_is_named_by_each_answer_until_its_lease_is_over() {
     let lab = Lab::start(3).await.unwrap();

@@ -1,4 +1,4 @@
-//! A node as a service: what systemd is told, what a reload changes, TLS for administration.
+//! Tests a node as a service: systemd notifications, reloads, and TLS for the admin API.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixDatagram;
@@ -11,7 +11,7 @@ use flotilla_jepsen::rest::Rest;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
-/// A node of a lab whose process is ours, with a socket in systemd's place.
+/// A lab node that runs as our child, with a socket that stands in for systemd.
 struct Service {
     process: Child,
     told: UnixDatagram,
@@ -43,7 +43,7 @@ impl Service {
         Service { process, told, config }
     }
 
-    /// Reads what is told until a line comes; returns all lines before it.
+    /// Reads notifications until `line` arrives, and returns all lines read.
     fn until(&self, line: &str) -> Vec<String> {
         let mut lines = Vec::new();
         let mut buffer = [0; 4096];
@@ -137,7 +137,7 @@ async fn a_start_is_over_when_the_node_serves_and_says_until_then_what_it_waits_
     lab.kill(3).unwrap();
     let service = Service::take_over(&mut lab).await;
     let told = service.until("STATUS=waiting for a quorum of the cluster's nodes, or catching up with it");
-    // Who rotates logs sends it whenever it likes: the end of a reload is not the end of the start.
+    // Log rotation may send SIGHUP at any time. Finishing that reload must not signal that startup is complete.
     service.signal(Signal::HUP);
     lab.restart(2).await.unwrap();
     let told = [told, service.until("READY=1")].concat();
@@ -192,7 +192,7 @@ async fn admin_over_tls_is_reached_with_the_clusters_ca_and_by_nothing_else() {
     let plain = Rest::new(lab.admin_port(1), None).get("/livez").await;
     assert!(plain.is_err(), "{plain:?}");
 
-    // Programs of others look for the address in the certificate. This node was made without it, and makes itself a new one.
+    // Other clients check the address in the certificate. This node's lacks it, so the node issues a new one.
     let strict = "import ssl, sys, urllib.request as u\n\
                   print(u.urlopen(sys.argv[1], context=ssl.create_default_context(cafile=sys.argv[2]), timeout=5).read())";
     lab.until(Duration::from_secs(10), "a strict client accepts the node's certificate", async || {
@@ -202,7 +202,7 @@ async fn admin_over_tls_is_reached_with_the_clusters_ca_and_by_nothing_else() {
     .await
     .unwrap();
 
-    // A certificate that callers would refuse is not taken over, and the one that holds stays.
+    // The node rejects a certificate that clients would refuse, and keeps the valid one.
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     params.not_after = rcgen::date_time_ymd(2021, 1, 1);

@@ -1,4 +1,4 @@
-//! P1 by hand: one slot, three nodes.
+//! Scripted tests of promise P1 (sessions) with one slot and three nodes.
 
 use flotilla_jepsen::client::{NoLogin, Sftp};
 use flotilla_jepsen::lab::Lab;

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 const PACKAGE: &str = "sftpgo-client==0.3.1";
 
-/// A Python with packages, made once, by the test that needs it. Without a registry the test fails and says so.
+/// Returns a Python with `packages`, creating its environment on first use. Fails if the registry is unreachable.
 pub async fn python(packages: &str, module: &str) -> Result<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(module.replace('_', "-"));
     let python = folder.join("bin/python");

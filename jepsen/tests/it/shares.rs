@@ -1,6 +1,7 @@
-//! Shares: one folder on another machine, mounted on each node, with clients that remember names and sizes, hang, and lose answers.
-//! The share is a FUSE file system of the tests' own (`disk/share.rs`), or what `FLOTILLA_SHARE_CLIENTS` names: three mounts of one folder,
-//! with colons between them (`scripts/nfs.sh`).
+//! Tests network shares whose clients cache names and sizes, hang, and lose replies.
+//!
+//! By default the share is the FUSE file system in `jepsen/src/disk/share.rs`. `FLOTILLA_SHARE_CLIENTS` can name three
+//! real mounts of one folder instead, separated by colons (`jepsen/scripts/nfs.sh`).
 
 mod cluster;
 mod frozen;
@@ -18,11 +19,11 @@ use flotilla_vfs::{LocalOptions, LocalStorage, Marker, NoGuard, Root, Storage};
 const FOR_LONG: Duration = Duration::from_secs(600);
 const MIB: u64 = 1 << 20;
 
-/// A share with some clients. What cannot be mounted fails, it is not skipped.
+/// A share with its clients. If it cannot be mounted, the test fails instead of being skipped.
 struct Share {
-    /// Where each client sees it.
+    /// Each client's path to the share.
     paths: Vec<PathBuf>,
-    /// None where the mounts are not the tests' own.
+    /// The FUSE mounts. Empty if real mounts are used.
     lines: Vec<Mounted>,
     _folder: tempfile::TempDir,
 }
@@ -42,7 +43,7 @@ impl Share {
         Share { paths: lines.iter().map(|line| line.path().to_owned()).collect(), lines, _folder: folder }
     }
 
-    /// A folder of its own on others' mounts.
+    /// Creates a temporary folder on existing mounts.
     fn on(mounts: Vec<&Path>) -> Share {
         let folder = tempfile::tempdir_in(mounts[0]).unwrap();
         let name = folder.path().file_name().unwrap();
@@ -70,12 +71,12 @@ impl Share {
     }
 }
 
-/// One that remembers, and can do what Linux's own file systems can, or only what NFS can.
+/// Returns a caching client. With `plain` it has only the features of NFS, and otherwise those of a local file system.
 fn remembering(plain: bool) -> Client {
     Client { believes: FOR_LONG, plain, ..Client::default() }
 }
 
-/// Uploads a file of so many bytes, as a session does. What it replaced is credited.
+/// Uploads `size` bytes as a session does. Returns the bytes credited for a replaced file.
 async fn upload(root: &Arc<dyn Root>, path: &str, size: usize, epoch: u64) -> Option<u64> {
     let guard = NoGuard::shared();
     let staged = root.stage(path.as_bytes(), 0o644, epoch, &guard).await.unwrap();

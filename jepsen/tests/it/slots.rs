@@ -1,5 +1,7 @@
-//! Slots on a node that is killed: one that is asked for all the time through every other node, from before the kill until somebody has it;
-//! and the newest of more than a refusal names.
+//! Tests that slots on a killed node are freed.
+//!
+//! Clients request one such slot through all other nodes, from before the kill until they get it. Another test frees
+//! the newest slots of a user with more sessions than a refusal lists.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,20 +15,20 @@ use tokio::sync::watch;
 
 use crate::order;
 
-/// No lease can have freed anything before: TTL(1 - ρ) of 5.94 s, counted from the last renewal, at most 1.5 s before the kill.
+/// The earliest end of a lease after the kill: TTL(1 - ρ) = 5.94 s after a renewal that is at most 1.5 s old.
 const NO_LEASE_YET: Duration = Duration::from_millis(4_440);
-/// Who asks through one node.
+/// The number of clients per node.
 const ASKERS: usize = 2;
 
 /// A login that was tried.
 struct Attempt {
     begun: Instant,
     ended: Instant,
-    /// The session, or what was said.
+    /// The session, or the reason for the refusal.
     outcome: Result<Sftp, String>,
 }
 
-/// Logs in again and again, without a pause, until somebody has the slot. Counts refusals aloud.
+/// Retries logins until any client has the slot, and publishes the number of refusals.
 async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) -> Vec<Attempt> {
     let mut attempts = Vec::new();
     while !over.load(Ordering::Acquire) {
@@ -47,7 +49,7 @@ async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) ->
     attempts
 }
 
-/// Kills the node that has the slot, and starts it again if it is to. The session that then got the slot, and how long after the kill.
+/// Kills the slot holder's node and optionally restarts it. Returns the next session and its delay after the kill.
 async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sftp, Duration) {
     let rest = lab.rest(victim % 3 + 1).unwrap();
     let since = order::last_number(&rest).await;
@@ -57,7 +59,7 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     let survivors = (1..=3).filter(|node| *node != victim).flat_map(|node| [node; ASKERS]);
     let askers: Vec<_> =
         survivors.map(|node| tokio::spawn(ask(lab.sftp_port(node), refused.clone(), Arc::clone(&over)))).collect();
-    // They ask before it happens, and are told who is in the way.
+    // Wait for some refusals before the kill.
     let asked = tokio::time::timeout(PATIENCE, refusals.wait_for(|count| *count >= 4 * ASKERS)).await.is_ok();
     assert!(asked, "nobody is refused\n{}", lab.log_tails());
     lab.kill(victim).unwrap();
@@ -82,7 +84,7 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     for attempt in &attempts {
         let Err(why) = &attempt.outcome else { continue };
         assert!(why.contains("1 of 1 sessions"), "{why}\n{}", lab.log_tails());
-        // Who asks while the node is dead waits: the dead session stands in nobody's way then, only the one that got the slot does.
+        // Logins after the kill wait. Only the new holder may cause their refusal, not the dead session.
         let by_the_dead = why.contains(&format!("from {} since", held.valve.local_address()));
         assert!(attempt.begun <= killed || !by_the_dead, "refused: {why}\n{}", lab.log_tails());
     }
@@ -116,7 +118,7 @@ async fn slot_of_a_killed_node_is_asked_for_all_the_time_and_granted_by_its_leas
     assert!(took >= NO_LEASE_YET, "freed after {took:?}");
 }
 
-/// A further file-transfer channel of a connection that has one: whether it is let in.
+/// Opens another SFTP channel on the connection, and returns whether it was accepted.
 async fn further_channel(sftp: &Sftp) -> bool {
     let mut channel = sftp.ssh.channel_open_session().await.unwrap();
     channel.request_subsystem(true, "sftp").await.unwrap();
@@ -129,7 +131,7 @@ async fn further_channel(sftp: &Sftp) -> bool {
     }
 }
 
-/// A refusal names the oldest sessions; all are asked about.
+/// A refusal lists only the oldest sessions, but all of them are probed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_newest_four_of_twenty_sessions_are_on_a_killed_node_and_the_next_ones_wait_for_their_slots() {
     let mut lab = Lab::start(3).await.unwrap();

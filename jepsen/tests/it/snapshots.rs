@@ -1,4 +1,4 @@
-//! Nodes that were away for so long that the log they missed is gone.
+//! Tests nodes that catch up by a snapshot, because the entries they missed were purged.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -51,7 +51,7 @@ async fn a_node_that_was_down_while_the_log_was_purged_catches_up_by_snapshot() 
     );
 }
 
-/// Disables a user; the log index at which it was done.
+/// Disables a user and returns the log index of the change.
 async fn disable(lab: &Lab, through: usize, user: &str) -> u64 {
     let address = SocketAddr::from(([127, 0, 0, 1], lab.admin_port(through)));
     let path = format!("/api/v2/users/{user}");
@@ -62,7 +62,7 @@ async fn disable(lab: &Lab, through: usize, user: &str) -> u64 {
     answer.index.expect("every change names its index")
 }
 
-/// The ways between node 3 and the other two, each through a relay, all open or all cut. Its clients reach it meanwhile.
+/// The relays between node 3 and its peers, which are all open or all cut. Clients can always reach the node.
 struct Ways {
     open: watch::Sender<bool>,
 }
@@ -89,7 +89,7 @@ impl Ways {
     }
 }
 
-/// Hands connections on to a node's peer port while the way is open.
+/// Forwards connections to a node's peer port while `open` is true.
 async fn relay(listener: TcpListener, node: u16, offset: Arc<OnceLock<u16>>, open: watch::Receiver<bool>) {
     while let Ok((mut from, _)) = listener.accept().await {
         let (Some(offset), true) = (offset.get(), *open.borrow()) else { continue };
@@ -141,7 +141,7 @@ async fn purge(lab: &Lab, index: u64) {
     panic!("entry {index} was never purged\n{}", lab.log_tails());
 }
 
-/// One absence; whether the node kept its lease meanwhile, which a machine that does much else may not allow.
+/// Isolates the node once. Returns whether it kept its lease, which a busy machine may prevent.
 async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     let [disabled, stays, lender] = ["disabled", "stays", "lender"].map(|name| format!("{name}{round}"));
     lab.user(&disabled, 0, 0, 0).await.unwrap();
@@ -149,7 +149,7 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     lab.user(&lender, 0, 10 * MIB, 0).await.unwrap();
     let there = async |user: &str| Sftp::login(lab.sftp_port(AWAY), user).await.unwrap().expect("login");
     let (cut, other, lends) = (there(&disabled).await, there(&stays).await, there(&lender).await);
-    // Leaves granted room behind, which the node settles at its leisure.
+    // This leaves an unspent grant, which the node settles later.
     assert!(matches!(lends.upload("/own", MIB, 32768).await, Upload::Stored));
     let borrows = Sftp::login(lab.sftp_port(1), &lender).await.unwrap().expect("login");
     if lab.leader().await.unwrap() == AWAY {
@@ -164,7 +164,7 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
     lab.until(SOON, "the upload causes a recall", async || Ok(recalls(lab).await > answered)).await.unwrap();
     let index = disable(lab, 1, &disabled).await;
     purge(lab, index).await;
-    // It has heard nothing: not of the cut, not of the recall for which the upload waits.
+    // The node knows neither of the cut nor of the recall that the upload waits for.
     let unaware = cut.raw.stat("/").await.is_ok() && other.raw.stat("/").await.is_ok();
     let waits = !needs_all.is_finished();
     let knew = lab.rest(AWAY).unwrap().metric("flotilla_raft_applied", "").await.unwrap() as u64;

@@ -1,4 +1,4 @@
-//! Storages that are not what the configuration says, or have no room.
+//! Tests storages that do not match the configuration, or are full.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::Lab;
 
 const MIB: u64 = 1 << 20;
-/// Markers are looked at every 1.5 s.
+/// A generous timeout. Markers are checked every 1.5 s.
 const SOON: Duration = Duration::from_secs(15);
 
 async fn refused(lab: &Lab, node: usize, why: &str) {
@@ -99,7 +99,7 @@ async fn a_full_disk_under_the_files_fails_uploads_clearly_and_is_over_when_room
     counted(&lab, "roomy", 16 * MIB, 4).await;
 }
 
-/// Usage becomes what is stored: settlements are batched.
+/// Waits until the usage matches, because settlements are batched.
 async fn counted(lab: &Lab, user: &str, bytes: u64, files: u64) {
     lab.until(SOON, &format!("{bytes} bytes in {files} files are counted"), async || {
         let (_, user) = lab.rest(1)?.get(&format!("/api/v2/users/{user}")).await?;

@@ -1,5 +1,5 @@
-//! The command line where people sit: what follows goes on, what takes long is drawn on a terminal and only there, and a cluster
-//! without a quorum has an exit code of its own.
+//! Tests interactive use of the command line: following output, progress shown only on a terminal, and the exit code
+//! for a missing quorum.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn flotilla(lab: &Lab, node: usize, words: &[&str]) -> Command {
     command
 }
 
-/// A verb that goes on, read by line.
+/// A long-running command whose output is read by line.
 struct Follower {
     _process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -62,7 +62,7 @@ async fn run(lab: &Lab, words: &[&str]) -> (i32, String, String) {
     (done.status.code().unwrap(), text(done.stdout), text(done.stderr))
 }
 
-/// Reads what a program writes on its terminal until that is there.
+/// Reads a program's terminal output until it contains the given text.
 async fn drawn(out: &mut ChildStdout, text: &mut String, what: &str) {
     let mut buffer = [0; 4096];
     let found = timeout(SOON, async {

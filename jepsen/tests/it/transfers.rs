@@ -1,4 +1,4 @@
-//! Transfers as people know them, by real client programs. The scripts are in `transfers/`.
+//! Tests everyday transfers with real client programs. The scripts are in `transfers/`.
 
 use std::time::Duration;
 

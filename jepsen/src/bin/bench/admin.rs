@@ -1,4 +1,4 @@
-//! Administration: reads and writes per second over REST and gRPC, by one caller and by 64, spread over three nodes.
+//! Measures admin reads and writes per second over REST and gRPC, with 1 and 64 clients on three nodes.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::Size;
 use crate::rates::Times;
 
-/// Users that are there to be read.
+/// The number of users created for the read benchmarks.
 const READABLE: usize = 200;
 
 #[derive(Clone)]
@@ -30,14 +30,14 @@ impl Interceptor for Bearer {
 
 type Users = UsersClient<InterceptedService<Channel, Bearer>>;
 
-/// A client of a node's gRPC with a connection of its own.
+/// Opens a new gRPC connection to a node.
 async fn users(lab: &Lab, node: usize) -> Result<Users> {
     let bearer = Bearer(format!("Bearer {}", lab.admin_token()?).parse().context("the token is not ASCII")?);
     let channel = Endpoint::from_shared(format!("http://127.0.0.1:{}", lab.admin_port(node)))?.connect().await?;
     Ok(UsersClient::with_interceptor(channel, bearer))
 }
 
-/// Each of eight runs takes `size.admin_seconds`.
+/// Runs the eight admin benchmarks, each for `size.admin_seconds`.
 pub async fn calls(lab: &Lab, size: &Size) -> Result<()> {
     let time = Duration::from_secs(size.admin_seconds);
     lab.commits(1, "read", READABLE).await?;
@@ -76,7 +76,7 @@ pub async fn calls(lab: &Lab, size: &Size) -> Result<()> {
     Ok(())
 }
 
-/// Each client calls again and again until the time is over: with its number and how many calls it has made.
+/// Lets each client repeat `call` for `time`. The arguments are the client's number and its count of calls so far.
 async fn run(clients: usize, time: Duration, call: impl AsyncFn(usize, usize) -> bool) -> Times {
     let started = Instant::now();
     let call = &call;

@@ -1,4 +1,4 @@
-//! From kill -9 of the leader to the next login through another node.
+//! Measures the time from killing the leader to the next login through another node.
 
 use std::time::{Duration, Instant};
 

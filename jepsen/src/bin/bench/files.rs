@@ -1,4 +1,4 @@
-//! Files, large and small, by OpenSSH's client against both servers in turn.
+//! Measures transfers of large and small files with OpenSSH's client, alternating between Flotilla and `sshd`.
 
 use std::path::Path;
 use std::time::Instant;
@@ -29,7 +29,7 @@ pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     Ok(())
 }
 
-/// The file of `large`, by SCP's own protocol.
+/// Transfers the file from [`large`] with the legacy SCP protocol.
 pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let theirs = format!("n9:{}/large.bin", sshd.files.display());
     for (way, command) in [("up", "scp -O large.bin THERE"), ("down", "scp -O THERE /dev/null")] {
@@ -44,7 +44,8 @@ pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     lab.shell("sftp n1 'rm large.bin'").await.map(drop)
 }
 
-/// The file of `large` under a quota of its size: new, over itself, and behind a small part that another node has kept.
+/// Uploads the file from [`large`] under a quota of exactly its size: as a new file, as a replacement, and resuming an
+/// upload that was interrupted early on another node.
 pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
     const CUT: &str = "sftp n1 'rm large.bin'; soon counts 0 0
         (exec sftp -l 8000 -F ssh_config -b - n2 <<<'put large.bin') & soon staged 4000000; kill -9 $!";
@@ -66,7 +67,7 @@ pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
     Ok(())
 }
 
-/// Files of 1 KiB by a user with a quota, against OpenSSH without one.
+/// Uploads 1 KiB files as a user with a quota. The OpenSSH baseline has no quota.
 pub async fn small(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let (status, answer) = {
         let rest = lab.rest(1)?;
@@ -95,7 +96,7 @@ fn put_all(source: &Path, target: &str) -> String {
     format!("mkdir {target}\nput {}/* {target}/\n", source.display())
 }
 
-/// One timed batch of OpenSSH's client with the demo key; seconds.
+/// Runs an `sftp` batch with the demo key, and returns its duration in seconds.
 async fn timed(port: u16, user: &str, lab: &Lab, batch: &str) -> Result<f64> {
     let started = Instant::now();
     let (ok, _, errors) = openssh_sftp(port, user, &lab.folder().join("demo.key"), batch).await?;

@@ -1,8 +1,8 @@
-//! Figures beside OpenSSH in the same run: transfers, small files, logins, commits, failover, memory. Bounded, ends by itself.
+//! Benchmarks of bounded length that compare Flotilla with OpenSSH in the same run.
 //!
-//! Arguments name the parts to run (`transfers`, `small`, `logins`, `commits`, `admin`, `failover`, `memory`); none = all.
-//! `--quick` runs each part small, to see that it works: its figures mean nothing.
-//! `FLOTILLA_LAB_DIR` says where files live.
+//! The arguments select the parts: `transfers`, `small`, `logins`, `commits`, `admin`, `failover` and `memory`. The
+//! default is all. `--quick` only checks that each part works, and its figures are meaningless. `FLOTILLA_LAB_DIR` sets
+//! the folder for the files.
 
 mod admin;
 mod failover;
@@ -15,16 +15,16 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use flotilla_jepsen::lab::{Lab, Sshd};
 
-/// How much of each part is run.
+/// The amount of work in each benchmark.
 pub struct Size {
-    /// MiB of the large transfer.
+    /// The size of the large file.
     pub large_mib: u64,
     pub small_files: usize,
-    /// Each transfer is timed so often; the median counts.
+    /// How often each transfer is timed. The median is reported.
     pub rounds: usize,
     pub logins: usize,
     pub commits: usize,
-    /// Of each run of administration, of which there are eight.
+    /// The duration of each of the eight admin benchmarks.
     pub admin_seconds: u64,
     pub kills: usize,
     pub idle_sessions: usize,
@@ -99,7 +99,7 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// Our figure beside OpenSSH's of the same run, seconds.
+/// Prints the median times of Flotilla and OpenSSH in seconds, and their ratio.
 fn beside(what: &str, ours: Vec<f64>, theirs: Vec<f64>) {
     let (ours, theirs) = (median(ours), median(theirs));
     println!("{what}: {ours:.2} s, OpenSSH {theirs:.2} s, ratio {:.2} (over 1: we are faster)", theirs / ours);
@@ -109,7 +109,7 @@ fn median(values: Vec<f64>) -> f64 {
     percentile(values, 0.5)
 }
 
-/// NaN of nothing.
+/// Returns the percentile at `share` (0 to 1), or NaN if `values` is empty.
 fn percentile(mut values: Vec<f64>, share: f64) -> f64 {
     values.sort_by(f64::total_cmp);
     let at = ((values.len() as f64 * share) as usize).min(values.len().saturating_sub(1));

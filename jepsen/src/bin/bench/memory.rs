@@ -1,4 +1,4 @@
-//! Memory per idle session: what a node's resident memory grows by, beside OpenSSH's processes.
+//! Measures a node's resident memory per idle session, and compares it with OpenSSH's.
 
 use anyhow::{Context, Result, ensure};
 use flotilla_jepsen::client::{LoggedIn, Sftp};
@@ -7,14 +7,15 @@ use futures::stream::{self, StreamExt};
 
 use crate::Size;
 
-/// What a session may take, and what 10,000 of them may take on a node, KiB.
+/// The memory budget of one session, in KiB.
 const SESSION_BUDGET: f64 = 60.0;
+/// The memory budget of a node with 10,000 sessions, in KiB.
 const NODE_BUDGET: f64 = 600.0 * 1024.0;
 
 pub async fn per_idle_session(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let key = lab.folder().join("demo.key");
     let node = [lab.pid(1) as u32];
-    // The first login makes what all share.
+    // The first login allocates the state that all sessions share.
     drop(login(lab.sftp_port(1), "demo", &key).await?);
     let before = memory(&node, "Rss")?;
     let sessions = many(lab.sftp_port(1), "demo", &key, size.idle_sessions).await?;
@@ -31,7 +32,7 @@ pub async fn per_idle_session(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()>
     );
     drop(sessions);
 
-    // Processes share pages: the proportional size is what one more costs.
+    // The processes share pages, so PSS gives the cost of one more.
     let before = memory(&sshd.processes()?, "Pss")?;
     let sessions = many(sshd.port, &sshd.user, &key, size.idle_sessions.min(100)).await?;
     let after = memory(&sshd.processes()?, "Pss")?;
@@ -54,7 +55,7 @@ async fn many(port: u16, user: &str, key: &std::path::Path, count: usize) -> Res
     Ok(sessions)
 }
 
-/// The sum of a row of `smaps_rollup`, KiB.
+/// Sums a row of `smaps_rollup` over `processes`, in KiB.
 fn memory(processes: &[u32], row: &str) -> Result<u64> {
     let mut sum = 0;
     for pid in processes {

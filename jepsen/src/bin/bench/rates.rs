@@ -1,4 +1,4 @@
-//! Logins and commits per second, with the times that they take.
+//! Measures the rate and latency of logins and commits.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::{Size, percentile};
 
-/// By key against OpenSSH with the same key; by password (argon2id, as many as the cores allow) alone.
+/// Measures key logins against OpenSSH's, and password logins without a baseline. Argon2id makes the latter CPU-bound.
 pub async fn logins(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let key = lab.folder().join("demo.key");
     lab.user("logins", 0, 0, 0).await?;
@@ -42,7 +42,7 @@ async fn leave(login: Result<Result<LoggedIn, flotilla_jepsen::client::NoLogin>>
     }
 }
 
-/// Acknowledged changes per second through REST, from 1, 16 and 256 clients over three nodes.
+/// Measures acknowledged changes per second over REST, with 1, 16 and 256 clients on three nodes.
 pub async fn commits(lab: &Lab, size: &Size) -> Result<()> {
     let mut alone = f64::NAN;
     for clients in [1usize, 16, 256] {
@@ -64,7 +64,7 @@ pub async fn commits(lab: &Lab, size: &Size) -> Result<()> {
 }
 
 pub struct Times {
-    /// Milliseconds of those that succeeded.
+    /// The latencies of the successful calls, in milliseconds.
     pub times: Vec<f64>,
     pub failed: usize,
     pub seconds: f64,
@@ -84,7 +84,7 @@ async fn rate(parallel: usize, total: usize, call: impl AsyncFn(usize) -> bool) 
 }
 
 impl Times {
-    /// Prints, and returns how many a second.
+    /// Prints the results and returns the calls per second.
     pub fn shown(self, what: &str) -> f64 {
         let per_second = self.times.len() as f64 / self.seconds;
         let (p50, p99) = (percentile(self.times.clone(), 0.5), percentile(self.times, 0.99));

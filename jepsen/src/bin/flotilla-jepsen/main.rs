@@ -1,4 +1,4 @@
-//! `flotilla-jepsen`: runs faults against a real cluster, judges histories, makes reports.
+//! The `flotilla-jepsen` command, which injects faults into a real cluster, checks histories and writes reports.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use flotilla_jepsen::run::{self, Plan};
 use flotilla_jepsen::workload::Workload;
 use flotilla_jepsen::{history, report, selftest, soak};
 
-/// Fault tests of Flotilla against real processes. Exit 0: valid, 1: violated, 2: unknown.
+/// Fault tests against real Flotilla processes. Exits with 0 (valid), 1 (violated) or 2 (unknown).
 #[derive(Parser)]
 #[command(name = "flotilla-jepsen", version)]
 struct Cli {
@@ -24,22 +24,22 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run workloads under faults and judge what happened.
+    /// Run workloads under faults and check the history.
     Run(RunArgs),
-    /// Run after run with new seeds, until the hours are over; keeps what was not valid.
+    /// Repeat runs with new seeds for a given time, and keep the runs that are not valid.
     Soak {
-        /// Hours; fractions are fine.
+        /// Duration in hours. Fractions are allowed.
         #[arg(long)]
         hours: f64,
-        /// Where `summary.json` and failed runs are kept.
+        /// Folder for `summary.json` and the failed runs.
         #[arg(long)]
         out: PathBuf,
         #[arg(long, default_value_t = 1)]
         first_seed: u64,
-        /// A page in Markdown with what was done and found, written anew after each run.
+        /// Markdown file for a summary, which is rewritten after each run.
         #[arg(long)]
         results: Option<PathBuf>,
-        /// Faults that each run has one of in turn, every so many-th none: those that change the whole of it.
+        /// Faults that affect a whole run. Each run gets the next one, and one run per cycle gets none.
         #[arg(long, value_delimiter = ',')]
         in_turn: Vec<String>,
         /// Arguments of each run, after `--`.
@@ -58,25 +58,25 @@ enum Command {
         bugs: Vec<String>,
         #[arg(long, default_value_t = 5)]
         seeds: u64,
-        /// Seconds of each run.
+        /// Duration of each run, in seconds.
         #[arg(short, long, default_value_t = 60)]
         seconds: u64,
         /// More arguments of each run, after `--`.
         #[arg(last = true)]
         arguments: Vec<String>,
     },
-    /// Judge the history of a run's folder again, with the checkers of this version.
+    /// Check the history in a run's folder again, with this version's checkers.
     Replay { folder: PathBuf },
-    /// Judge a single file of JSON lines; writes nothing.
+    /// Check one history file (JSON lines) without writing anything.
     Check { history: PathBuf },
-    /// Make a run's report again.
+    /// Regenerate a run's report.
     Report { folder: PathBuf },
-    /// Say which faults this machine can make.
+    /// List the faults that this machine supports.
     Probe,
-    /// Hand TCP connections on (used by the lab).
+    /// Forward TCP connections (internal).
     #[command(hide = true)]
     Relay { listen: SocketAddr, to: SocketAddr },
-    /// Be a node's wires to these others (used by the lab).
+    /// Relay a node's connections to the given peers (internal).
     #[command(hide = true)]
     Wire { nodes: Vec<usize> },
 }
@@ -89,28 +89,28 @@ struct RunArgs {
     /// Faults, separated by commas; `none` for none.
     #[arg(short, long, value_delimiter = ',', default_value = "kill,pause,pause-holder,partition,fast-restart")]
     faults: Vec<String>,
-    /// Three or five.
+    /// Number of nodes, usually 3 or 5.
     #[arg(short, long, default_value_t = 3)]
     nodes: usize,
-    /// Seconds of clients and faults, before the recovery.
+    /// Seconds for which clients and faults run before the recovery.
     #[arg(short, long, default_value_t = 90)]
     seconds: u64,
-    /// Chosen from the clock if absent. Decides the faults, their targets by place and what clients ask.
+    /// Seed for the faults, their targets and the clients' requests. The default is the current time.
     #[arg(long)]
     seed: Option<u64>,
-    /// Where the run is kept; must not exist yet.
+    /// Folder for the run's files. It must not exist yet.
     #[arg(short, long)]
     out: PathBuf,
-    /// The product's binary; otherwise FLOTILLA_BIN, or `flotilla` beside this program.
+    /// The binary to test. The default is FLOTILLA_BIN, or `flotilla` in this program's folder.
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// All nodes on loopback, without namespaces.
+    /// Run all nodes on loopback, without network namespaces.
     #[arg(long)]
     loopback: bool,
-    /// A user's `filesystem` as JSON, in which `{user}` stands for its name: W5 and W10 then run on that store.
+    /// JSON file with a user's `filesystem`, to run W5 and W10 on that store. `{user}` stands for the user's name.
     #[arg(long, requires = "loopback")]
     filesystem: Option<PathBuf>,
-    /// End at the first violation, without recovery and last operations.
+    /// Stop at the first violation, skipping the recovery and the final operations.
     #[arg(long)]
     stop_at_violation: bool,
     /// Added to every port on loopback.
@@ -175,7 +175,7 @@ fn start(arguments: RunArgs) -> Result<i32> {
     ensure!((1..=7).contains(&arguments.nodes), "--nodes {}: 1 to 7", arguments.nodes);
     let faults = faults(&arguments.faults)?;
     let filesystem = arguments.filesystem.as_deref().map(|file| filesystem(file, &arguments.workloads)).transpose()?;
-    // Before the namespaces: inside them this file must not exist, and does.
+    // Entering the namespaces restarts this program, so do it before creating `--out`, which must not exist.
     let namespaces = !arguments.loopback && Machine::probe().has_namespaces();
     if namespaces && let Some(code) = bridge::enter()? {
         return Ok(code);

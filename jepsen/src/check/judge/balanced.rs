@@ -1,4 +1,4 @@
-//! W10 out of a history: every upload stored in the end, none refused for slots that were left behind.
+//! Checks W10: every upload is stored eventually, and none is refused because of leaked slots.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::check::files;
 use crate::content::Saw;
 use crate::history::{Kind, Operation, Record};
 
-/// Faults in which a node gives all its slots back before it ends.
+/// The faults in which a node releases all its slots before it exits.
 const ORDERLY: [&str; 3] = ["rolling", "drain", "transfer"];
 
 pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {

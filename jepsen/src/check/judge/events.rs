@@ -1,4 +1,4 @@
-//! W6 and W7 out of a history: the events that followers and pages showed, against the changes and their repetitions.
+//! Checks W6 and W7: compares streamed and paged events with the requested changes and their repetitions.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::check::Findings;
 use crate::check::feed::{Change, Event, Subscription, check};
 use crate::history::{Kind, Operation, Record};
 
-/// The event that all must have seen.
+/// The final event, which every subscriber must receive.
 const END: &str = "folder_created:w6-end";
 
 #[derive(Deserialize)]
@@ -26,7 +26,7 @@ struct Seen {
     events: Vec<Told>,
 }
 
-/// Number, hash, what it says, log index.
+/// An event's number, hash, id and log index.
 #[derive(Deserialize)]
 struct Told(u64, String, String, #[serde(default)] u64);
 
@@ -41,7 +41,7 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
     let all = [changes, of_users(operations)].concat();
     match end {
         Some(end) => check(&subscriptions, &all, ours, end, &mut findings),
-        // A history that was cut short: what was seen so far must be in order, nothing must be complete.
+        // The history was cut short, so check order but not completeness.
         None => {
             findings.unknown.push("the last change was seen by nobody".to_owned());
             check(&subscriptions, &[], |_| false, 0, &mut findings);
@@ -92,7 +92,7 @@ fn change(operation: &Operation, findings: &mut Findings) -> Change {
     let status = operation.answer["status"].as_u64().unwrap_or(0);
     let done = operation.is_ok() && (200..300).contains(&status);
     if operation.is_ok() && !done {
-        // Its names are its own, and it asks one thing at a time: nothing but itself can have come before.
+        // The client uses its own names and sends one request at a time, so only a duplicate can conflict.
         let what = format!("{}: told {status} of a name that nobody else uses", text(operation, "id"));
         findings.violated("I-once", operation.invoked, what);
     }
@@ -104,15 +104,15 @@ fn change(operation: &Operation, findings: &mut Findings) -> Change {
     }
 }
 
-/// Folders are W6's alone, and users of such names W1's.
+/// Returns whether an event must come from a recorded change. Only W6 changes folders, and only W1 the `w1-` users.
 fn ours(id: &str) -> bool {
     id.starts_with("folder_") || (id.starts_with("user_") && id.contains(":w1-"))
 }
 
-/// W1's changes, which the same stream tells. Those of one user and kind have one name.
+/// Returns W1's changes, which appear in the same stream. Changes of the same user and kind share an id.
 fn of_users(operations: &[Operation]) -> Vec<Change> {
     let last = operations.iter().filter(|one| one.f == "W6.change" && text(one, "id") == END);
-    // What ended later than this need not have been seen by anybody.
+    // Subscribers may miss changes that ended after this time.
     let last = last.map(|one| one.invoked).min().unwrap_or(0);
     let change = |one: &Operation| {
         let kind = match one.f.as_str() {
@@ -126,14 +126,14 @@ fn of_users(operations: &[Operation]) -> Vec<Change> {
             id: format!("{kind}:{}", text(one, "user")),
             invoked: one.invoked,
             returned: if done && one.returned < last { one.returned } else { u64::MAX },
-            // Refused for the record's state, it did nothing either.
+            // A change that was refused because of the record's state had no effect either.
             failed: one.outcome == Kind::Fail || (one.is_ok() && !done),
         })
     };
     operations.iter().filter_map(change).collect()
 }
 
-/// W7: what was answered once is answered the same again.
+/// Checks W7: a repeated request gets the same reply as the original.
 fn again(operations: &[Operation], findings: &mut Findings) {
     let of = |name: &'static str| operations.iter().filter(move |one| one.f == name && one.is_ok());
     let first: BTreeMap<&str, &Operation> = of("W6.change").map(|one| (text(one, "request"), one)).collect();

@@ -1,4 +1,4 @@
-//! What the nemeses did: how often, and when a checker must allow for it.
+//! Counts the injected faults, and finds the periods in which checkers must allow for them.
 
 use serde_json::Value;
 
@@ -6,33 +6,33 @@ use crate::check::Findings;
 use crate::history::{Kind, Operation, Record};
 use crate::stall::STALL;
 
-/// The name of the record of the faults that a run was to make.
+/// The name of the record that lists a run's planned faults.
 pub const FAULTS: &str = "run.faults";
 
-/// A span in which a fault was made or undone.
+/// The period of a fault or of a machine stall.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disturbance {
     pub name: String,
     pub from: u64,
     /// When it was undone; `u64::MAX` if the run ended before.
     pub to: u64,
-    /// When its consequences are over: leases have run out, or the recovery has been.
+    /// When its effects are over, because leases have expired or the cluster has recovered.
     pub settled: u64,
 }
 
-/// What a fault may leave lasts this long.
+/// How long a fault's effects may last, in nanoseconds.
 const AFTER: u64 = 20_000_000_000;
-/// What it may leave once all nodes said after the last fault that they are ready.
+/// How long effects may last once all nodes are ready after the last fault.
 const AFTER_RECOVERY: u64 = 3_000_000_000;
-/// A machine that goes on is at once what it was, but for what waited meanwhile.
+/// How long a stall's effects may last. Only the backlog of work remains.
 const AFTER_STALL: u64 = 2_000_000_000;
 
-/// When all nodes were ready after the last fault.
+/// Returns the time at which all nodes were ready after the last fault.
 pub(super) fn recovered(operations: &[Operation]) -> Option<u64> {
     operations.iter().filter(|one| one.f == "nemesis.recover" && one.is_ok()).map(|one| one.returned).max()
 }
 
-/// The faults of a history, in time, and when the machine itself stood still.
+/// Returns the periods of a history's faults and machine stalls.
 pub fn disturbances(records: &[Record], operations: &[Operation]) -> Vec<Disturbance> {
     let stalls = records.iter().filter(|record| record.f == STALL).map(|record| {
         let ns = record.value["ms"].as_u64().unwrap_or(0) * 1_000_000;
@@ -55,13 +55,14 @@ pub fn disturbances(records: &[Record], operations: &[Operation]) -> Vec<Disturb
         .collect()
 }
 
-/// Only these can show that a lease is checked too late: one of the others has the frozen session's slot for certain.
+/// The counter of pauses in which another session certainly took the frozen session's slot. Only such pauses can expose
+/// a mistimed lease check.
 pub const ALL_TAKEN: &str = "of them while others had all slots";
-/// The fault that makes them.
+/// The name of the fault that [`ALL_TAKEN`] counts.
 pub const HOLDER: &str = "pause-holder";
 const TAKEOVERS: &str = "pauses of a slot holder while another served";
 
-/// Counts faults; one that could not be made or undone leaves the run undecided.
+/// Counts the faults. A fault that could not be injected or undone makes the run unknown.
 pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
     let mut findings = Findings::new("faults");
     for stall in records.iter().filter(|record| record.f == STALL) {
@@ -107,16 +108,18 @@ pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
     findings
 }
 
-/// A follower begins an election 300 to 500 ms after it last heard of its leader.
+/// The minimum election timeout. A follower starts an election 300 to 500 ms after its leader's last message.
 const ELECTION_MS: u64 = 300;
 
-/// Its peers could reach it again before the first of them would miss it, or no other term was begun.
+/// Returns whether a restarted leader was reachable within an election timeout, or no new term began.
 fn unnoticed(restart: &Value) -> bool {
     let same = restart["term"].is_u64() && restart["term"] == restart["term_after"];
     same || restart["down_ms"].as_u64().is_some_and(|down| down < ELECTION_MS)
 }
 
-/// A node that refuses its files says so. One that its peers refuse, or whose damage harms nothing, is judged by all the other rules.
+/// Checks that a node that refuses its damaged files gives the reason.
+///
+/// The other rules cover harmless damage, and nodes that their peers refuse.
 fn flipped(operation: &Operation, findings: &mut Findings) {
     let said = operation.answer["said"].as_str().unwrap_or_default();
     let refused = operation.answer["refused"] == true;
@@ -135,7 +138,7 @@ fn flipped(operation: &Operation, findings: &mut Findings) {
     }
 }
 
-/// Whether anything was disturbed in a span, or so shortly before it that leases may still have been running out.
+/// Returns whether a fault or its effects overlap the period from `from` to `to`.
 pub(super) fn disturbed(faults: &[Disturbance], from: u64, to: u64) -> bool {
     faults.iter().any(|fault| fault.from <= to && from <= fault.settled)
 }

@@ -1,5 +1,7 @@
-//! Files of W5 that are written part by part: what a sync or a close was answered for is there from then on, machines without power or
-//! not; a resumed file is the parts in a row.
+//! Checks the files that W5 writes in parts.
+//!
+//! Data must persist once its sync or close is acknowledged, even through a power cut. A resumed file must hold its
+//! parts in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +10,9 @@ use crate::check::Findings;
 use crate::content::Grown;
 use crate::history::Operation;
 
-/// Answered, while more of the file was to come.
+/// The counter of acknowledged syncs of incomplete files.
 pub const SYNCED: &str = "parts synced at their names";
-/// Begun by one session and whole by another's close.
+/// The counter of files that one session began and another completed.
 pub const RESUMED: &str = "files that were resumed and are whole";
 
 pub(super) fn check(operations: &[Operation], findings: &mut Findings) {

@@ -1,5 +1,4 @@
-//! What W4 needs to mean something beside uploads: scans that ended while somebody used the account, and files changed where they lie
-//! through several nodes.
+//! Counts the situations that W4 must cover: scans of accounts in use, and in-place changes through several nodes.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +6,11 @@ use super::text;
 use crate::check::Findings;
 use crate::history::{Operation, Record};
 
-/// Scans whose result was committed while a session of the account was served: only these passed the barrier of the live scan.
+/// The counter of scans that committed while the account had a session. Only these exercise the live scan's barrier.
 pub const SCANNED: &str = "scans committed of accounts in use";
-/// A change of a shared name that began while one through another node was under way.
+/// The counter of concurrent changes to one shared name through two nodes.
 pub const MET: &str = "changes of one name that met, through two nodes";
-/// Ways of changing a shared name, each of which a run needs.
+/// The kinds of change to a shared name. A run must include each.
 pub const WAYS: [&str; 6] = ["put", "write", "append", "resize", "rename-over", "remove"];
 
 pub(super) fn count(records: &[Record], operations: &[Operation], findings: &mut Findings) {
@@ -31,7 +30,7 @@ pub(super) fn count(records: &[Record], operations: &[Operation], findings: &mut
 fn scans(records: &[Record], operations: &[Operation], findings: &mut Findings) {
     let accepted = operations.iter().filter(|one| one.f == "W4.scan" && one.is_ok()).count();
     findings.count("scans that were asked for", accepted as u64);
-    // From a session's first answer to its last question it was certainly there.
+    // A session certainly existed from its first reply to its last request.
     let mut served: BTreeMap<u64, (&str, u64, u64)> = BTreeMap::new();
     let of_a_session = |one: &&Operation| one.f.starts_with("W4.") && one.is_ok() && one.asked.get("session").is_some();
     for one in operations.iter().filter(of_a_session) {

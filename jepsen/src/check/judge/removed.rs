@@ -1,4 +1,4 @@
-//! W8: a machine that was removed while it ran serves nothing behind the reply, which waits for the end of its lease.
+//! Checks W8: a running node serves nothing after the reply to its removal, which waits for its lease to end.
 
 use serde_json::Value;
 
@@ -20,7 +20,7 @@ fn one_machine(machine: &Value, operations: &[Operation], findings: &mut Finding
         return;
     };
     findings.count("machines that went on when they were removed", 1);
-    // W6 asks another node too if the first does not answer.
+    // Skip W6, which retries on another node if the first does not reply.
     let asked = operations.iter().filter(|one| one.asked["node"] == node && !one.f.starts_with("W6."));
     for one in asked.filter(|one| (from..to).contains(&one.invoked)) {
         findings.count("operations asked of removed machines", 1);

@@ -1,4 +1,4 @@
-//! W3 out of a history.
+//! Extracts W3's revocations and operations from a history, and checks them.
 
 use super::faults::{Disturbance, disturbances, disturbed};
 use super::text;
@@ -6,9 +6,9 @@ use crate::check::Findings;
 use crate::check::revocation::{Acknowledged, Received, Revocation, check, received};
 use crate::history::{Operation, Record};
 
-/// Ways of taking something away, each of which a run needs.
+/// The kinds of revocation. A run must include each.
 pub const WAYS: [&str; 7] = ["disable", "delete", "password", "key", "permissions", "limit", "kick"];
-/// Clients that had stopped reading, and what came to them after the reply.
+/// The counter of stalled readers that were checked for bytes arriving after the reply.
 pub const READERS: &str = "stalled readers judged";
 
 pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
@@ -47,8 +47,10 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
     findings
 }
 
-/// What came after the reply to clients that had not read on. Kernels hand on what a process that was killed, or is frozen, had sent
-/// before: only readers that no fault touched are judged.
+/// Checks the bytes that stalled readers received after the reply.
+///
+/// Skips readers that a fault affected, because the kernel still delivers the queued data of a killed or frozen
+/// process.
 fn stalled(records: &[Record], revocations: &[Revocation], faults: &[Disturbance], findings: &mut Findings) {
     for record in records.iter().filter(|record| record.f == "W3.received") {
         let number = |name: &str| record.value[name].as_u64().unwrap_or(0);

@@ -1,4 +1,4 @@
-//! W2: sessions, refusals and limits out of a history.
+//! Extracts W2's sessions, refusals and limits from a history, and checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use crate::check::Findings;
 use crate::check::slots::{Limit, Refusal, Session, safe, spurious};
 use crate::history::{Kind, Operation, Record};
 
-/// A slot given back in order is free when the client has seen the connection end, but for the closing that is on its way.
+/// How long a slot may stay taken after a clean disconnect, while the close is in flight. In nanoseconds.
 const CLOSING: u64 = 1_000_000_000;
-/// A slot whose connection was dropped, or that a fault has touched, is free after its lease, its probing and its waiting at the latest.
+/// How long a slot may stay taken after a dropped connection or a fault. This covers the lease, the probe and the wait.
 const LOST: u64 = 20_000_000_000;
-/// Once all nodes are ready no lease of a lost session is left: its connection is probed, and closed.
+/// Like [`LOST`], once all nodes are ready. No old lease remains then, so the connection is only probed and closed.
 const LOST_AT_REST: u64 = 8_000_000_000;
 
-/// Everything of one user.
+/// The observations of one user.
 #[derive(Default)]
 struct User {
     limits: Vec<Limit>,
@@ -40,7 +40,7 @@ pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
         by_session.entry(operation.session()).or_default().push(operation);
     }
     for (process, operations) in &by_session {
-        // One login and, if it was let in, its session.
+        // One login and, if it succeeded, its session.
         let Some(acquire) = operations.iter().find(|operation| operation.f == "W2.acquire") else { continue };
         let user = users.entry(text(acquire, "user").to_owned()).or_default();
         if acquire.outcome == Kind::Fail && acquire.answer.get("limit").is_some() {

@@ -1,4 +1,4 @@
-//! W4 and W5: quotas and files out of a history.
+//! Extracts the quota and file operations of W4 and W5 from a history, and checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +12,9 @@ use crate::history::{Kind, Operation, Record};
 use crate::stall::STALL;
 use crate::workload::quota::LONGEST_PROBE;
 
-/// What a removed or failed upload held is credited this long after its answer at the latest, when nothing is disturbed.
+/// The maximum time from the reply until a removed or failed upload is credited, without faults. In nanoseconds.
 const CREDIT: u64 = 1_000_000_000;
-/// A session whose client has left ends within this time.
+/// The maximum time for a session to end after its client has left.
 const CLEARED: u64 = 5_000_000_000;
 
 pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findings {
@@ -52,7 +52,7 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
     for (user, quota) in &quotas {
         let unswept = unswept(user, operations);
         if unswept.iter().any(|(_, to)| *to == u64::MAX) {
-            // Nothing behind that cut is judged: the recovery's own uploads should have ended it.
+            // Nothing after that power cut is checked. The recovery's uploads should have ended the period.
             findings
                 .unknown
                 .push(format!("{user}: not changed, or a node not heard, behind a power cut of the storage"));
@@ -85,7 +85,7 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
     findings
 }
 
-/// Uploads to a name that another one has used. Of files that are changed in place the history knows no sizes.
+/// Returns the uploads to a name that another upload also used. In-place changes have no known size.
 fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Overlap> {
     let mut faults = disturbances(records, operations);
     faults.sort_by_key(|fault| fault.from);
@@ -103,9 +103,11 @@ fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Ove
     by_name.values().flat_map(|rivals| rivals.iter().filter_map(|put| overlap(put, rivals))).collect()
 }
 
-/// From each power cut of the storage to the answer of the account's first change behind it, once every node has answered again, so that
-/// the epochs of before are over. Meanwhile what was unlinked in a staging folder without a sync may be there again beside what took its
-/// room; whoever changes the account removes it first (`docs/protocol.md` 8.5).
+/// Returns the periods in which a power cut of the storage may have restored staged files.
+///
+/// A staged file that was unlinked without a sync can reappear after its quota was reused. The next change of the
+/// account removes it (protocol rule 8.5). So a period ends with the first such change after every node has replied
+/// again, which shows that the old epochs are over.
 fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     let answered = |one: &&Operation| one.f.starts_with("W4.") && one.is_ok();
     let changes = |one: &&Operation| {
@@ -128,7 +130,7 @@ fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     .collect()
 }
 
-/// A field of what the ledger said; 64 bits are text in JSON.
+/// Returns a field of the reported usage. JSON carries 64-bit integers as strings.
 fn number(record: &Record, name: &str) -> Option<u64> {
     let said = &record.value["said"][name];
     said.as_u64().or_else(|| said.as_str()?.parse().ok())
@@ -140,7 +142,7 @@ struct Named {
     files: u64,
 }
 
-/// What a quota counts.
+/// The unit of a quota.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Bytes,
@@ -154,19 +156,20 @@ impl Unit {
     fn of(self, quota: Quota) -> u64 {
         if self == Unit::Bytes { quota.bytes } else { quota.files }
     }
-    /// What an upload takes of it.
+    /// Returns the amount that an upload uses.
     fn taken(self, put: &Operation) -> u64 {
         if self == Unit::Bytes { put.asked["size"].as_u64().unwrap_or(0) } else { 1 }
     }
-    /// What the suite's own look for the folder takes.
+    /// Returns the amount that the suite's probe for the account's folder may use.
     fn probe(self) -> u64 {
         if self == Unit::Bytes { LONGEST_PROBE } else { 1 }
     }
 }
 
-/// Refusals for want of room before the first fault and the first scan, and after the account was seen empty and at rest, each with
-/// the most that may have been taken by uploads since. In between a refusal may be for what dead epochs hold until a scan, or for what
-/// a scan under renames counted too much.
+/// Returns the quota refusals that can be checked, each with an upper bound on the usage at that time.
+///
+/// These are the refusals before the first fault or scan, and those after the account was seen empty and idle. In
+/// between, dead epochs may hold quota until a scan, and a scan during renames may over-count.
 fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]) -> Vec<Refusal> {
     let empty = records.iter().filter(|one| one.f == "W4.calm" && one.value["user"] == user).map(|one| one.time);
     let empty: Vec<u64> = empty.collect();
@@ -181,7 +184,7 @@ fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]
         let over = operation.answer.as_str().is_some_and(|answer| answer.contains("quota"));
         operation.outcome == Kind::Fail && over && quiet(operation.invoked, operation.answered)
     };
-    // What files hold that are changed where they lie is not known from histories.
+    // A history does not record the sizes of files that are changed in place.
     let shared = operations.iter().filter(|one| one.f == "W4.shared" && text(one, "user") == user);
     let shared = shared.map(|one| one.invoked).max();
     let last_empty = |before: u64| empty.iter().copied().filter(|at| *at < before).max().unwrap_or(0);
@@ -194,7 +197,7 @@ fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]
             let possible = others.filter(|other| other.invoked <= refused.answered);
             let possible: Vec<_> = possible.filter(|other| gone(other, operations) >= refused.invoked).collect();
             let lost = possible.iter().any(|other| other.outcome == Kind::Info);
-            // The suite's own look for the folder may be staged beside them.
+            // The suite's probe for the folder may be staged at the same time.
             let possibly_used = possible.iter().map(|one| unit.taken(one)).sum::<u64>() + unit.probe();
             let at_rest = rest.is_some_and(|rest| rest < refused.invoked);
             Refusal { at_ns: refused.invoked, size: unit.taken(refused), possibly_used, excused: lost, at_rest }
@@ -202,7 +205,7 @@ fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]
         .collect()
 }
 
-/// When what an upload stored is certainly neither stored nor charged any more.
+/// Returns the time from which an upload is certainly neither stored nor charged.
 fn gone(put: &Operation, operations: &[Operation]) -> u64 {
     if put.outcome == Kind::Fail {
         return put.answered.saturating_add(CREDIT);
@@ -218,12 +221,12 @@ fn gone(put: &Operation, operations: &[Operation]) -> u64 {
     if put.outcome == Kind::Info { u64::MAX } else { replaced }
 }
 
-/// What became of one path.
+/// The history of one path.
 #[derive(Default)]
 struct Path {
     writes: Vec<Write>,
     reads: Vec<Read>,
-    /// Uploads too small to be told apart by what is in them.
+    /// Uploads that are too short to identify by their content.
     small: Vec<(u64, Vec<u8>)>,
 }
 
@@ -239,7 +242,7 @@ pub(super) fn check_files(operations: &[Operation]) -> Findings {
     files_of("W4 files", "W4.", false, operations)
 }
 
-/// Written by one session at a time: what came from an earlier one must not appear behind a later one's.
+/// Checks files that one session at a time writes. An earlier session's write must not replace a later one's.
 pub(super) fn check_exclusive(operations: &[Operation]) -> Findings {
     let mut findings = files_of("W5 files of one session at a time", "W5.", true, operations);
     grown::check(operations, &mut findings);
@@ -287,7 +290,7 @@ fn files_of(checker: &str, prefix: &str, exclusive: bool, operations: &[Operatio
     findings
 }
 
-/// Whoever was told that a WRITE failed is not told that the file is stored.
+/// Checks that no CLOSE succeeds after a failed WRITE.
 pub(super) fn closed(put: &Operation, findings: &mut Findings) {
     if let Some(failed) = put.answer["after_failed_write"].as_str() {
         let what = format!("{}: closed with OK after a failed write: {failed}", text(put, "path"));

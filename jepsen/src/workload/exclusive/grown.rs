@@ -1,5 +1,7 @@
-//! Files that grow at their names: made with EXCL, written part by part, synced in between, left by a session that is lost, and resumed
-//! by the next one at the last synced byte. What a sync or a close was answered for is there whatever happens to machines.
+//! W5's files that grow in place.
+//!
+//! Each is created with EXCL and written in parts, with a sync after each. When a session is lost, the next one resumes
+//! at the last synced byte. Data with an acknowledged sync or close must survive every fault.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,22 +19,22 @@ use crate::client::Sftp;
 use crate::content::{Grown, content};
 use crate::workload::ssh;
 
-/// Files that are not whole yet.
+/// The maximum number of unfinished files.
 const AT_ONE_TIME: usize = 4;
 const PART: usize = 48_000;
 
-/// A file on its way to `size` bytes.
+/// A file that grows to `size` bytes.
 #[derive(Clone, Debug)]
 struct File {
     id: u64,
     size: usize,
     synced: usize,
-    /// Made by a session that synced nothing of it.
+    /// Whether a session created the file and abandoned it unsynced.
     left: bool,
 }
 
 impl File {
-    /// Each in a folder of its own: no upload beside it makes its name durable.
+    /// Returns the file's private folder. In a shared folder, another upload's sync would make its name durable.
     fn folder(&self) -> String {
         format!("/grown-{}", self.id)
     }
@@ -41,7 +43,7 @@ impl File {
     }
 }
 
-/// What the clients of the user work on together; each file is with one of them at a time.
+/// The unfinished files that the clients share. One client at a time works on each.
 #[derive(Default)]
 pub(super) struct Files {
     unfinished: Mutex<Vec<File>>,
@@ -62,7 +64,7 @@ impl Files {
     }
 }
 
-/// A session of one client, as the history names it.
+/// A client's session, with its process and node for the history.
 pub(super) struct Writer<'a> {
     pub world: &'a World,
     pub process: u64,
@@ -71,11 +73,11 @@ pub(super) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Goes on with some file, or begins one. Whether all was answered.
+    /// Extends or starts a file. Returns whether the session should continue.
     pub async fn grow(&self, files: &Files, random: &mut StdRng, id: u64) -> bool {
         let mut file = files.take(random, id);
         let parts = random.random_range(1..5);
-        // What one session made and never synced, the next one finds and syncs.
+        // Sometimes abandon a new file unsynced, so that the next session is the first to sync it.
         let leaves = file.synced == 0 && !file.left && random.random_ratio(1, 3);
         let grown = timeout(STEP, async {
             if leaves {
@@ -86,7 +88,7 @@ impl Writer<'_> {
         });
         let grown = grown.await;
         if file.left && file.synced > 0 {
-            // Nothing else syncs a folder meanwhile: a power cut is to fall between.
+            // Give a power cut time to strike before anything else syncs a folder.
             self.world.pause(Duration::from_millis(random.random_range(0..600))).await;
         }
         file.left = leaves;
@@ -96,7 +98,7 @@ impl Writer<'_> {
         matches!(grown, Ok(Ok(true)))
     }
 
-    /// Without a sync or a close.
+    /// Writes the first part, without a sync or a close.
     async fn leave_behind(&self, file: &File) -> Result<(), Error> {
         let handle = self.open(file).await?;
         let whole = content(file.id, file.size);
@@ -126,12 +128,12 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// A session that was lost may have made it, or a power cut may have taken it, if nothing in it was synced.
+    /// Opens or creates the file. If it was never synced, a lost session may have created it or a power cut removed it.
     async fn open(&self, file: &File) -> Result<String, Error> {
         let open = async |flags| self.session.raw.open(file.path(), flags, FileAttributes::empty()).await;
         match open(OpenFlags::WRITE).await {
             Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile && file.synced == 0 => {
-                // It may be there.
+                // The folder may already exist.
                 let _ = self.session.raw.mkdir(file.folder(), FileAttributes::empty()).await;
                 Ok(open(OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::EXCLUDE).await?.handle)
             }
@@ -146,7 +148,7 @@ impl Writer<'_> {
         self.world.recorder.invoke(self.process, "W5.sync", asked)
     }
 
-    /// Looks how much of a file is there.
+    /// Reads a file and records how much of it is intact.
     pub async fn look(&self, path: &str, id: u64, size: usize) -> Result<()> {
         let asked = json!({"path": path, "content": id, "size": size, "node": self.node});
         let open = self.world.recorder.invoke(self.process, "W5.look", asked);
@@ -168,7 +170,7 @@ fn ended<A>(open: crate::history::Open, answer: &Result<A, Error>) {
     };
 }
 
-/// Every file that was ever synced is looked at, through the nodes in turn.
+/// Reads this node's share of all files that were ever synced.
 pub(super) async fn look_at_all(writer: &Writer<'_>) -> Result<()> {
     let records = writer.world.recorder.records();
     let mut files = std::collections::BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Uploads that are cut, and go on through any node behind the length that it shows.
+//! Uploads that are interrupted, and resumed through any node at the length that it reports.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use tokio::time::timeout;
 use super::{APART, Client, STEP, World, ssh};
 use crate::content::content;
 
-/// Longer than an upload must last to be kept.
+/// How long an upload stays open before it is interrupted. This is long enough for it to be retained.
 const HELD: Duration = Duration::from_millis(1_500);
 const SESSIONS: usize = 6;
 
-/// All sessions of one file are one `put` in the history.
+/// Runs the client. The history records all sessions for one file as a single `put`.
 pub(super) async fn one_client(world: &World, user: &'static str) {
     let mut client = Client::new(world, user, 4_200);
     while !world.stopping() {
@@ -36,7 +36,7 @@ pub(super) async fn one_client(world: &World, user: &'static str) {
     }
 }
 
-/// Where the last session went on, if the file is stored.
+/// Uploads a file over several sessions. If it is stored, returns the offset at which the last session resumed.
 async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize> {
     for turn in 0..SESSIONS {
         let is_last = turn > 0 && client.random.random_ratio(2, 3);
@@ -67,7 +67,8 @@ async fn go_on(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool)
     Ok(from)
 }
 
-/// Removes what is listed and has no name on the storage. It would make way for the upload that is to be refused at the end.
+/// Removes retained partial uploads, which are listed but have no name on the storage. They would otherwise be evicted
+/// for the final upload that must be refused.
 pub(super) async fn remove_kept(world: &World, user: &str) -> Result<()> {
     let session = crate::workload::login_after_recovery(world, 1, user).await?;
     for folder in ["", APART] {

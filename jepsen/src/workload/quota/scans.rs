@@ -1,4 +1,4 @@
-//! Scans of accounts in use: asked for, and followed until the log has a result.
+//! Requests scans of accounts in use, and polls until their results are committed.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use serde_json::json;
 
 use super::World;
 
-/// A scan that has no result by then is asked for again.
+/// How long to wait for a scan before requesting another.
 const FOLLOW: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(100);
 const ADMIN: Duration = Duration::from_secs(2);
 
-/// From the first fault to the end of the calm after them, in which scans have nothing to excuse that they do not come.
+/// Requests scans from the first fault to the end of the final calm phase, in which they must complete.
 pub(super) async fn scan(world: &World, user: &'static str) {
     let (mut random, process) = (world.random(4_800), world.recorder.process());
     while !world.stopping() {
@@ -29,14 +29,14 @@ pub(super) async fn scan(world: &World, user: &'static str) {
                 open.ok(json!({"index": answer.index}));
                 follow(world, user, answer.index.unwrap_or(0), asked_ns).await;
             }
-            // What became of it does not matter: another one is asked for.
+            // The outcome does not matter, because another request follows.
             Ok(answer) => _ = open.fail(format!("{} {}", answer.status, answer.body)),
             Err(error) => _ = open.info(error.text),
         }
     }
 }
 
-/// Writes down between which two instants a scan was committed that was asked for at log index `asked`.
+/// Records the period in which the scan requested at log index `asked` was committed.
 async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64) {
     let end = tokio::time::Instant::now() + FOLLOW;
     let mut nodes = world.fleet.places().cycle();
@@ -53,7 +53,7 @@ async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64)
             return;
         }
         if !quota.scan_wanted && !quota.scanning {
-            // Given up; the log says why.
+            // The scan was abandoned. The log has the reason.
             return;
         }
         from_ns = looked_ns;

@@ -1,5 +1,6 @@
-//! Clients that change the same few files where they lie, through all nodes at once: they write over a part, append, set the size, put
-//! another file over the name, remove it. What is in them is a mixture; the ledger is judged by how long they are.
+//! Clients that overwrite, append to, resize, replace and remove the same few files through all nodes at once.
+//!
+//! The contents end up mixed, so only the sizes are checked against the counted usage.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ pub(super) const USER: &str = "w4-shared";
 
 const NAMES: u64 = 4;
 const LONGEST: u64 = 200_000;
-/// A scan has an exact result only while nothing is renamed or made shorter: these take turns.
+/// The length of the alternating periods with and without renames and resizes, in nanoseconds. A scan is exact only
+/// while no file is renamed or shortened.
 const TURN: u64 = 4_000_000_000;
 
 pub(super) async fn one_client(world: &World, number: u64) {
@@ -40,7 +42,7 @@ pub(super) async fn one_client(world: &World, number: u64) {
 }
 
 impl Client<'_> {
-    /// `sources`: files of its own that it has not put over a shared name yet.
+    /// Makes one random change. `sources` holds the private files that are yet to be renamed over a shared name.
     async fn change_shared(&mut self, session: &Sftp, sources: &mut Vec<String>) -> Ended {
         let path = format!("/s{}", self.random.random_range(0..NAMES));
         let (size, at) = (self.random.random_range(0..LONGEST), self.random.random_range(0..LONGEST));

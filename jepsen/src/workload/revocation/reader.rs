@@ -1,5 +1,6 @@
-//! A client that asks for more than the kernels between hold, and reads nothing of it until the reply to a revocation: what comes later
-//! was sent by a session that is over.
+//! A client that requests more data than the socket buffers hold, and reads none until a revocation has replied.
+//!
+//! Any byte that arrives later was sent by a revoked session.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,12 +14,12 @@ use crate::client::Sftp;
 use crate::net::Network;
 use crate::workload::ssh::{self, Ended};
 
-/// Asked for again and again.
+/// The size of each read.
 const PART: u32 = 128 << 10;
-/// 16 MiB in all.
+/// The number of reads, which total 16 MiB.
 const PARTS: usize = 128;
 const STEP: Duration = Duration::from_secs(5);
-/// Nothing moves for so long: the buffers between are full, or the node is not there.
+/// The time without progress after which the buffers are full, or the node is gone.
 const STILL: Duration = Duration::from_millis(100);
 /// How long it reads after the reply.
 const READS: Duration = Duration::from_millis(500);
@@ -31,7 +32,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// None if it does not come so far, which faults may be the reason of.
+    /// Opens a session and stalls its download. Returns `None` if a step fails, as it may under faults.
     pub async fn stall(world: &World, credentials: &Credentials, node: usize) -> Option<Reader> {
         let (from_ns, process) = (world.recorder.now_ns(), world.recorder.process());
         let sftp = credentials.login(world.fleet.sftp(node)).await.ok()?;
@@ -71,13 +72,13 @@ impl Reader {
         }
     }
 
-    /// Right behind the reply: reads on, and writes down what comes.
+    /// Resumes reading and records the bytes that arrive. Call this directly after the reply.
     pub async fn go_on(self, world: &World, user: &str) {
         let at_reply = self.arrived();
         self.sftp.valve.open();
         tokio::time::sleep(READS).await;
         let later = self.arrived();
-        // A relay between hands on what it has received before.
+        // A relay still forwards data that it received earlier.
         let direct = matches!(world.fleet.network, Network::Bridge(_));
         let asked_for = u64::from(PART) * PARTS as u64;
         let value = json!({

@@ -1,4 +1,4 @@
-//! The operations on a record over gRPC, told as those over REST are.
+//! W1's operations over gRPC, with the same results as over REST.
 
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
@@ -9,7 +9,7 @@ use super::{ADMIN, Client, password};
 use crate::admin::{NoAnswer, Refused};
 use crate::check::users::{Ask, Told};
 
-/// What an update over REST replaces, too.
+/// The fields that an update replaces, as over REST.
 const CHANGED: [&str; 4] = ["password", "status", "description", "permissions"];
 
 impl Client<'_> {
@@ -69,7 +69,7 @@ impl Client<'_> {
     }
 }
 
-/// Refusals by the record's state are answers, if they are certain.
+/// Converts a definite refusal because of the record's state into a reply.
 fn told(refused: Refused) -> Result<Told, NoAnswer> {
     match refused.code {
         Code::NotFound if refused.definite => Ok(Told::Absent { index: refused.index }),

@@ -1,4 +1,4 @@
-//! What always holds: leaders, hashes, terms, applied indices, descriptors, panics.
+//! Tests the checker of cluster invariants: leaders, hashes, terms, applied indices, descriptors and panics.
 
 use flotilla_jepsen::check::cluster::{EXIT, Exit, PANIC, RESOURCES, Resources, VIEW, View, check};
 use flotilla_jepsen::history::{Kind, Record};
@@ -44,7 +44,7 @@ fn terms_and_applied_indices_do_not_go_back() {
     assert_eq!(found(vec![view(1, 1, 1, 5, "a"), view(1, 1, 1, 4, "b")]), ["C-applied"]);
 }
 
-/// Records stand at times 0, 1, 2: the last answer, 4, was asked for at time 1 or 2; 5 had been answered at time 1.
+/// The records have times 0, 1 and 2. Index 5 was reported at time 1, and index 4 was requested at time 1 or 2.
 #[test]
 fn answers_that_overlap_may_come_in_any_order() {
     let last = |asked_ns| {
@@ -72,7 +72,7 @@ fn resources(node: u64, descriptors: u64, resident_kib: u64) -> (&'static str, V
     (RESOURCES, json!(Resources { node, start: 1, descriptors, resident_kib }))
 }
 
-/// 0.9 GB were once left by 600 logins, in nodes that begin with some 75 MB.
+/// The figures model a leak of 0.9 GB by 600 logins, in nodes that start at about 75 MB.
 #[test]
 fn memory_that_is_not_given_back_is_found() {
     let with = |after_kib| found(vec![resources(1, 50, 75_000), resources(2, 50, 80_000), resources(1, 50, after_kib)]);

@@ -1,4 +1,4 @@
-//! The event feed: gaps, duplicates, different orders, phantoms, events that come too early.
+//! Tests the event checker with gaps, duplicates, differing orders, phantoms and early events.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::feed::{Change, Event, Subscription, check};
@@ -73,7 +73,7 @@ fn an_event_that_nobody_asked_for_is_found() {
     assert!(found(&events("another's"), &changes(), 4).is_empty(), "what others may have done says nothing");
 }
 
-/// Changes of one record that its events do not tell apart.
+/// These changes to one record have indistinguishable events.
 #[test]
 fn changes_of_one_name_have_as_many_events_as_there_were_changes() {
     let events = |times: u64| [seen(0, &(1..=times).map(|number| (number, "u")).collect::<Vec<_>>())];

@@ -1,4 +1,4 @@
-//! Files: lost, stale, broken, phantom and reordered contents.
+//! Tests the file checker with lost, stale, broken, phantom and reordered contents.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::files::{Read, Seen, Write, check};

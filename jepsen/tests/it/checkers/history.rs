@@ -1,4 +1,4 @@
-//! Histories on disk: what is written is read back, pairs are made.
+//! Tests writing, reading and pairing histories.
 
 use flotilla_jepsen::history::{self, Kind, Recorder, pair};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! The search against brute force on 100,000 small random histories, and on long ones that have many orders.
+//! Compares the linearizability search with brute force on 100,000 small histories, and tests it on long ones.
 
 use flotilla_jepsen::check::linear::{Budget, Call, Model, Verdict, check};
 use rand::rngs::StdRng;
@@ -33,7 +33,7 @@ impl Model for Register {
     }
 }
 
-/// Every subset of the open calls, every order of them and the answered ones: legal and in keeping with time?
+/// Tries every order of the answered calls with every subset of the open ones. Returns whether one is linearizable.
 fn brute_force(calls: &[Call<Op>]) -> bool {
     let open: Vec<usize> = (0..calls.len()).filter(|at| calls[*at].returned == u64::MAX).collect();
     (0u32..1 << open.len()).any(|subset| {
@@ -52,7 +52,7 @@ fn some_order(calls: &[Call<Op>], left: &[usize], state: u8) -> bool {
         })
 }
 
-/// Up to seven calls of three processes, some never answered; the answers are those of a real register, at times a wrong one.
+/// Generates up to seven calls by three processes. Some get no reply, and an occasional reply is wrong.
 fn random_history(random: &mut StdRng) -> Vec<Call<Op>> {
     let count = random.random_range(1..=7);
     let mut ends = [0u64; 3];

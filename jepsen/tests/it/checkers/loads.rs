@@ -1,5 +1,4 @@
-//! What W1, W3, W4 and W5 ask for beside their first rules, out of whole histories: each rule with one that breaks it, and runs in which
-//! too little happened.
+//! Tests the secondary rules of W1, W3, W4 and W5 on whole histories that break them or are vacuous.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::judge::judge;
@@ -83,7 +82,7 @@ fn names_must_be_changed_where_they_lie_through_two_nodes_at_once() {
     assert!(!lacks(&with([1, 2]), "shared names: append") && lacks(&with([1, 2]), "shared names: rename-over"));
 }
 
-/// A user of five files who has one, and is refused the next.
+/// A user with a limit of five files is refused an upload.
 #[test]
 fn a_refusal_for_want_of_files_is_judged() {
     let with = |stored: u64| {

@@ -1,4 +1,4 @@
-//! Quota: over it, under-counted, leaked, refused without need.
+//! Tests the quota checker with overruns, under-counts, leaks and needless refusals.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::quota::{Quota, Refusal, Rest, Sample, at_rest, refusals, samples};

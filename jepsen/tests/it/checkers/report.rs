@@ -1,4 +1,4 @@
-//! Verdicts and reports out of whole histories.
+//! Tests the verdicts and reports for whole histories.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ fn about() -> About {
     }
 }
 
-/// Two nodes that say the same of the same index.
+/// Records two nodes with the same state hash at the same index.
 fn compared(recorder: &Recorder) {
     for node in [1, 2] {
         let view = View { node, start: 1, term: 1, leader: Some(1), applied: 5, hash: Some("a".into()), asked_ns: 0 };
@@ -124,7 +124,7 @@ fn questions_that_are_asked_ahead_belong_to_their_session() {
             for session in sessions {
                 recorder.invoke(session, "W2.acquire", json!({"user": "u", "node": 1})).ok(json!(null));
             }
-            // The first one's question waits while the second serves.
+            // The first session's request is pending while the second session works.
             let ahead = json!({"user": "u", "node": 1, "session": sessions[0]});
             let waits = recorder.invoke(recorder.process(), "W2.ask", ahead);
             recorder.invoke(sessions[1], "W2.ask", json!({"user": "u", "node": 1})).ok(json!(null));

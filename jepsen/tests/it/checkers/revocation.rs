@@ -1,4 +1,4 @@
-//! Revocation: what is acknowledged after the reply.
+//! Tests the revocation checker with operations that are acknowledged after the reply.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::revocation::{Acknowledged, Received, Revocation, check, received};
@@ -7,7 +7,7 @@ use super::rules;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Of all sessions of the user.
+/// Returns a revocation of all the user's sessions.
 fn revocation(invoked: u64, took: u64, unconfirmed: &[u64], disturbed: bool) -> Revocation {
     let (returned, unconfirmed) = (invoked + took, unconfirmed.to_vec());
     Revocation { user: "u".into(), invoked, returned, unconfirmed, disturbed, only: None, keeps: 0, bars: true }
@@ -58,7 +58,7 @@ fn a_reply_over_a_second_is_excused_only_by_a_fault() {
     assert!(slow(SECOND + 1, true).is_empty());
 }
 
-/// Sessions 1, 2 and 3 are served after the reply, and somebody logs in.
+/// Returns the rules that are violated if `sessions` and a new login are served after the reply.
 fn goes_on(revocation: Revocation, sessions: &[u64]) -> Vec<&'static str> {
     let one = |session, login| Acknowledged { user: "u".into(), node: 1, session, invoked: 11 * SECOND, login };
     let mut all: Vec<Acknowledged> = sessions.iter().map(|session| one(*session, false)).collect();

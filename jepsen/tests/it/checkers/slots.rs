@@ -1,4 +1,4 @@
-//! Session limits: the sweep over certain intervals, and refusals over possible ones.
+//! Tests the slot checker with excess sessions and needless refusals.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::slots::{Limit, Refusal, Session, safe, spurious};
@@ -33,7 +33,7 @@ fn two_sessions_that_served_at_once_are_found() {
 
 #[test]
 fn sessions_one_after_the_other_are_fine_even_if_one_is_answered_late() {
-    // The last answer of `a` was asked for before `b` first served: `a` may have been dead by then.
+    // `a` sent its last acknowledged request before `b` started, so it may have been dead by then.
     let turns = [session("a", 0, 10, 39, 300), session("b", 20, 40, 90, 100)];
     assert!(check_safe(&turns, &ONE).is_valid());
 }

@@ -1,4 +1,4 @@
-//! The switch of a machine without namespaces: a cut holds one direction back, its end lets it go on.
+//! Tests that a cut in the loopback switch holds back one direction until it ends.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use flotilla_jepsen::net::{Cut, Cuts, Plane};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Answers every byte with itself.
+/// Starts an echo server.
 async fn echo() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

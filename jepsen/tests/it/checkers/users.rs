@@ -1,4 +1,4 @@
-//! Users and logins: stale reads, lost updates, logins with what is no longer the password, lost answers.
+//! Tests the user checker with stale reads, lost updates, outdated passwords and lost replies.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::linear::Budget;
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::rules;
 
-/// An operation from `invoked` to `returned`; `None`: answered with "not known".
+/// Builds an operation. Without a reply, its outcome is unknown.
 fn op(invoked: u64, returned: u64, ask: Ask, told: Option<Told>) -> Operation {
     Operation {
         index: invoked,

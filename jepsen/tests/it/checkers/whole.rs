@@ -1,5 +1,4 @@
-//! The newer workloads out of whole histories: the event stream and repeated requests, uploads of one session at a time, uploads
-//! through a balancer.
+//! Tests the checks of events, repeated requests, exclusive uploads and balanced uploads on whole histories.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::judge::judge;
@@ -75,7 +74,7 @@ fn a_stream_in_order_passes_and_one_that_repeats_or_leaves_out_does_not() {
     assert_eq!(with(&[(1, A), (2, "folder_updated:a=3"), (3, END)]), ["E-equal", "E-reliable", "E-phantom"]);
 }
 
-/// W1 changes users beside W6; the same stream tells of them.
+/// W1 runs concurrently with W6, and its changes appear in the same stream.
 #[test]
 fn events_of_users_are_traced_to_the_changes_that_w1_asked_for() {
     let with = |events: &[&str]| {
@@ -118,7 +117,7 @@ fn a_request_that_is_taken_twice_or_answered_differently_is_found() {
     assert_eq!(rules(&history.of("W6")), ["I-once", "I-same"]);
 }
 
-/// The older upload was lost with its session, the newer one acknowledged; then the older one is there.
+/// A read returns a lost session's upload after a newer upload was acknowledged.
 #[test]
 fn a_late_publish_of_an_earlier_session_is_found_only_where_sessions_exclude_each_other() {
     let with = |workload: &str, saw: u64| {
@@ -154,7 +153,7 @@ fn an_upload_that_never_succeeds_and_a_slot_left_behind_are_found() {
     assert_eq!(with("kill", 0, false), ["D-failed"]);
 }
 
-/// After the recovery nothing excuses a refusal any more, whatever the faults were before it.
+/// No earlier fault can explain a refusal after the recovery.
 #[test]
 fn refusals_after_the_recovery_are_judged() {
     let with = |recovered: bool| {

@@ -1,4 +1,4 @@
-//! The way to a database: TLS, types of columns, nothing written, and all that can go wrong on it.
+//! Tests database connections: TLS, column types, read-only access and errors.
 
 use serde_json::json;
 use tokio::io::AsyncReadExt;
@@ -26,7 +26,8 @@ async fn reads_any_type_and_writes_nothing(operator: &Operator, database: &Datab
     operator.login(1, "ann", "secret").await.leave().await;
 }
 
-/// `modes`: off, if offered, required, by a known authority, and with the right name. `is_encrypted` selects a name that says so.
+/// Tests the TLS `modes`: off, preferred, required, verified CA and verified name. The query `is_encrypted` selects
+/// "yes" or "no".
 async fn speaks_tls(operator: &Operator, database: &Database, modes: [&str; 5], is_encrypted: &str) {
     let plan = format!("{PLAN} --source tls --query \"{is_encrypted}\"");
     let authority = format!("&ssl-ca={}", database.file("ca.pem").display());

@@ -1,11 +1,11 @@
-//! A dirty table of 1,000 rows: each has its verdict, and none is half made.
+//! Imports a dirty table of 1,000 rows. Each row gets a verdict, and none is partly imported.
 
 use serde_json::json;
 
 use super::servers::{Database, Kind};
 use super::{HASH, KEY, Operator, PASSWORD};
 
-/// What is wrong with every twentieth row, and what its reason holds. `None`: it is created.
+/// The defects, each in every twentieth row, with a part of the refusal's reason. `None` means the user is created.
 const DIRT: [(&str, Option<&str>); 20] = [
     ("quota_mb = 5", None),
     ("quota_mb = -1", None),

@@ -1,4 +1,4 @@
-//! The old server's host keys: a partner that knows one of them, and nothing else, connects without a warning.
+//! Tests that a client that knows only one imported host key connects without a warning.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The weeks of a change-over: the same command again, edits by hand, plans that came too late, the way back.
+//! Tests a gradual migration: repeated imports, manual edits, stale plans and undo.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -11,7 +11,7 @@ impl Operator {
         self.write("old.csv", format!("login,password,comment\n{}", rows.replace('#', HASH).replace(' ', "\n")));
     }
 
-    /// Users without what tells when they were written.
+    /// Returns the users without their revisions and update times.
     async fn settings(&self) -> Vec<serde_json::Value> {
         let mut users = self.users().await;
         users
@@ -139,7 +139,7 @@ async fn a_source_that_has_changed_its_shape_takes_nothing_away() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plan_that_takes_long_is_drawn_on_a_terminal() {
     let operator = Operator::of(1).await;
-    // The source is a pipe that has no end until the bar has come.
+    // The source is a pipe that stays open until the progress bar appears.
     let program = flotilla_jepsen::lab::binary().unwrap();
     let script = format!(
         "mkfifo slow.csv; {{ echo login; for n in $(seq 600); do seq -f u$n-%g 30; grep -qs reading drawn && break; sleep 0.1; done; }} >slow.csv &

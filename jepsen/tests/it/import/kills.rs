@@ -1,4 +1,4 @@
-//! kill -9 of the tool and of the leader in the middle of a run.
+//! Kills the import command and the leader during an import.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ fn signal(tool: &Child, signal: Signal) {
 }
 
 impl Operator {
-    /// Lets the tool run a moment at a time until a count of its run has grown, and leaves it stopped there.
+    /// Runs the command in short bursts until the import's `count` has grown, and leaves it stopped.
     async fn stopped_within(&self, node: usize, words: &str, count: &str) -> Child {
         let counted = async || {
             let run = self.json("import list").await[0].clone();

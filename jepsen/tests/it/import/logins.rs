@@ -1,4 +1,4 @@
-//! Passwords and names as other servers have them, at the door of three nodes.
+//! Tests logins on three nodes with password hashes and names from other servers.
 
 use flotilla_jepsen::client::{Sftp, Upload, openssh_sftp_by_password};
 use serde_json::json;

@@ -10,7 +10,7 @@ fn tables(name: &str) -> String {
 }
 
 impl Operator {
-    /// Imports, logs in as `u-KIND`, undoes. Gives the users that were there meanwhile, by name.
+    /// Imports, logs in as `u-KIND`, and undoes the import. Returns the users from before the undo, by name.
     async fn tries(&self, options: &str, refused: &[&str], kind: &str) -> Value {
         let plan = self
             .json(&format!(

@@ -1,4 +1,4 @@
-//! Nobody has more rights after an import than at the source.
+//! Tests that no user has more rights after an import than at the source.
 
 use serde_json::json;
 

@@ -100,11 +100,11 @@ basic = __import__("base64").b64encode(b"one:correct horse").decode()
 token = expect(200, "GET", "/token", headers={"Authorization": f"Basic {basic}"})["access_token"]
 expect(200, "GET", "/logout", headers={"Authorization": f"Bearer {token}"})
 expect(401, "GET", "/users", headers={"Authorization": f"Bearer {token}"})
-# Who guesses is held off, until somebody lets it in.
+# A client that guesses passwords is banned until an admin lifts the ban.
 guess = {"Authorization": "Basic " + __import__("base64").b64encode(b"one:guess").decode()}
 assert 429 in [ask("GET", "/token", headers=guess)[0] for _ in range(20)], "nobody is held off"
 expect(200, "GET", "/logins/refused")
-for _ in range(10):  # the first hold lasts a second, and each further failure doubles it
+for _ in range(10):  # the first ban lasts a second, and each further failure doubles it
     if held := expect(200, "GET", "/logins/held")["addresses"]:
         break
     ask("GET", "/token", headers=guess)

@@ -1,4 +1,4 @@
-//! Three nodes on one share, each with a client of its own kind; beside it a storage that is no share.
+//! Tests three nodes with different kinds of client on one share, and a second, local storage.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ async fn nodes_on_one_share_count_what_is_stored_and_hang_only_for_those_who_nee
     }
 }
 
-/// What a node remembers of a file that another one replaced or removed is neither charged nor credited.
+/// Checks that a stale cached size is neither charged nor credited.
 async fn is_counted_exactly(lab: &Lab, share: &Share) {
     lab.user("counted", 0, 4 * MIB, 0).await.unwrap();
     let mut sessions = Vec::new();
@@ -46,7 +46,7 @@ async fn is_counted_exactly(lab: &Lab, share: &Share) {
     for round in 0..3 {
         let [one, next, last] = [0, 1, 2].map(|further| &sessions[(round + further) % 3]);
         assert!(matches!(one.upload("/file", 3 * MIB, 32768).await, Upload::Stored));
-        // Now all remember a large file.
+        // Make every node cache the large size.
         for session in &sessions {
             assert_eq!(session.raw.stat("/file").await.unwrap().attrs.size, Some(3 * MIB), "broken promise P5");
         }
@@ -77,7 +77,7 @@ async fn is_counted_exactly(lab: &Lab, share: &Share) {
     assert!(is_done && told.contains(&format!("scanned: {} bytes in 1 files", 4 * MIB)), "{told}");
 }
 
-/// A share may take what is written, and refuse it when it is to be stored. Node 1 syncs nothing that it need not.
+/// A share may accept a write and fail only at the sync. Node 1 skips all optional syncs.
 async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     lab.user("told", 0, 0, 0).await.unwrap();
     let session = Sftp::login(lab.sftp_port(1), "told").await.unwrap().expect("login");
@@ -93,7 +93,7 @@ async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     assert_eq!(disk.fail_syncs(0), 0);
 }
 
-/// Settlements and credits are batched.
+/// Waits until the usage is `bytes`, because settlements and credits are batched.
 async fn used(lab: &Lab, bytes: u64) {
     lab.until(SOON, &format!("{bytes} bytes are counted"), async || {
         let (_, user) = lab.rest(1)?.get("/api/v2/users/counted").await?;
@@ -137,7 +137,7 @@ async fn hangs_alone(lab: &Lab, share: &Share, beside: &std::path::Path) {
     .await
     .unwrap();
     assert!(share.lines[0].thaw(), "somebody waited for the share");
-    // What was under way is answered, and the sessions go on.
+    // The pending reads complete, and the sessions continue.
     let mut readers = Vec::new();
     for read in reading {
         let (reader, data) = read.await.unwrap();
@@ -150,7 +150,7 @@ async fn hangs_alone(lab: &Lab, share: &Share, beside: &std::path::Path) {
     }
 }
 
-/// A node that starts meanwhile serves what answers, and the share once it does.
+/// A node that starts while the share hangs serves its other storage, and the share once that responds.
 async fn starts_without_it(lab: &mut Lab, share: &Share) {
     lab.kill(2).unwrap();
     lab.gone(2).await.unwrap();

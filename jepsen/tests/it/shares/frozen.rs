@@ -1,4 +1,4 @@
-//! A share that hangs costs those who need it, and nobody else.
+//! Tests that a hanging share blocks only its own users.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use futures::future::join_all;
 
 use super::{FOR_LONG, Share, upload};
 
-/// More than the runtime has threads for what blocks.
+/// More than the size of the runtime's blocking pool.
 const MANY: usize = 600;
 const LONG: Duration = Duration::from_secs(10);
 
@@ -29,7 +29,7 @@ async fn a_frozen_share_keeps_no_thread_from_other_work_and_goes_on_once_it_answ
             let (root, file, guard) = (Arc::clone(&root), Arc::clone(&file), Arc::clone(&guard));
             tokio::spawn(async move {
                 match number % 3 {
-                    // As a session asks for data: at once, if it is there.
+                    // Like a session, try a non-blocking read first.
                     0 => match file.read_now(0, 1000, &mut Vec::new()) {
                         Some(read) => read.unwrap() == 1000,
                         None => file.read(0, 1000, &guard).await.unwrap().len() == 1000,
@@ -40,9 +40,9 @@ async fn a_frozen_share_keeps_no_thread_from_other_work_and_goes_on_once_it_answ
             })
         });
         let asked: Vec<_> = asked.collect();
-        // Closing asks too.
+        // Closing a file also calls the share.
         drop(going);
-        // Looks for the marker, as a node makes them all the time and at each login.
+        // A node checks the marker periodically and at each login.
         let looks: Vec<_> = (0..MANY).map(|_| tokio::spawn(look(Arc::clone(&storages[0])))).collect();
 
         let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,4 @@
-//! What a client remembers of a share decides nothing: no size that is counted or credited, no name that is missing, no error of a call
-//! that was done.
+//! Tests that no decision rests on a share's cached sizes or missing names, or on errors from calls that took effect.
 
 use bytes::Bytes;
 use flotilla_jepsen::disk::share::Client;
@@ -27,7 +26,7 @@ async fn sizes_are_those_that_other_nodes_made() {
         assert_eq!((size("grown").await.unwrap(), open.stat(&guard).await.unwrap().size), (1000, 1000));
         assert_eq!(storages[1].scan("home", 7, &guard).await.unwrap().bytes, 1000);
 
-        // Replaced by a smaller one: whoever removes or replaces that one is credited its size, not the old one's.
+        // After a replacement by a smaller file, the next credit is for the new size.
         assert_eq!(upload(&one, "replaced", 5000, 1).await, None);
         assert_eq!(size("replaced").await.unwrap(), 5000);
         assert_eq!(upload(&one, "replaced", 20, 1).await, Some(5000));
@@ -44,7 +43,7 @@ async fn names_that_other_nodes_made_or_took_are_seen_at_once() {
     for plain in [false, true] {
         let share = Share::new(vec![remembering(plain), remembering(plain)]);
         let (storages, guard) = (share.storages().await, NoGuard::shared());
-        // Asked for before it is there, so that the client remembers that nothing is.
+        // Look the name up first, so that the client caches its absence.
         assert!(!storages[1].is_root_used("home").await.unwrap());
         assert_eq!(storages[1].scan("home", 7, &guard).await.unwrap().files, 0);
         storages[1].fence("", 7, 1, &guard).await.unwrap();
@@ -103,7 +102,7 @@ async fn what_was_done_is_not_reported_as_failed_when_its_answer_is_lost() {
         assert_eq!(caught.measure_and_unlink(&guard).await.unwrap().unwrap().bytes, 20);
         assert_eq!(line.lose_answers(0), 0);
 
-        // What really failed is said.
+        // Real failures are still reported.
         upload(&root, "e", 10, 1).await;
         assert!(matches!(root.rename(b"e", b"c", Durability::Close, &guard).await, Err(VfsError::Exists)));
         assert!(matches!(root.rename(b"b", b"f", Durability::Close, &guard).await, Err(VfsError::NotFound)));
@@ -111,7 +110,7 @@ async fn what_was_done_is_not_reported_as_failed_when_its_answer_is_lost() {
     }
 }
 
-/// On a share `O_APPEND` writes to where the client believes the end to be.
+/// On a share, `O_APPEND` writes at the client's cached end of the file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn appends_from_two_nodes_come_one_behind_the_other() {
     let share = Share::new(vec![remembering(true), remembering(true), remembering(true)]);
@@ -126,7 +125,7 @@ async fn appends_from_two_nodes_come_one_behind_the_other() {
         files[round % 2].write(0, Bytes::from(vec![b'0' + round as u8; 100]), &guard).await.unwrap();
     }
     let expected: String = (0..10).flat_map(|round| vec![char::from(b'0' + round); 100]).collect();
-    // Where it is open for writing NFS shows late what others write.
+    // An NFS client that has the file open for writing sees other clients' writes late.
     let read = third.open(b"log", OpenHow { write: false, ..IN_PLACE }, &guard).await.unwrap();
     let found = read.read(0, 2000, &guard).await.unwrap();
     assert_eq!(String::from_utf8_lossy(&found), expected);
