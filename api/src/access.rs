@@ -1,10 +1,11 @@
-//! Who may do what: the verbs, their permissions, and the verb of each gRPC call. A REST route names its verb in `rest.rs`.
+//! Authorization tables: the verbs, their permissions, and the verb of each gRPC call. REST routes name their verbs in
+//! `rest.rs`.
 //!
 //! A call that is not in the table is refused.
 
 use flotilla_model::RecordKind;
 
-/// What is done to a record.
+/// An operation on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Act {
     Create,
@@ -14,10 +15,10 @@ pub enum Act {
     Delete,
 }
 
-/// What a caller can ask of the service layer.
+/// An operation of the service layer. Permissions are checked per verb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// Admins, groups, folders, roles, API keys.
+    /// An operation on admins, groups, folders, roles or API keys.
     Record(Act, RecordKind),
     CreateUser,
     GetUser,
@@ -27,7 +28,7 @@ pub enum Verb {
     ListSessions,
     KillSession,
     ListRefusedLogins,
-    /// Whose connections or logins nodes refuse for a while.
+    /// Lists the temporarily banned addresses.
     ListHeldAddresses,
     ReleaseAddress,
     GetQuota,
@@ -44,13 +45,13 @@ pub enum Verb {
     ListTokens,
     DeleteToken,
     SaveBackup,
-    /// A token for an admin's password.
+    /// Exchanges an admin's password for a token.
     Login,
-    /// The end of a login's token.
+    /// Revokes a login token.
     Logout,
-    /// The history, once or as a stream.
+    /// Reads the history, as a page or a stream.
     ReadEvents,
-    /// All records with their secrets' hashes, out and in.
+    /// Exports all records with their password hashes.
     Dump,
     Load,
     CreateJoinToken,
@@ -61,14 +62,15 @@ pub enum Verb {
     ListHostKeys,
     RotateHostKeys,
     ImportHostKeys,
-    /// Plans, runs and undoing them.
+    /// Plans, runs or undoes an import.
     Import,
-    /// Version, ping, reflection: any valid token.
+    /// Version, ping and reflection. Any valid token is enough.
     Look,
 }
 
 impl Verb {
-    /// SFTPGo's name of the admin permission that it needs; `*` only those who may do everything hold. `None`: any valid token.
+    /// Returns the required admin permission under SFTPGo's name, or `None` if any valid token is enough. `*` requires
+    /// full access.
     pub fn permission(self) -> Option<&'static str> {
         match self {
             Verb::CreateUser => Some("add_users"),
@@ -99,11 +101,11 @@ impl Verb {
         }
     }
 
-    /// It concerns the users of all roles: not for an admin with a role, whatever else that one may.
+    /// Returns whether the verb affects users of all roles. An admin with a role may never use such a verb.
     pub fn concerns_all_users(self) -> bool {
         match self {
             Verb::ReadEvents | Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
-            // A move names homes anywhere, and uses the nodes' time and keys.
+            // A move can target any home, and uses the nodes' time and keys.
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => !matches!(act, Act::Get | Act::List),
@@ -111,12 +113,13 @@ impl Verb {
         }
     }
 
-    /// An operator needs it most while there is no quorum: the token is then judged by what this node knows.
+    /// Returns whether the verb is available without a quorum, when operators need it most. The caller is then
+    /// authenticated against the local state.
     pub fn answers_without_quorum(self) -> bool {
         matches!(self, Verb::GetStatus | Verb::Look) || self.reads_records()
     }
 
-    /// Answers what this node knows where the caller asks for that (`consistency`).
+    /// Returns whether the verb reads records and allows a stale read (`consistency`).
     pub fn reads_records(self) -> bool {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
@@ -126,7 +129,7 @@ impl Verb {
     }
 }
 
-/// The admin permissions that a token can hold (SFTPGo's names); those without a verb yet are kept for imports.
+/// The admin permissions under SFTPGo's names. Those that no verb requires are accepted for imports.
 pub const PERMISSIONS: [&str; 15] = [
     "*",
     "add_users",
@@ -145,7 +148,7 @@ pub const PERMISSIONS: [&str; 15] = [
     "disable_mfa",
 ];
 
-/// gRPC calls by path.
+/// The verb of each gRPC call, by path.
 pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Users/CreateUser", Verb::CreateUser),
     ("/flotilla.admin.v1.Users/GetUser", Verb::GetUser),
@@ -225,12 +228,12 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Look),
 ];
 
-/// The verb of a gRPC call; `None`: there is no such call.
+/// Returns the verb of a gRPC call, or `None` for an unknown call.
 pub fn call(path: &str) -> Option<Verb> {
     CALLS.iter().find(|(known, _)| *known == path).map(|(_, verb)| *verb)
 }
 
-/// What a caller proves itself by.
+/// A credential from the request headers.
 pub(crate) enum Credential<'a> {
     Bearer(&'a str),
     /// Name and password, base64 (RFC 7617).
@@ -239,7 +242,7 @@ pub(crate) enum Credential<'a> {
     ApiKey(&'a str),
 }
 
-/// The credential of a request. A scheme's case does not matter (RFC 9110, 11.1).
+/// Extracts a request's credential. The scheme is case-insensitive (RFC 9110, 11.1).
 pub(crate) fn credential(headers: &http::HeaderMap) -> Option<Credential<'_>> {
     if let Some(key) = headers.get("x-sftpgo-api-key") {
         return key.to_str().ok().map(Credential::ApiKey);

@@ -1,4 +1,4 @@
-//! The one table from facts to HTTP and gRPC codes, and whether a failure is definite and worth a retry.
+//! API errors, their HTTP and gRPC codes, and whether each is definite or retryable.
 
 use std::num::NonZeroU64;
 
@@ -6,7 +6,7 @@ use flotilla_cluster::{ManageError, SubmitError, Unavailable};
 use flotilla_model::reply::AccountRefusal;
 use flotilla_model::{InvalidName, LogIndex, Refusal, RequestId, State};
 
-/// What went wrong, by kind.
+/// The kind of an [`ApiError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
     Invalid,
@@ -15,17 +15,17 @@ pub enum Code {
     NotFound,
     /// The name is taken.
     AlreadyExists,
-    /// It does not fit what is there.
+    /// The request conflicts with the current state.
     Conflict,
     RevisionMismatch,
-    /// Its id was another request's.
+    /// A different request already used this request id.
     RequestReused,
-    /// Its id is older than those that are remembered.
+    /// The request id is older than the retained replies.
     RequestExpired,
     TooLarge,
     /// Too many failed logins, or too many being verified.
     TooMany,
-    /// Events that are asked for are no longer kept.
+    /// The requested events are no longer retained.
     Compacted,
     MethodNotAllowed,
     Unsupported,
@@ -55,7 +55,7 @@ impl Code {
         Code::Internal,
     ];
 
-    /// Wire name, HTTP status, gRPC code, whether a repeat (under the same request id) may succeed.
+    /// Returns the wire name, the HTTP status, the gRPC code, and whether a retry with the same request id may succeed.
     pub fn row(self) -> (&'static str, u16, tonic::Code, bool) {
         match self {
             Code::Invalid => ("invalid", 400, tonic::Code::InvalidArgument, false),
@@ -79,21 +79,21 @@ impl Code {
     }
 }
 
-/// An answer that is an error.
+/// An error returned to an API caller.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
     pub code: Code,
     pub message: String,
-    /// Nothing happened and nothing will.
+    /// Whether it is certain that the request had no effect and will have none.
     pub definite: bool,
     pub request_id: Option<RequestId>,
-    /// The field of the request that is wrong.
+    /// The invalid field of the request.
     pub field: Option<String>,
     pub log_index: Option<LogIndex>,
-    /// Events up to this number are no longer kept, and such were asked for.
+    /// For [`Code::Compacted`], the number of the last discarded event.
     pub compacted_through: Option<NonZeroU64>,
-    /// Seconds after which it may go better, where it may.
+    /// The seconds to wait before a retry, if the error is retryable.
     pub retry_after_s: u16,
 }
 
@@ -106,7 +106,7 @@ impl ApiError {
     pub fn invalid(message: impl Into<String>) -> ApiError {
         ApiError::new(Code::Invalid, message)
     }
-    /// A field of the request that cannot be taken; named in the text too.
+    /// Creates an error for an invalid request field. The message starts with the field's name.
     pub fn field(field: impl Into<String>, why: impl std::fmt::Display) -> ApiError {
         let field = field.into();
         ApiError { field: Some(field.clone()), ..ApiError::invalid(format!("{field}: {why}")) }
@@ -114,7 +114,7 @@ impl ApiError {
     pub fn not_found(message: impl Into<String>) -> ApiError {
         ApiError::new(Code::NotFound, message)
     }
-    /// With the index of the state that it was judged by. This node may have applied more since.
+    /// Attaches the log index of the state that caused the error. This node may have applied more since.
     pub fn judged_by(self, state: &State) -> ApiError {
         ApiError { log_index: Some(state.applied_index()), ..self }
     }
@@ -152,7 +152,7 @@ impl From<SubmitError> for ApiError {
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        // Apply says `Invalid("field: why")`.
+        // Apply formats this refusal as `Invalid("field: reason")`.
         let field = match &refusal {
             Refusal::Invalid(text) => text.split_once(": ").map(|(field, _)| field.to_owned()),
             Refusal::HomeOfOthers { .. } => Some("home_dir".to_owned()),
@@ -168,7 +168,7 @@ impl From<Refusal> for ApiError {
     }
 }
 
-/// Every refusal stands here: a new one does not compile before it has a code.
+/// Maps a refusal to its code. The match is exhaustive, so that every new refusal must be given one.
 fn code(refusal: &Refusal) -> Code {
     match refusal {
         Refusal::UserNotFound { .. }
@@ -181,7 +181,8 @@ fn code(refusal: &Refusal) -> Code {
         }
         Refusal::RevisionMismatch { .. } => Code::RevisionMismatch,
         Refusal::HomeOfOthers { .. } => Code::Forbidden,
-        // The last two concern what a node does in its own name, parts of a load too: it may once it has a new lease, or later.
+        // The last two refuse commands that the node numbers itself, such as the parts of a load. A retry may succeed
+        // later or under a new lease.
         Refusal::NotInitialised | Refusal::StaleEpoch { .. } | Refusal::NumberTooFar { .. } => Code::Unavailable,
         Refusal::Invalid(_) | Refusal::RequestFromFuture => Code::Invalid,
         Refusal::RequestReused => Code::RequestReused,

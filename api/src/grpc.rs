@@ -1,4 +1,4 @@
-//! gRPC: `flotilla.admin.v1` over the service layer, health and reflection. The same listener as REST.
+//! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
 mod aside;
 mod backups;
@@ -39,18 +39,18 @@ use crate::requests;
 use crate::service::identity::Origin;
 use crate::service::{Caller, Service, asked};
 
-/// Bytes of a request.
+/// The maximum size of a request, in bytes.
 const MAX_MESSAGE: usize = 1 << 20;
 
-/// The calls of administration, one implementation for all services.
+/// Implements all gRPC admin services.
 #[derive(Clone)]
 struct Admin {
     service: Arc<Service>,
-    /// Ends the streams: a listener that drains waits for them.
+    /// Ends open streams at shutdown, because a draining listener waits for them.
     ending: CancellationToken,
 }
 
-/// All calls: administration and reflection ask for a token, health does not.
+/// Builds the gRPC router. Admin calls and reflection require a token, and health checks do not.
 pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, ending: CancellationToken) -> Router {
     let admin = || Admin { service: Arc::clone(&service), ending: ending.clone() };
     let limit = MAX_MESSAGE;
@@ -83,7 +83,7 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, endin
 fn reflection() -> tonic_reflection::server::Builder<'static> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
-        // Of the details of errors.
+        // Describes the error details.
         .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
@@ -93,13 +93,13 @@ fn reflection_v1()
     reflection().build_v1().expect("the descriptor set is checked in and a test reads it")
 }
 
-/// Older clients speak only this one.
+/// Builds the v1alpha reflection service, the only one that older clients support.
 fn reflection_v1alpha()
 -> tonic_reflection::server::v1alpha::ServerReflectionServer<impl tonic_reflection::server::v1alpha::ServerReflection> {
     reflection().build_v1alpha().expect("the descriptor set is checked in and a test reads it")
 }
 
-/// A call that is not in the table of `access.rs` is refused, whoever asks.
+/// Authenticates and authorizes a call. A call missing from [`access::CALLS`] is always refused.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let (call, patience) = (request.uri().path().to_owned(), patience(request.headers()));
     asked::serve(&[call.as_bytes()], patience, answered(&service, request, next)).await
@@ -120,7 +120,7 @@ async fn answered(service: &Service, mut request: Request, next: Next) -> Respon
     answer.unwrap_or_else(|error| tonic::Status::from(error).into_http::<tonic::body::Body>().into_response())
 }
 
-/// `grpc-timeout`: at most eight digits and a unit.
+/// Parses the `grpc-timeout` header, which has at most eight digits and a unit.
 fn patience(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;

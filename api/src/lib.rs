@@ -1,4 +1,4 @@
-//! Administration: one service layer, gRPC and REST on top of it, health and metrics, on one listener.
+//! The admin API: a service layer with gRPC and REST adapters. One listener serves both, plus health and metrics.
 
 pub mod access;
 pub mod error;

@@ -1,16 +1,16 @@
-//! What a connection tells of its other end.
+//! The identity of a connection's peer.
 
 use std::net::IpAddr;
 
-/// The user of the process behind a connection of the local socket: the node's own, or root.
+/// The uid of a client of the local socket. It is the node's own uid, or root.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalUser(pub u32);
 
-/// The name of the admin or token that a client's certificate speaks for. Only from a certificate that was verified.
+/// The admin or token name from a verified client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateName(pub String);
 
-/// Who has one IPv6 address has a /64 of them.
+/// Maps an IPv6 address to its /64, because one client usually controls all of it. IPv4 addresses are unchanged.
 pub(crate) fn network(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(ip) => IpAddr::V6((u128::from(ip) >> 64 << 64).into()),

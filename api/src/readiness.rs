@@ -1,7 +1,7 @@
-//! What the health routes ask of the node.
+//! The node's interface to the health endpoints.
 
-/// Whether this node may be sent logins.
+/// Reports whether this node is ready for logins.
 pub trait Readiness: Send + Sync + 'static {
-    /// Why not; empty: ready.
+    /// Returns the reasons why the node is not ready. An empty list means ready.
     fn reasons(&self) -> Vec<String>;
 }

@@ -1,5 +1,6 @@
-//! One log line per request of administration, for whoever lets lines of this target through. It says who asked, for which route and
-//! what became of it; never what was sent: bodies, queries and headers hold secrets.
+//! The access log: one line per admin request, if the log target [`REQUESTS`] is enabled.
+//!
+//! A line has the caller, the route and the outcome. Bodies, queries and headers hold secrets and are never logged.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -15,14 +16,14 @@ use axum::response::Response;
 use hyper::body::{Frame, SizeHint};
 use tracing::Level;
 
-/// Of these lines and of no other.
+/// The `tracing` target reserved for the access log.
 pub const REQUESTS: &str = "flotilla::requests";
-/// Characters of a route that nobody serves.
+/// The maximum number of characters logged for an unknown path.
 const LONGEST_PATH: usize = 200;
-/// Probes ask every second, and nobody wants to know.
+/// The path prefix of health probes, which are too frequent to log.
 const HEALTH: &str = "/grpc.health.";
 
-/// What only the layers below learn of a request.
+/// The log fields that inner layers fill in.
 #[derive(Default)]
 struct Known {
     caller: Option<String>,
@@ -33,17 +34,17 @@ tokio::task_local! {
     static KNOWN: RefCell<Known>;
 }
 
-/// Whom the request under way comes from.
+/// Records the caller of the current request.
 pub(crate) fn comes_from(caller: &str) {
     let _ = KNOWN.try_with(|known| known.borrow_mut().caller = Some(caller.to_owned()));
 }
 
-/// The id that the answer to the request under way shows.
+/// Records the request id that the current response carries.
 pub(crate) fn answers_as(request_id: &str) {
     let _ = KNOWN.try_with(|known| known.borrow_mut().request_id = Some(request_id.to_owned()));
 }
 
-/// The layer around all routes.
+/// The middleware that logs each request.
 pub(crate) async fn log(request: Request, next: Next) -> Response {
     if !tracing::enabled!(target: REQUESTS, Level::INFO) || request.uri().path().starts_with(HEALTH) {
         return next.run(request).await;
@@ -62,7 +63,7 @@ pub(crate) async fn log(request: Request, next: Next) -> Response {
     response.map(|body| Body::new(Answer { body, line }))
 }
 
-/// Written when the answer has been given, or its caller has left.
+/// An access log line. It is written on drop, when the response has ended or the caller has disconnected.
 struct Line {
     begun: Instant,
     method: Method,
@@ -70,11 +71,11 @@ struct Line {
     /// Absent on the local socket.
     remote_addr: Option<String>,
     caller: String,
-    /// Of changes.
+    /// Set only for changes.
     request_id: Option<String>,
-    /// 0: the caller left before there was an answer.
+    /// The HTTP status, or 0 if the caller disconnected before the response.
     status: u16,
-    /// gRPC's own, which comes last.
+    /// The gRPC status, which arrives at the end of the response.
     call: Option<tonic::Code>,
 }
 
@@ -86,7 +87,7 @@ impl Line {
         Line {
             begun: Instant::now(),
             method: request.method().clone(),
-            // Of calls the pattern names the service alone.
+            // The pattern of a gRPC route names only the service, so log the path instead.
             route: pattern.filter(|pattern| !pattern.contains("{*")).map_or_else(asked, str::to_owned),
             remote_addr: peer.map(|peer| peer.0.to_string()),
             caller: String::new(),
@@ -119,7 +120,7 @@ impl Drop for Line {
     }
 }
 
-/// An answer's body, with the line that waits for its end.
+/// A response body that delays its log line until the body is dropped.
 struct Answer {
     body: Body,
     line: Line,

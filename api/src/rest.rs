@@ -37,27 +37,27 @@ use document::{Method, Routes};
 pub(crate) use reply::{Changing, Failed, Once, Reading};
 use shape::Shape;
 
-/// All routes that need a token, each with the verb whose permission it needs and with what the document says of it.
+/// Lists all authenticated routes, each with its verb and its OpenAPI summary.
 fn described() -> Routes {
     use Method::{Delete, Get, Post, Put};
     use Verb::*;
     let key = |act| Record(act, RecordKind::ApiKey);
     let routes = Routes::new()
         .route(Get, "/version", Look, "The version of the node that answers", cluster::version)
-        .route(Get, "/status", GetStatus, "Services, and how far the node is", cluster::status)
-        .route(Get, "/cluster", GetStatus, "Nodes, leader, indices; answers without a quorum too", cluster::cluster)
-        .route(Get, "/token", Login, "A token for an admin's password, good at every node", tokens::token)
-        .route(Get, "/logout", Logout, "Ends the token that the call was made with", tokens::logout)
+        .route(Get, "/status", GetStatus, "Status of the services and of this node", cluster::status)
+        .route(Get, "/cluster", GetStatus, "Nodes, leader and log indices; needs no quorum", cluster::cluster)
+        .route(Get, "/token", Login, "Exchanges a password for a token valid on all nodes", tokens::token)
+        .route(Get, "/logout", Logout, "Revokes the caller's login token", tokens::logout)
         .route(Get, "/apikeys", key(Act::List), "API keys", tokens::list)
-        .route(Post, "/apikeys", key(Act::Create), "Makes an API key and shows it once", tokens::create)
+        .route(Post, "/apikeys", key(Act::Create), "Creates an API key and returns it once", tokens::create)
         .route(Get, "/apikeys/{id}", key(Act::Get), "An API key", tokens::get)
-        .route(Put, "/apikeys/{id}", key(Act::Update), "Replaces what is said of an API key", tokens::replace)
+        .route(Put, "/apikeys/{id}", key(Act::Update), "Replaces an API key's settings", tokens::replace)
         .route(Delete, "/apikeys/{id}", key(Act::Delete), "Deletes an API key", tokens::delete)
         .route(Get, "/events", ReadEvents, "The history, a page or a stream", events::events)
         .route(Get, "/dumpdata", Dump, "All records with their passwords' hashes", dump::dump)
-        .route(Post, "/loaddata", Load, "Loads a dump, checked as a whole first", dump::load)
+        .route(Post, "/loaddata", Load, "Validates a whole dump and then loads it", dump::load)
         .route(Get, "/users", ListUsers, "Users", users::list)
-        .route(Post, "/users", CreateUser, "Makes a user", users::create)
+        .route(Post, "/users", CreateUser, "Creates a user", users::create)
         .route(Get, "/users/{username}", GetUser, "A user", users::get)
         .route(Put, "/users/{username}", UpdateUser, "Replaces a user", users::replace)
         .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
@@ -70,28 +70,28 @@ fn described() -> Routes {
             "Logins over SFTP that were refused, on all nodes",
             logins::refused,
         )
-        .route(Get, "/logins/held", ListHeldAddresses, "Addresses that nodes hold off for a while", logins::held)
+        .route(Get, "/logins/held", ListHeldAddresses, "Temporarily banned addresses", logins::held)
         .route(
             Delete,
             "/logins/held/{address}",
             ReleaseAddress,
-            "Lets an address or a range in again, at all nodes",
+            "Lifts the ban on an address or a range, on all nodes",
             logins::release,
         )
-        .route(Get, "/moves", ListMoves, "Moves of users' files: the open ones, and the last that ended", moves::list)
+        .route(Get, "/moves", ListMoves, "Unfinished and recently ended moves of users' files", moves::list)
         .route(Post, "/moves", StartMove, "Begins to move a user's files to another home", moves::start)
         .route(Get, "/moves/{username}", GetMove, "A user's last move", moves::get)
         .route(Post, "/moves/{username}/pause", PauseMove, "Stops a move until it is resumed", moves::pause)
-        .route(Post, "/moves/{username}/resume", ResumeMove, "Lets a move go on", moves::resume)
+        .route(Post, "/moves/{username}/resume", ResumeMove, "Resumes a move", moves::resume)
         .route(Post, "/moves/{username}/cancel", CancelMove, "Ends a move and removes its copies", moves::cancel)
-        .route(Get, "/quotas/users/scans", ListScans, "Scans that wait or run", quotas::scans)
-        .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Asks for a scan of a user's quota", quotas::scan)
-        .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not served: usage is counted", quotas::usage)
+        .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)
+        .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Requests a scan of a user's quota", quotas::scan)
+        .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not supported: use a scan", quotas::usage)
         .route(
             Put,
             "/quotas/users/{username}/transfer-usage",
             UpdateUser,
-            "Not served: usage is counted",
+            "Not supported: use a scan",
             quotas::usage,
         );
     let routes = records::<AdminSpec>(routes);
@@ -105,22 +105,22 @@ fn records<S: Shape>(routes: Routes) -> Routes {
     let (all, one) = (format!("/{path}"), format!("/{path}/{{{}}}", S::KEY));
     let verb = |act| Verb::Record(act, S::KIND);
     routes
-        .route(Method::Get, &all, verb(Act::List), &format!("All: {path}"), records::list::<S>)
-        .route(Method::Post, &all, verb(Act::Create), &format!("Makes: {word}"), records::create::<S>)
+        .route(Method::Get, &all, verb(Act::List), &format!("Lists {path}"), records::list::<S>)
+        .route(Method::Post, &all, verb(Act::Create), &format!("Creates one {word}"), records::create::<S>)
         .route(Method::Get, &one, verb(Act::Get), &format!("One {word}"), records::get::<S>)
         .route(Method::Put, &one, verb(Act::Update), &format!("Replaces one {word}"), records::replace::<S>)
         .route(Method::Delete, &one, verb(Act::Delete), &format!("Deletes one {word}"), records::delete::<S>)
 }
 
-/// Method, path under the base, and verb of each route.
+/// The method, the path relative to `/api/v2`, and the verb of each route.
 pub static ROUTES: LazyLock<Vec<(&str, String, Verb)>> = LazyLock::new(|| described().verbs);
 
-/// The OpenAPI 3.1 document of this interface.
+/// Generates the OpenAPI 3.1 document of the REST API.
 pub fn openapi() -> serde_json::Value {
     described().document(BASE, DOCUMENT)
 }
 
-/// Under the base; anybody may read it.
+/// The path of the OpenAPI document, relative to [`BASE`]. It needs no authentication.
 const DOCUMENT: &str = "/openapi.json";
 
 static WRITTEN: LazyLock<Bytes> = LazyLock::new(|| openapi().to_string().into());
@@ -131,13 +131,13 @@ async fn document(State(service): State<Arc<Service>>) -> Response {
     (headers, WRITTEN.clone()).into_response()
 }
 
-/// All routes.
+/// Builds the REST router.
 pub(crate) fn routes(service: Arc<Service>, ending: CancellationToken) -> Router {
     let api = described()
         .router()
         .fallback(async || Failed(ApiError::not_found("no such route")))
         .method_not_allowed_fallback(async || {
-            Failed(ApiError::new(Code::MethodNotAllowed, "this route does not know that method"))
+            Failed(ApiError::new(Code::MethodNotAllowed, "this route does not support that method"))
         })
         .layer(axum::middleware::from_fn_with_state(Arc::clone(&service), authenticate))
         .layer(axum::Extension(ending))
@@ -148,7 +148,7 @@ pub(crate) fn routes(service: Arc<Service>, ending: CancellationToken) -> Router
 
 const BASE: &str = "/api/v2";
 
-/// Every route asks for a bearer token and for the permission of its verb.
+/// Authenticates the caller and checks the permission of the route's verb.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let (method, target) = (request.method().to_string(), request.uri().to_string());
     asked::serve(&[method.as_bytes(), target.as_bytes()], None, answered(&service, request, next)).await
@@ -168,13 +168,13 @@ async fn answered(service: &Service, mut request: Request, next: Next) -> Respon
         }
         Err(error) => Failed(error).into_response(),
     };
-    // What did not come out of the log holds at what this node has applied.
+    // A response without a log index of its own gets this node's applied index.
     let index = service.applied_index().into();
     response.headers_mut().entry("flotilla-log-index").or_insert(index);
     response
 }
 
-/// `None`: no such route or method; the fallbacks say so.
+/// Returns the verb of the matched route, or `None` for an unknown route or method, which the fallbacks handle.
 fn verb(request: &Request) -> Option<Verb> {
     verb_of(request.method().as_str(), request.extensions().get::<MatchedPath>()?.as_str().strip_prefix(BASE)?)
 }
@@ -198,7 +198,7 @@ async fn caller(
     Ok(caller)
 }
 
-/// For what stands beside `/api/v2`.
+/// Authenticates and authorizes a request for a route outside `/api/v2`.
 pub(crate) async fn admit(service: &Service, headers: &HeaderMap, origin: &Origin, verb: Verb) -> Result<(), Failed> {
     caller(service, headers, origin, Some(verb)).await.map(|_| ()).map_err(Failed)
 }

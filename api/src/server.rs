@@ -1,4 +1,5 @@
-//! The admin listener: gRPC and REST with tokens, health without, metrics on loopback or with a token.
+//! The admin listener. gRPC and REST require a token, and health checks do not. Metrics require one except from
+//! loopback.
 
 mod accept;
 mod local;
@@ -29,27 +30,27 @@ use crate::service::Service;
 use crate::service::identity::Origin;
 use crate::{grpc, requests, rest};
 
-/// How long requests may go on after the stop: a change waits at most 10 s for a quorum and 1 s for cuts.
+/// How long running requests may continue at shutdown. A change waits at most 10 s for a quorum and 1 s for cuts.
 const DRAIN: Duration = Duration::from_secs(12);
 
-/// What the server is told.
+/// The listener settings of an [`ApiServer`].
 pub struct Config {
-    /// On loopback metrics need no token.
+    /// The address of the admin listener. Loopback clients can read metrics without a token.
     pub listen: SocketAddr,
-    /// Without it only loopback can be listened on.
+    /// The TLS settings. Without them, `listen` must be a loopback address.
     pub tls: Option<Arc<Tls>>,
-    /// A further listener with health only.
+    /// The address of an extra listener that serves only health checks.
     pub health: Option<SocketAddr>,
-    /// The local socket (see `local.rs`); `None`: there is none.
+    /// The path of the local Unix socket, if any (see `local.rs`).
     pub local: Option<PathBuf>,
 }
 
-/// Bound to its addresses, not running yet.
+/// An admin server that is bound to its addresses but not yet running.
 pub struct ApiServer {
     admin: Site,
     health: Option<Site>,
     local: Option<LocalSite>,
-    /// Ends streams that would go on for as long as their callers listen.
+    /// Ends open streams at shutdown.
     ending: CancellationToken,
     service: Arc<Service>,
 }
@@ -57,12 +58,12 @@ pub struct ApiServer {
 #[derive(Clone)]
 struct Health {
     readiness: Arc<dyn Readiness>,
-    /// Absent on the plain listener.
+    /// Absent on the health listener.
     metrics: Option<(PrometheusHandle, Arc<Service>)>,
 }
 
 impl ApiServer {
-    /// Binds, or says which address it cannot.
+    /// Binds all listeners. An error names the address that failed.
     pub async fn bind(
         config: Config,
         service: Arc<Service>,
@@ -100,7 +101,7 @@ impl ApiServer {
         self.admin.listener.local_addr()
     }
 
-    /// Serves until the token is cancelled; requests that run then are finished, but not for longer than `DRAIN`.
+    /// Serves until `stop` is cancelled, then waits up to `DRAIN` for running requests.
     pub async fn run(self, stop: CancellationToken) -> std::io::Result<()> {
         let health = async {
             if let Some(health) = self.health {
@@ -120,7 +121,7 @@ impl ApiServer {
         };
         let upkeep = async {
             tokio::join!(self.service.log_changes(), self.service.raise_feature_level());
-            // The cluster is gone before the requests are.
+            // The cluster may stop before the requests finish. Keep serving them.
             std::future::pending().await
         };
         tokio::select! {
@@ -132,7 +133,7 @@ impl ApiServer {
     }
 }
 
-/// `/users/` is `/users`, on every route: people type the slash, and clients and proxies add it.
+/// Treats `/users/` as `/users` on every route. People, clients and proxies often add the slash.
 fn without_last_slash(routes: Router) -> Router {
     let shorten = async |mut request: Request| {
         if let Some(uri) = shortened(request.uri()) {
@@ -140,7 +141,7 @@ fn without_last_slash(routes: Router) -> Router {
         }
         request
     };
-    // A layer around routes sees requests when their route is chosen already.
+    // Layers run after routing, so the rewrite needs an outer router.
     Router::new().fallback_service(routes).layer(axum::middleware::map_request(shorten))
 }
 
@@ -157,7 +158,7 @@ async fn bind(key: &str, address: SocketAddr) -> std::io::Result<TcpListener> {
     TcpListener::bind(address).await.map_err(named)
 }
 
-/// Tokens and passwords travel on it.
+/// Checks that a listener without TLS is on loopback, because it carries tokens and passwords.
 fn loopback(address: SocketAddr) -> std::io::Result<()> {
     if address.ip().is_loopback() {
         return Ok(());
@@ -177,7 +178,8 @@ async fn readyz(State(health): State<Health>) -> Response {
     (status, axum::Json(json!({"ready": reasons.is_empty(), "reasons": reasons}))).into_response()
 }
 
-/// Names of users are no part of it, but it says a lot of a cluster: from another machine it needs what the status needs.
+/// Serves the metrics. They contain no user names but reveal much about the cluster, so remote callers need the
+/// permission of [`Verb::GetStatus`].
 async fn render(State(health): State<Health>, peer: ConnectInfo<SocketAddr>, request: Request) -> Response {
     let Some((metrics, service)) = health.metrics else { return StatusCode::NOT_FOUND.into_response() };
     if !peer.ip().is_loopback()

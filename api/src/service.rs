@@ -1,4 +1,5 @@
-//! The service layer under every interface of administration: who may, what is read, what is proposed, whom to wait for.
+//! The service layer shared by all admin interfaces. It authorizes callers, reads the state, proposes changes, and
+//! waits for nodes to confirm cuts.
 
 pub mod api_keys;
 pub(crate) mod asked;
@@ -48,30 +49,31 @@ use crate::error::{ApiError, Code};
 
 /// How long a write or a linearizable read may wait for a quorum.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// How long a caller who asks for the cluster's status waits for a quorum before it is judged without.
+/// How long a verb that works without a quorum waits for one before the caller is authenticated locally.
 const STATUS_BARRIER: Duration = Duration::from_secs(1);
 
 /// A change that was applied.
 #[derive(Clone, Debug)]
 pub struct Changed {
-    /// At which the change was made: by an earlier request under the same id, if it is a repetition.
+    /// The log index of the change. For a retry, this is the index of the original request.
     pub index: LogIndex,
-    /// It had been made before.
+    /// Whether an earlier request with the same id made the change.
     is_repeated: bool,
-    /// The id under which it was taken once.
+    /// The id that deduplicates the change.
     pub request_id: RequestId,
     pub done: Done,
-    /// Nodes that have not confirmed that the sessions concerned are cut; nothing of those is acknowledged later than a lease.
+    /// Nodes that have not confirmed the cut of the affected sessions. They stop acknowledging those sessions'
+    /// operations within one lease.
     pub unconfirmed: Vec<NodeId>,
 }
 
 impl Changed {
-    /// What was done by an earlier request under the same id.
+    /// Creates the outcome of a change that an earlier request with the same id made.
     pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> Changed {
         Changed { index, is_repeated: true, request_id, done: Done::Revision(index), unconfirmed: Vec::new() }
     }
 
-    /// With what another change left to wait for.
+    /// Merges another outcome into this one, keeping the later index and all unconfirmed nodes.
     pub(crate) fn and(mut self, other: Changed) -> Changed {
         self.index = self.index.max(other.index);
         self.unconfirmed.extend(other.unconfirmed);
@@ -80,7 +82,7 @@ impl Changed {
         self
     }
 
-    /// At which index the record was made, if the change made one.
+    /// Returns the revision of the record that the change wrote, if any.
     fn made_at(&self) -> Option<LogIndex> {
         match self.done {
             Done::Revision(revision) => Some(revision),
@@ -88,9 +90,10 @@ impl Changed {
         }
     }
 
-    /// The record that this creation made: as it is now, or as it was made if it is gone by now or not to be seen. `there` is the
-    /// record of that name with its incarnation. An id that was used before answers for what it did then: nothing is shown that
-    /// it did not make.
+    /// Returns the record that this change created. `there` is the current record of that name, with its incarnation.
+    ///
+    /// If the record has since been deleted or hidden from the caller, `as_made` reconstructs it. A retry fails
+    /// instead, so that it never returns a record that the original request did not create.
     pub(crate) fn record<T>(
         &self,
         there: Option<(LogIndex, T)>,
@@ -104,40 +107,40 @@ impl Changed {
         }
     }
 
-    /// Whether it was made now, and not by an earlier request under the same id.
+    /// Checks that this request made the change, and not an earlier one with the same id.
     pub(crate) fn is_first(&self, called: &str) -> Result<(), ApiError> {
         if self.made_at().is_some() && !self.is_repeated { Ok(()) } else { Err(self.used_before(called)) }
     }
 
-    /// The earlier request may have made the record, which is gone since.
+    /// Returns the error for a retry whose record is missing. The original request may have created it.
     fn used_before(&self, called: &str) -> ApiError {
         let text = format!(
-            "this request id was used before, and {called} is not there as that request made it: look what is there, and take a \
+            "this request id was used before, and {called} no longer exists as created: check its state, and use a \
              new request id for a new change"
         );
         self.behind(ApiError::new(Code::Conflict, text))
     }
 
-    /// What went wrong behind this change: not definite, since that was made.
+    /// Wraps an error that occurred after this change. It is not definite, because the change was applied.
     pub(crate) fn behind(&self, error: ApiError) -> ApiError {
         ApiError { definite: false, request_id: Some(self.request_id), log_index: Some(self.index), ..error }
     }
 }
 
-/// One per node.
+/// The admin operations of one node, shared by gRPC and REST.
 pub struct Service {
     pub(crate) cluster: Arc<dyn Cluster>,
-    /// Name and absolute path, in the order of the configuration.
+    /// The name and absolute path of each storage, in configuration order.
     storages: Vec<(StorageName, PathBuf)>,
-    /// Password hashes that are made at one time.
+    /// Limits how many passwords are hashed concurrently.
     hashing: tokio::sync::Semaphore,
-    /// One look at a storage's folders at a time: a share that hangs keeps one thread.
+    /// Allows one folder check at a time, so that a hung network share blocks only one thread.
     looking: Arc<tokio::sync::Semaphore>,
-    /// Of admins' passwords.
+    /// Verifies admin passwords.
     verifier: Verifier,
     decoys: Decoys,
     throttle: Arc<Throttle>,
-    /// Who holds the cluster's keys; none where there are none (tests).
+    /// The holder of the cluster's keys. It is `None` only in tests.
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     min_password_length: usize,
@@ -174,22 +177,22 @@ impl Service {
         Service { vault: Some(vault), ..self }
     }
 
-    /// Whose logins as an admin are refused here for a while.
+    /// Returns the list of addresses that this node has temporarily banned from admin logins.
     pub fn holds(&self) -> Arc<dyn flotilla_cluster::door::Holds> {
         Arc::clone(&self.throttle) as _
     }
 
-    /// What this node has applied.
+    /// Returns the last log index that this node has applied.
     pub fn applied_index(&self) -> LogIndex {
         self.cluster.state().applied_index()
     }
 
-    /// What this node has applied: enough to show what a change just did here.
+    /// Returns the local state without a read barrier. It includes changes just made through this node.
     pub(crate) fn local_state(&self) -> Arc<State> {
         self.cluster.state()
     }
 
-    /// The state behind a read barrier, or the local one.
+    /// Returns the state after a read barrier, or at once if `stale` is set.
     pub async fn state(&self, stale: bool) -> Result<Arc<State>, ApiError> {
         if !stale {
             self.barrier(DEADLINE).await?;
@@ -205,7 +208,7 @@ impl Service {
         command: Command,
     ) -> Result<Changed, ApiError> {
         let request_id = id.unwrap_or_else(new_request_id);
-        // What is refused in any state takes no room in the log.
+        // Keep commands that are invalid in every state out of the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.all_know(level, what))?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
@@ -214,7 +217,8 @@ impl Service {
             None => CommandId::Request(request_id),
         };
         let (time, actor) = (asked::within(DEADLINE), caller.actor());
-        // The replies to all callers are one table, which the parts of one bulk change must not fill. So they take the node's numbers.
+        // All callers share one table of replies. The parts of a bulk change use the node's command numbers instead, so
+        // that they do not fill it.
         let submitted = match self.cluster.lease().filter(|lease| caller.in_bulk && id.is_none() && !lease.is_dead()) {
             Some(lease) => {
                 let part = Owed { lease: &lease, actor, command: command.clone(), patience: Patience::AtMost(time) };
@@ -229,8 +233,8 @@ impl Service {
         self.answered(request_id, cuts::user_changed(&command), submitted).await
     }
 
-    /// Proposes what `command` makes of the state, behind a read barrier. A request that was answered before is answered the same,
-    /// whatever has become since of what it changed.
+    /// Builds a command from the state after a read barrier, and proposes it. A retry gets the original reply, even if
+    /// the record has changed since.
     pub(crate) async fn change_on(
         &self,
         caller: &Caller,
@@ -244,7 +248,7 @@ impl Service {
                 let answered = self.answered(id, None, Submitted { index: state.applied_index(), reply }).await?;
                 Ok(Changed { is_repeated: true, ..answered })
             }
-            // What the state shows now says nothing of what it did.
+            // The reply was discarded, and the current state does not reveal the outcome.
             None if id.is_some_and(|id| state.has_forgotten(id)) => {
                 Err(ApiError { request_id: id, ..ApiError::from(Refusal::RequestExpired) })
             }
@@ -270,13 +274,13 @@ impl Service {
         Ok(Changed { index: made, is_repeated: made != index, request_id, done, unconfirmed })
     }
 
-    /// Where a home folder lies: an absolute path under one of the storages.
+    /// Resolves an absolute home path to a root in one of the storages.
     pub(crate) fn root_of(&self, home_dir: &str) -> Result<Root, ApiError> {
         let under = |(name, path): &(StorageName, PathBuf)| {
             let rest = Path::new(home_dir).strip_prefix(path).ok()?;
             Some((name.clone(), rest.to_str()?.to_owned()))
         };
-        // Of storages within each other the innermost is meant: the shortest rest.
+        // With nested storages, pick the innermost, which leaves the shortest relative path.
         match self.storages.iter().filter_map(under).min_by_key(|(_, rest)| rest.len()) {
             Some((name, rest)) => Root::new(name, &rest).map_err(|error| ApiError::field("home_dir", error.reason)),
             None => Err(ApiError::field(
@@ -291,18 +295,18 @@ impl Service {
         known.collect::<Vec<_>>().join(", ")
     }
 
-    /// Where users live of whom nothing else is said.
+    /// Returns the parent folder of default homes, which is the first storage's path.
     pub(crate) fn default_parent(&self) -> Result<&Path, ApiError> {
         let first = self.storages.first().ok_or_else(|| ApiError::new(Code::Internal, "no storage is configured"))?;
         Ok(&first.1)
     }
 
     pub(crate) fn default_root(&self, username: &str) -> Result<Root, ApiError> {
-        // By its path: another storage may lie there.
+        // Resolve by path, because another storage may be nested there.
         self.root_of(&self.default_parent()?.join(username).to_string_lossy())
     }
 
-    /// A root as this node's absolute path; by storage name where this node does not have it.
+    /// Formats a root as an absolute path, or with the storage's name if this node lacks that storage.
     pub(crate) fn home_dir(&self, root: &Root) -> String {
         match self.storages.iter().find(|(name, _)| *name == root.storage) {
             Some((_, path)) => path.join(root.path()).to_string_lossy().trim_end_matches('/').to_owned(),
@@ -310,7 +314,7 @@ impl Service {
         }
     }
 
-    /// argon2id, off the async threads, two at a time. A password that is a hash already is kept as it is, as SFTPGo does.
+    /// Hashes a password with argon2id on a blocking thread, two at a time. An existing hash is kept, as in SFTPGo.
     pub(crate) async fn hash(&self, password: String, kind: PasswordKind) -> Result<String, ApiError> {
         let password = match checks::password(password, kind)? {
             Password::Hashed(hash) => return Ok(hash),
@@ -325,11 +329,10 @@ impl Service {
     }
 }
 
-/// Changes that one request proposes at one time.
+/// The maximum number of concurrent proposals per request.
 const AT_ONCE: usize = 32;
 
-/// Makes a change of each item, some at a time; answers the last index and all nodes that have not confirmed. The first error ends
-/// it.
+/// Runs `change` on the items concurrently and merges the outcomes. Stops at the first error.
 pub(crate) async fn union<T, F: Future<Output = Result<Option<Changed>, ApiError>>>(
     items: Vec<T>,
     change: impl Fn(T) -> F,
@@ -345,7 +348,7 @@ pub(crate) fn both(one: Option<Changed>, other: Option<Changed>) -> Option<Chang
     }
 }
 
-/// This node's wall clock, ms since 1970: for expiry dates, which are policy.
+/// Returns this node's wall clock in ms since 1970. It suits expiry dates, which are policy rather than safety.
 pub(crate) fn wall_ms() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
 }

@@ -1,5 +1,7 @@
-//! What of a call's message is no part of what is asked: its request id, its condition, and what the cluster makes of a record. All of
-//! these may differ when a request is made again from a record that was read anew.
+//! Selects the fields of a gRPC request that enter its digest.
+//!
+//! The request id, the expected revision and a record's output-only fields are excluded. They may differ when a client
+//! reads the record again and repeats the request.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,12 +12,12 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use prost_types::FileDescriptorSet;
 use prost_types::field_descriptor_proto::Type;
 
-/// Of the request's own fields.
+/// The top-level request fields that are excluded.
 const BESIDE: [&str; 2] = ["request_id", "expected_revision"];
-/// From this number on the fields of a record are made by the cluster and ignored in requests, as the .proto files say.
+/// The first field number that the .proto files reserve for a record's output-only fields.
 const MADE: u32 = 32;
 
-/// Fields that are left out, and those that hold records.
+/// The numbers of one call's excluded fields, and of its fields that hold records.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Aside {
     fields: Vec<u32>,
@@ -53,14 +55,14 @@ impl Aside {
         OF_CALLS.get(call).cloned().unwrap_or_default()
     }
 
-    /// The rest of a message, for a digest.
+    /// Returns the message without the excluded fields, as input for a digest.
     pub(super) fn rest(&self, message: &[u8]) -> Vec<u8> {
         without(message, &|field, value| {
             if self.fields.contains(&field) {
                 return None;
             }
             let mut record = value;
-            // Its length, which says what is left out.
+            // Skip the record's length prefix, which depends on the excluded fields.
             if !self.records.contains(&field) || decode_varint(&mut record).is_err() {
                 return Some(value.to_vec());
             }
@@ -69,10 +71,11 @@ impl Aside {
     }
 }
 
-/// What is left of a field, by its number and value.
+/// Maps a field's number and value to the bytes to keep, or to `None` to drop it.
 type Keep<'a> = dyn Fn(u32, &[u8]) -> Option<Vec<u8>> + 'a;
 
-/// The fields of a message for which `keep` gives something, each behind its number. What cannot be read is kept as it is.
+/// Returns the fields that `keep` retains, each prefixed with its number and length. A malformed message is returned
+/// unchanged.
 fn without(message: &[u8], keep: &Keep<'_>) -> Vec<u8> {
     let (mut rest, mut kept) = (message, Vec::with_capacity(message.len()));
     while !rest.is_empty() {

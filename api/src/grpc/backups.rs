@@ -16,7 +16,7 @@ use super::reply::{answer, caller, request_id};
 use crate::error::ApiError;
 use crate::service::wall_ms;
 
-/// Parts made ahead of a slow reader, at most 1 MiB each.
+/// The number of parts buffered for a slow reader. Each has at most 1 MiB.
 const AHEAD: usize = 4;
 
 #[tonic::async_trait]
@@ -30,7 +30,7 @@ impl Backups for Admin {
         let state = self.service.backup(&caller(&request)?).await?;
         let (parts, stream) = mpsc::channel(AHEAD);
         let index = state.applied_index();
-        // Encoding is work for a thread; a reader that went away ends it.
+        // Encoding is CPU-bound. It stops when the reader disconnects.
         tokio::task::spawn_blocking(move || {
             let send = |part| parts.blocking_send(Ok(v1::SaveBackupResponse { part: Some(part) }));
             let (mut chunks, mut bytes) = (0, 0);
@@ -52,7 +52,7 @@ impl Backups for Admin {
     ) -> Result<Response<Self::WatchLoadStream>, Status> {
         let caller = caller(&request)?;
         let id = request_id(&request.into_inner().request_id)?;
-        let id = id.ok_or_else(|| ApiError::field("request_id", "that of the load is needed"))?;
+        let id = id.ok_or_else(|| ApiError::field("request_id", "the load's request id is required"))?;
         Ok(self.told(Arc::clone(&self.service).watch_load(caller, id)?))
     }
 }

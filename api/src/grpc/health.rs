@@ -1,4 +1,4 @@
-//! `grpc.health.v1.Health`: the whole node is serving while it is ready, as `/readyz` says.
+//! `grpc.health.v1.Health`. The node is reported as serving exactly when `/readyz` reports it ready.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_server};
 use crate::access;
 use crate::readiness::Readiness;
 
-/// How often a watcher's answer is looked at anew.
+/// How often a watch stream polls the readiness.
 const LOOK: Duration = Duration::from_secs(1);
 
 pub(super) struct Health {
     readiness: Arc<dyn Readiness>,
-    /// Ends the watchers' streams: a listener that drains waits for them.
+    /// Ends watch streams at shutdown, because a draining listener waits for them.
     ending: CancellationToken,
 }
 
@@ -59,7 +59,7 @@ fn answer(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }
 
-/// The node as a whole (an empty name) or one of the services behind this listener.
+/// Checks that `service` is served by this listener. An empty name means the whole node.
 fn known(service: &str) -> Result<(), Status> {
     let of_call = |path: &str| path.trim_start_matches('/').split('/').next() == Some(service);
     if service.is_empty() || access::CALLS.iter().any(|(path, _)| of_call(path)) {

@@ -17,12 +17,12 @@ use crate::service::imports::{Advanced, PlanBase, Verdict, stale, verdict};
 use crate::service::logins::numbers;
 use crate::service::vault::Marker;
 
-/// Of page tokens.
+/// The list's name in page tokens.
 const LIST: &str = "imported";
 const MOST_ROWS: usize = 1_000;
-/// Origins that one page looks at.
+/// The number of [`Origin`] records scanned per page.
 const PAGE: usize = 5_000;
-/// Slices of an undo that one call proposes.
+/// The number of undo steps that one call proposes.
 const SLICES: usize = 5;
 
 #[tonic::async_trait]
@@ -141,7 +141,7 @@ impl Admin {
         row: v1::judge_rows_request::Row,
     ) -> Result<v1::RowVerdict, ApiError> {
         let (username, input) = user_of_json(&row.user_json)?;
-        // With the name, so that two users with one password have two marks.
+        // Include the name, so that two users with the same password get different marks.
         let mark = (!row.password_digest.is_empty())
             .then(|| marker(&[&row.password_digest, username.as_str().as_bytes()].concat()));
         let user = self.service.imported(username, input, mark).await?;

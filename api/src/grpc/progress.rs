@@ -14,7 +14,7 @@ use crate::service::progress::Progress;
 pub(super) type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::Progress, Status>> + Send>>;
 
 impl Admin {
-    /// Until it has ended, or the listener ends.
+    /// Streams progress until the operation ends or the listener shuts down.
     pub(super) fn told(
         &self,
         progress: impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + 'static,

@@ -15,7 +15,7 @@ use crate::service::record_input::{
 };
 use crate::service::records::named_by;
 
-/// The rows of a page and the token of the next one, empty after the last.
+/// Truncates `rows` to one page and returns it with the next page's token, which is empty on the last page.
 fn cut<S: Spec>(
     state: &State,
     list: &str,
@@ -169,7 +169,7 @@ impl Admin {
         admin_input(admin, request.password.clone())
     }
 
-    /// With the hash of the new password, if that is one of the fields.
+    /// Returns the input of an admin update, and the new password's hash if the mask names `password`.
     async fn admin_changed(
         &self,
         request: &v1::UpdateAdminRequest,

@@ -1,4 +1,4 @@
-//! Errors as gRPC statuses with typed details, and what every request and answer carries.
+//! Converts errors to gRPC statuses with typed details, and handles the fields common to all calls.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -38,28 +38,28 @@ impl From<ApiError> for Status {
     }
 }
 
-/// What the protocol's own layer refuses before a call sees it, in the codes and with the details that every error has.
+/// Rewrites tonic's own errors for oversized or malformed messages with this API's codes and details.
 pub(super) async fn in_our_words(response: http::Response<axum::body::Body>) -> http::Response<axum::body::Body> {
     let refused = Status::from_header_map(response.headers()).filter(|status| status.details().is_empty());
     let error = match refused.as_ref().map(Status::code) {
         Some(tonic::Code::OutOfRange) => {
             ApiError::new(Code::TooLarge, format!("the message is longer than {} MiB", super::MAX_MESSAGE >> 20))
         }
-        Some(tonic::Code::Internal) => ApiError::invalid("the message cannot be read: is it of this call?"),
+        Some(tonic::Code::Internal) => ApiError::invalid("the message cannot be decoded as this call's request type"),
         _ => return response,
     };
     Status::from(error).into_http()
 }
 
-/// From this feature level on all nodes know page tokens that say of which list they are.
+/// The feature level from which all nodes accept page tokens that name their list.
 const LISTS_IN_TOKENS: u32 = 3;
 
-/// The token of the page behind the row `last`. Names are stable, so that no row is missed or seen twice.
+/// Returns the token of the page after the row `last`. Names are stable, so no row is missed or repeated.
 pub(super) fn page_token(state: &State, list: &str, last: impl std::fmt::Display) -> String {
     if state.feature_level() >= LISTS_IN_TOKENS { format!("{list}:{last}") } else { last.to_string() }
 }
 
-/// The row behind which a page begins. `read`: a name of this list's.
+/// Parses a page token into the key after which the page begins. `read` parses a key of this list.
 pub(super) fn page_after<T, E>(
     list: &str,
     token: &str,
@@ -67,17 +67,19 @@ pub(super) fn page_after<T, E>(
 ) -> Result<Option<T>, ApiError> {
     let last = match token.split_once(':') {
         None if token.is_empty() => return Ok(None),
-        // Of an earlier version.
+        // Tokens of earlier versions do not name their list.
         None => token,
         Some((of, last)) if of == list => last,
         Some((of, _)) => {
-            return Err(ApiError::field("page_token", format_args!("it is of a list of {of}, not of {list}")));
+            return Err(ApiError::field("page_token", format_args!("it belongs to a list of {of}, not of {list}")));
         }
     };
-    read(last).map(Some).map_err(|_| ApiError::field("page_token", "not one of ours"))
+    read(last).map(Some).map_err(|_| ApiError::field("page_token", "not a valid page token"))
 }
 
-/// Whom the guard found. It stands before every call, so its absence is a fault of ours.
+/// Returns the authenticated caller, and records the message for the request's digest.
+///
+/// Authentication runs before every call, so a missing caller is an internal error.
 pub(super) fn caller<T: prost::Message>(request: &Request<T>) -> Result<Caller, ApiError> {
     let aside = request.extensions().get::<Aside>().cloned().unwrap_or_default();
     asked::with_message(aside.rest(&request.get_ref().encode_to_vec()));
@@ -85,7 +87,7 @@ pub(super) fn caller<T: prost::Message>(request: &Request<T>) -> Result<Caller, 
     found.ok_or_else(|| ApiError::new(Code::Internal, "the call was not authenticated"))
 }
 
-/// Empty: the service makes one.
+/// Parses a request id. An empty text gives `None`, and the service then generates an id.
 pub(super) fn request_id(text: &str) -> Result<Option<RequestId>, ApiError> {
     if text.is_empty() {
         return Ok(None);
@@ -103,7 +105,6 @@ pub(super) fn is_stale(consistency: i32) -> Result<bool, ApiError> {
     }
 }
 
-/// What a caller says that its password is.
 pub(super) fn password_kind(kind: i32) -> Result<PasswordKind, ApiError> {
     match v1::PasswordKind::try_from(kind) {
         Ok(v1::PasswordKind::Unspecified) => Ok(PasswordKind::Auto),
@@ -113,7 +114,7 @@ pub(super) fn password_kind(kind: i32) -> Result<PasswordKind, ApiError> {
     }
 }
 
-/// 0 or 1, as REST's `status`, if it is said.
+/// Converts a status to REST's 0 or 1, or to `None` if it is unspecified.
 pub(super) fn status(status: i32) -> Result<Option<u32>, ApiError> {
     match v1::UserStatus::try_from(status) {
         Ok(v1::UserStatus::Unspecified) => Ok(None),
@@ -123,7 +124,7 @@ pub(super) fn status(status: i32) -> Result<Option<u32>, ApiError> {
     }
 }
 
-/// Rows of a page.
+/// Validates a page size. 0 selects the default.
 pub(super) fn page_size(asked: u32) -> Result<usize, ApiError> {
     match asked {
         0 => Ok(100),
@@ -147,7 +148,7 @@ fn shown_id(id: RequestId) -> String {
     shown
 }
 
-/// An answer with the index at which it holds, in metadata as in REST's header.
+/// Builds a response with its log index in the metadata, under the name of REST's header.
 pub(super) fn answer<T>(index: u64, message: T) -> Response<T> {
     let mut response = Response::new(message);
     response.metadata_mut().insert("flotilla-log-index", index.into());

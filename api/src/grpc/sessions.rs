@@ -15,7 +15,7 @@ use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, 
 use crate::error::ApiError;
 use crate::service::sessions::SessionsChanged;
 
-/// Of page tokens.
+/// The list's name in page tokens.
 const LIST: &str = "sessions";
 
 #[tonic::async_trait]

@@ -15,7 +15,7 @@ use crate::service::api_keys::{ApiKeyInput, ApiKeyView, view};
 use crate::service::record_input::cannot_change;
 use crate::service::rows::Rows;
 
-/// Of page tokens.
+/// The list's name in page tokens.
 const LIST: &str = "api_keys";
 
 #[tonic::async_trait]
@@ -40,7 +40,7 @@ impl Tokens for Admin {
         let caller = caller(&request)?;
         let v1::CreateApiKeyRequest { api_key, hash, request_id: request } = request.into_inner();
         let key = api_key.ok_or_else(|| ApiError::field("api_key", "missing"))?;
-        // It travels in a header.
+        // The id must be valid in an HTTP header.
         flotilla_model::check_plain_name("name", &key.id).map_err(ApiError::from)?;
         let id = name::record_name(&key.id).map_err(ApiError::from)?;
         let request = request_id(&request)?;
@@ -142,7 +142,7 @@ impl Tokens for Admin {
 }
 
 impl Admin {
-    /// The record as it is after the change; it may be gone already.
+    /// Builds the response to a change with the current API key, which is absent if it was deleted since.
     fn key_changed(&self, id: &Name, changed: &Changed) -> Response<v1::ApiKeyChange> {
         let state = self.service.local_state();
         let api_key = state.api_key(id).and_then(|row| view(row)).map(shown);

@@ -15,7 +15,7 @@ use crate::error::ApiError;
 use crate::service::input::UserInput;
 use crate::service::{Caller, Changed};
 
-/// Of page tokens.
+/// The list's name in page tokens.
 const LIST: &str = "users";
 
 #[tonic::async_trait]
@@ -99,7 +99,7 @@ impl Admin {
         }
     }
 
-    /// The record as it is after the change; it may be gone already when somebody deleted it since.
+    /// Builds the response to a change with the current user, which is absent if it was deleted since.
     fn changed(&self, caller: &Caller, username: &Username, changed: &Changed) -> Response<v1::UserChange> {
         let state = self.service.local_state();
         let user = state.user(username).filter(|user| caller.sees(user)).map(|user| self.shown(&state, user));

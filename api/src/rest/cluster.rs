@@ -12,21 +12,21 @@ use super::reply::Answer;
 use crate::service::cluster::NodeView;
 use crate::service::{Caller, Service};
 
-/// What the answering node knows of the cluster.
+/// The responding node's view of the cluster.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Cluster")]
 pub(super) struct ClusterShown {
     cluster_id: String,
-    /// Null: none is known.
+    /// The leader's node id, or null if no leader is known.
     leader: Option<u64>,
     term: u64,
     log_index: u64,
     applied_index: u64,
-    /// Hexadecimal; equal on all nodes at one index.
+    /// The hash of the replicated state, in hexadecimal. It is equal on all nodes at the same index.
     state_hash: String,
-    /// A quorum answers this node. Without one what is shown may be old, and nothing can be changed.
+    /// Whether this node reaches a quorum. Without one, this view may be stale and changes are refused.
     has_quorum: bool,
-    /// What an operator should know: no quorum, a leader that nobody answers, an even number of voters.
+    /// Warnings for the operator, such as a missing quorum, an isolated leader or an even number of voters.
     notes: Vec<String>,
     nodes: Vec<NodeShown>,
 }
@@ -39,10 +39,10 @@ struct NodeShown {
     name: String,
     #[schemars(extend("enum" = ["leader", "voter", "learner", "none"]))]
     role: &'static str,
-    /// Whether its lease is current.
+    /// Whether the node's lease is current.
     #[schemars(extend("enum" = ["alive", "down", "leaving"]))]
     state: &'static str,
-    /// For peers.
+    /// The address that other nodes connect to.
     address: String,
     applied_index: u64,
 }
@@ -77,7 +77,7 @@ fn node(node: &NodeView) -> NodeShown {
     }
 }
 
-/// SFTPGo's status of services, and how far the answering node is.
+/// The status of services in SFTPGo's format, and the responding node's replication progress.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Status")]
 pub(super) struct StatusShown {
@@ -99,10 +99,10 @@ struct Active {
 
 #[derive(Serialize, JsonSchema)]
 struct Provider {
-    /// A quorum answers this node.
+    /// Whether this node reaches a quorum.
     is_active: bool,
     driver: &'static str,
-    /// Why not; empty: it does.
+    /// The reason why there is no quorum. Empty if there is one.
     error: String,
 }
 
@@ -110,7 +110,7 @@ struct Provider {
 struct OwnNode {
     id: u64,
     caught_up: bool,
-    /// Number of the last event that it knows.
+    /// The number of the last event on this node.
     last_event: u64,
 }
 
@@ -135,12 +135,12 @@ pub(super) async fn status(
     Ok(Answer::at(view.applied_index, body))
 }
 
-/// The version of the answering node.
+/// The version of the responding node.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Version")]
 pub(super) struct VersionShown {
     version: &'static str,
-    /// Empty where who built the program did not say it, as the commit.
+    /// The build date. Like `commit_hash`, it is empty unless it was set at build time.
     build_date: &'static str,
     commit_hash: &'static str,
     features: [&'static str; 0],

@@ -20,33 +20,33 @@ use crate::service::{Caller, Service, wall_ms};
 #[schemars(rename = "Connection")]
 pub(super) struct ConnectionShown {
     username: String,
-    /// NODE-EPOCH-NUMBER.
+    /// The session id, as NODE-EPOCH-NUMBER.
     connection_id: String,
     /// The client's address and port.
     remote_address: String,
     /// Milliseconds since 1970.
     connection_time: u64,
-    /// When the client asked for something last (keepalives do not count), or now while something is done for it; by its node's clock.
-    /// Where the node does not tell, the current time: nobody shall take the session for an idle one.
+    /// The time of the client's last request by its node's clock, not counting keepalives. It is the current time while
+    /// a request runs or if the node does not report it, so that the session does not appear idle.
     last_activity: u64,
     current_time: u64,
     protocol: String,
     login_method: String,
-    /// What it counts against max_sessions.
+    /// The number of slots that count against `max_sessions`.
     slots: u32,
-    /// The number of the node that serves it.
+    /// The id of the node that serves the session.
     node: String,
-    /// It is being ended.
+    /// Whether the session is being closed.
     closing: bool,
-    /// Left out where there are none, or where they are not known.
+    /// The transfers in progress. Omitted if there are none or they are unknown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     active_transfers: Vec<TransferShown>,
-    /// The node did not say in time what is transferred.
+    /// True if the node did not report its transfers in time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     transfers_unknown: bool,
 }
 
-/// A file that is read or written now.
+/// An upload or download in progress.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ActiveTransfer")]
 struct TransferShown {
@@ -54,7 +54,7 @@ struct TransferShown {
     operation_type: &'static str,
     /// Milliseconds since 1970.
     start_time: u64,
-    /// Bytes that were moved.
+    /// The bytes transferred so far.
     size: u64,
     path: String,
 }

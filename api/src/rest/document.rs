@@ -1,5 +1,5 @@
-//! The OpenAPI document. It is made beside the router, of the same list: each route says its method and path once, and what it
-//! takes and gives is read from its handler's types.
+//! Builds the router and the OpenAPI document from one list of routes. Each route's parameters and responses are
+//! derived from its handler's types.
 
 mod operation;
 mod plain;
@@ -23,17 +23,17 @@ use crate::access;
 use crate::error::Code;
 use crate::service::Service;
 
-/// Routes with what the document says of them.
+/// A router together with the OpenAPI description of its routes.
 pub(crate) struct Routes {
     router: Router<Arc<Service>>,
     pub verbs: Vec<(&'static str, String, access::Verb)>,
     paths: Map<String, Value>,
-    /// Schemas of what is read and of what is written: of one type they may differ.
+    /// The request schemas. They are separate from the response schemas, because one type's two schemas may differ.
     taken: SchemaGenerator,
     given: SchemaGenerator,
 }
 
-/// Of the routes that are described.
+/// The HTTP method of a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Method {
     Get,
@@ -88,7 +88,7 @@ impl Routes {
         }
     }
 
-    /// `path` is under the base; `summary` says what it does, in a few words. Parameters that are not described are refused.
+    /// Adds a route at `path`, relative to the base path. The route refuses undocumented query parameters.
     pub(crate) fn route<H, A, D>(
         mut self,
         method: Method,
@@ -120,7 +120,7 @@ impl Routes {
         self.router
     }
 
-    /// The document itself is served too, to anybody, at `own` under the base.
+    /// Builds the OpenAPI document. `own` is the document's own public path, relative to `base`.
     pub(crate) fn document(mut self, base: &str, own: &str) -> Value {
         let mut operation = Operation::new(Method::Get, &mut self.taken, &mut self.given);
         operation.answer::<Map<String, Value>>(200, "application/json");
@@ -149,18 +149,18 @@ impl Routes {
                     "content": {"application/json": {"schema": error}},
                 }},
                 "headers": {
-                    "Flotilla-Log-Index": header("The answer holds at this index of the log.", "integer"),
-                    "Flotilla-Request-Id": header("The id under which the change is taken once.", "string"),
+                    "Flotilla-Log-Index": header("The log index at which the response is valid.", "integer"),
+                    "Flotilla-Request-Id": header("The id that deduplicates the change.", "string"),
                     "ETag": header("The record's revision, for If-Match.", "string"),
-                    "Location": header("The path of what was made.", "string"),
-                    "Retry-After": header("Seconds after which it may go better (429, 503).", "integer"),
-                    "WWW-Authenticate": header("How a caller may prove itself (401).", "string"),
+                    "Location": header("The path of the new record.", "string"),
+                    "Retry-After": header("The seconds to wait before a retry (429, 503).", "integer"),
+                    "WWW-Authenticate": header("The accepted authentication schemes (401).", "string"),
                 },
                 "securitySchemes": {
                     "token": {"type": "http", "scheme": "bearer"},
-                    "password": {"type": "http", "scheme": "basic", "description": "An admin's name and password: for a token only."},
+                    "password": {"type": "http", "scheme": "basic", "description": "An admin's name and password. Only for getting a token."},
                     "api_key": {"type": "apiKey", "in": "header", "name": "X-SFTPGO-API-KEY", "description": "ID.KEY, or ID.KEY.ADMIN for a key that names no admin."},
-                    "certificate": {"type": "mutualTLS", "description": "Where the listener takes client certificates: the admin, or else the token, of its common name."},
+                    "certificate": {"type": "mutualTLS", "description": "A client certificate, if enabled. Its common name selects an admin, or else a token."},
                 },
             },
         })
@@ -171,13 +171,13 @@ fn header(description: &str, kind: &str) -> Value {
     json!({"description": description, "schema": {"type": kind}})
 }
 
-/// Names of an operation's parameters in the query.
+/// Returns the names of an operation's query parameters.
 fn parameters(operation: &Value) -> Vec<String> {
     let all = operation["parameters"].as_array().into_iter().flatten().filter(|one| one["in"] == "query");
     all.filter_map(|one| one["name"].as_str().map(str::to_owned)).collect()
 }
 
-/// A parameter of SFTPGo's that has no effect here: its clients may send it.
+/// Returns the query parameter that a route accepts and ignores, because SFTPGo's clients may send it.
 fn without_effect(path: &str) -> Option<&'static str> {
     Some(match path {
         "/users" | "/users/{username}" | "/groups" | "/groups/{name}" | "/folders" | "/folders/{name}" => {
@@ -191,11 +191,11 @@ fn without_effect(path: &str) -> Option<&'static str> {
 }
 
 const ABOUT: &str = "Records have SFTPGo's names and shapes where the concept is the same. Any node answers. Reads are linearizable \
-    unless `consistency=stale` is asked for. A change is taken once per `Flotilla-Request-Id`; `If-Match` makes it conditional \
+    unless `consistency=stale` is requested. A change is applied once per `Flotilla-Request-Id`; `If-Match` makes it conditional \
     on the record's revision, which reads show as `ETag`. A field that is null counts as left out. Unknown fields and unknown \
     parameters are refused by name.";
 
-/// What the table of permissions says of a route.
+/// Describes the permission that a verb requires.
 fn permission(verb: access::Verb) -> String {
     match verb.permission() {
         Some("*") => "Permission: * (all).".to_owned(),
@@ -205,16 +205,16 @@ fn permission(verb: access::Verb) -> String {
     }
 }
 
-/// One table for all routes.
+/// Describes the error codes, which are the same for all routes.
 fn errors() -> String {
     let row = |code: &Code| {
         let (name, status, _, retryable) = code.row();
-        format!("{status} {name}{}", if retryable { " (a repeat may succeed)" } else { "" })
+        format!("{status} {name}{}", if retryable { " (a retry may succeed)" } else { "" })
     };
     format!("An error: {}.", Code::ALL.iter().map(row).collect::<Vec<_>>().join(", "))
 }
 
-/// Two types of one name would hide each other.
+/// Merges the request and response schemas. Panics if two different schemas have the same name.
 fn merged(mut taken: Map<String, Value>, given: Map<String, Value>) -> Map<String, Value> {
     for (name, schema) in given {
         if let Some(other) = taken.insert(name.clone(), schema.clone()) {
@@ -224,7 +224,7 @@ fn merged(mut taken: Map<String, Value>, given: Map<String, Value>) -> Map<Strin
     taken
 }
 
-/// The fields of a type with their schemas, each whole in itself, and whether each must be given.
+/// Returns each field of `T` with its inlined schema and whether it is required.
 pub(crate) fn fields<T: JsonSchema>() -> Vec<(String, Value, bool)> {
     let settings = settings_of_taken().with(|settings| settings.inline_subschemas = true);
     let schema = settings.into_generator().into_root_schema_for::<T>().to_value();

@@ -1,4 +1,4 @@
-//! `/dumpdata` and `/loaddata`: all records in SFTPGo's form, with the hashes of their secrets, out and in.
+//! `/dumpdata` and `/loaddata`: export and import of all records in SFTPGo's format, with password hashes.
 
 mod load;
 
@@ -26,24 +26,24 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::service::{Caller, Service};
 
-/// The version of SFTPGo's form that is written; older ones are read.
+/// The version of SFTPGo's dump format that is written. Older versions can be loaded too.
 const VERSION: u64 = 17;
-/// Rows of one piece of a dump.
+/// The number of users per chunk of a streamed dump.
 const PIECE: usize = 256;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub(super) struct DumpQuery {
-    /// 1: the dump is the answer's body. Nothing else is served.
+    /// Must be 1, which returns the dump as the response body.
     output_data: String,
-    /// Not served: nodes write no files for callers.
+    /// Not supported. Nodes do not write files for callers.
     output_file: String,
-    /// Sections, separated by commas; empty: all.
+    /// The sections to include, separated by commas. Empty means all.
     scopes: String,
 }
 
 /// All records, with the hashes of users' and admins' passwords.
-// Sent in pieces: this is what they make together.
+// Only used for its schema. The dump itself is streamed in chunks.
 #[allow(dead_code)]
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Dump")]
@@ -53,14 +53,14 @@ struct DumpShown {
     rest: Rest,
 }
 
-/// What stands behind the users.
+/// The sections that follow the users.
 #[derive(Serialize, JsonSchema)]
 struct Rest {
     groups: Vec<<GroupSpec as Shape>::Shown>,
     folders: Vec<<FolderSpec as Shape>::Shown>,
     admins: Vec<WithHash<<AdminSpec as Shape>::Shown>>,
     roles: Vec<<RoleSpec as Shape>::Shown>,
-    /// Left out, as `left_out` says.
+    /// Always empty. See `left_out`.
     api_keys: [Nothing; 0],
     shares: [Nothing; 0],
     event_actions: [Nothing; 0],
@@ -68,9 +68,10 @@ struct Rest {
     ip_lists: [Nothing; 0],
     configs: Nothing,
     version: u64,
-    /// What the cluster holds and the dump does not.
+    /// The cluster data that the dump omits.
     left_out: Vec<String>,
-    /// Users whose hash SFTPGo does not verify. Each needs one login here, or a new password there. Absent where there is none.
+    /// Users whose password hash SFTPGo cannot verify. Each needs one login to Flotilla or a new password in SFTPGo.
+    /// Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hash_unknown_to_sftpgo: Vec<String>,
 }
@@ -81,11 +82,11 @@ struct Rest {
 struct WithHash<T> {
     #[serde(flatten)]
     record: T,
-    /// Empty: none.
+    /// The password hash. Empty if there is no password.
     password: String,
 }
 
-/// Sent as it is made.
+/// A streamed dump.
 pub(super) struct Dumped(Response);
 
 impl IntoResponse for Dumped {
@@ -100,7 +101,7 @@ impl Described for Dumped {
     }
 }
 
-/// Made as it is sent: a million users are no body in memory.
+/// Streams a dump, so that the body never has to fit in memory.
 pub(super) async fn dump(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
@@ -109,7 +110,7 @@ pub(super) async fn dump(
     caller.may(Verb::Dump)?;
     if query.output_data != "1" && query.output_data != "true" {
         let text = match query.output_file.as_str() {
-            "" => "output-data: only 1 is served: the dump is the answer's body",
+            "" => "output-data: must be 1, which returns the dump as the response body",
             _ => "output-file: nodes write no files for callers: use output-data=1",
         };
         return Err(ApiError::new(Code::Unsupported, text).into());
@@ -133,7 +134,7 @@ pub(super) async fn dump(
         hash_unknown_to_sftpgo: if wanted("users") { unknown_to_sftpgo(Arc::clone(&state)).await? } else { Vec::new() },
     };
     let rest = text(&rest)?;
-    // `{"users":[` users `],` and what an object holds behind its brace.
+    // The body is `{"users":[`, the users, `],`, and `rest` without its opening brace.
     let tail = format!("],{}", &rest[1..]);
     let users = futures::stream::unfold((wanted("users"), None, true), move |(more, after, first)| {
         let piece = more.then(|| users(&service, &state, after.as_ref(), first));
@@ -154,14 +155,14 @@ fn text(body: &impl Serialize) -> Result<String, ApiError> {
     serde_json::to_string(body).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
-/// Looks at every user, so off the async threads.
+/// Lists the users whose hash SFTPGo cannot verify. It scans all users, so it runs on a blocking thread.
 async fn unknown_to_sftpgo(state: Arc<flotilla_model::State>) -> Result<Vec<String>, ApiError> {
     let is_unknown = |user: &&Arc<User>| user.password_hash.as_deref().is_some_and(|hash| !is_known_to_sftpgo(hash));
     let names = move || state.users_after(None).filter(is_unknown).map(|user| user.username.to_string()).collect();
     tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
-/// Said in the dump itself: it may be read long afterwards.
+/// Describes the data that a dump omits. The list is part of the dump, which may be read much later.
 fn left_out(state: &flotilla_model::State) -> Vec<String> {
     let counted = [
         (state.tokens().count(), "tokens and API keys: make them anew"),
@@ -177,7 +178,7 @@ fn left_out(state: &flotilla_model::State) -> Vec<String> {
     some.map(|(count, what)| format!("{count} {what}")).chain(always).collect()
 }
 
-/// Users behind `after` as items of an array, and the last of them if there may be more.
+/// Encodes the chunk of users after `after` as JSON array items. Also returns the last name if more may follow.
 fn users(
     service: &Service,
     state: &flotilla_model::State,

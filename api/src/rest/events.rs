@@ -1,4 +1,4 @@
-//! `/events`: a page of the history as JSON, or the history as server-sent events for those who accept them.
+//! `/events`: the history as JSON pages or as server-sent events.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -22,18 +22,19 @@ use crate::error::ApiError;
 use crate::service::events::{EventView, Search, Since};
 use crate::service::{Caller, Service};
 
-/// Rows of a page.
+/// The maximum page size.
 const MAX: usize = 1000;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Query {
-    /// Events with a greater number.
+    /// Only events with a greater number.
     since: Option<u64>,
-    /// Behind the event of this token; a stream takes it from `Last-Event-ID` too. `changes`: what administrators changed, alone, from
-    /// the first that is kept or from `since` on; logins do not push that out.
+    /// Resumes after the event with this token. A stream also accepts it in `Last-Event-ID`. The value `changes`
+    /// selects only administrative changes, from the oldest retained one or after `since`. Login events do not evict
+    /// those.
     resume_token: Option<String>,
-    /// Rows of a page, at most 1000.
+    /// The page size, at most 1000.
     limit: Option<usize>,
     /// Only events of this user.
     username: Option<String>,
@@ -50,15 +51,15 @@ pub(super) struct Query {
 #[schemars(rename = "EventPage")]
 pub(super) struct PageShown {
     events: Vec<EventShown>,
-    /// Behind the last of them.
+    /// The token for the next page.
     resume_token: String,
     /// Events up to this number are no longer kept.
     compacted_through: u64,
-    /// Number of the last event that there is.
+    /// The number of the newest event.
     last: u64,
 }
 
-/// What happened.
+/// An event in the history.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Event")]
 struct EventShown {
@@ -67,17 +68,17 @@ struct EventShown {
     /// Milliseconds since 1970.
     timestamp: u64,
     kind: String,
-    /// Who did it.
+    /// The admin, token or node that caused the event.
     actor: String,
-    /// From which address.
+    /// The address that the actor connected from.
     source: String,
     object_type: &'static str,
     object_name: String,
     changes: Vec<ChangeShown>,
     details: BTreeMap<&'static str, String>,
-    /// Of the history up to it, hexadecimal.
+    /// The hash of the history up to this event, in hexadecimal.
     hash: String,
-    /// Behind it.
+    /// The token to resume after this event.
     resume_token: String,
 }
 
@@ -90,7 +91,7 @@ struct ChangeShown {
     after: String,
 }
 
-/// A page, or a stream for those who accept `text/event-stream`.
+/// A page, or a stream if the client accepts `text/event-stream`.
 pub(super) enum Told {
     Page(Box<Answer<PageShown>>),
     Stream(Box<Response>),
@@ -109,7 +110,7 @@ impl Described for Told {
     fn describe(operation: &mut Operation<'_>) {
         <Answer<PageShown>>::describe(operation);
         operation.answer::<String>(200, "text/event-stream");
-        let about = "Where a stream of events goes on: the id of the last one that was read.";
+        let about = "Resumes a stream after the event with this id.";
         operation.header("Last-Event-ID", about, serde_json::json!({"type": "string"}));
     }
 }
@@ -157,7 +158,7 @@ async fn stream(
                 .id(event.resume_token.clone())
                 .event(event.kind.clone())
                 .data(text(&shown(&event))),
-            // The reader shall not come back by itself with the same token.
+            // Report the error, so that the client does not reconnect with the same token.
             Err(error) => sse::Event::default().event("error").data(text(&error_body(&error))),
         };
         Ok::<_, Infallible>(event)

@@ -16,31 +16,31 @@ use crate::service::checks::PasswordKind;
 use crate::service::input::UserInput;
 pub(crate) use shown::{Filesystem, FiltersShown, Nothing, Totp, UserShown, permissions_shown};
 
-/// What a client may send beside what `known.rs` knows. Another field is refused by name.
+/// The body of a user request. `known.rs` lists further accepted fields. Any other field is refused.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "UserInput", description = "", transform = user_fields)]
 pub(crate) struct UserBody {
-    /// At most 255 bytes, without `/` and `:`. A replacement may leave it out: the path names it.
+    /// At most 255 bytes, without `/` and `:`. Optional in a replacement, where the path names the user.
     pub username: String,
-    /// 0: disabled, 1: enabled. Left out: enabled in a creation, as stored in a replacement.
+    /// 0 is disabled and 1 is enabled. If omitted, a new user is enabled and a replaced user keeps its status.
     #[schemars(range(max = 1))]
     pub status: Option<u32>,
     email: String,
     /// Milliseconds since 1970; 0: never.
     expiration_date: u64,
-    /// Plain, or a hash of a known kind. Left out in a replacement: the stored one stays.
+    /// A plain password, or a hash in a supported format. A replacement that omits it keeps the stored password.
     pub password: Option<String>,
-    /// What `password` is: `auto` is told by its form (a known hash is kept, other hashes are refused, all else is the password
-    /// itself), `clear` is the password whatever it looks like, `hash` is a hash.
+    /// How to interpret `password`. `auto` stores a supported hash, refuses other hashes, and treats anything else as a
+    /// plain password. `clear` always treats it as a plain password. `hash` requires a hash.
     pub password_kind: PasswordKind,
     /// Lines of `authorized_keys`.
     public_keys: Vec<String>,
-    /// An absolute path under a storage of the nodes; empty: one of the user's name in the first storage.
+    /// An absolute path in a configured storage. If empty, a folder named after the user in the first storage.
     home_dir: String,
     /// The user's own storage, which takes the place of `home_dir`: see docs/object-storage.md.
     filesystem: Value,
-    /// Whose new files are on the nodes; 0: the service's own user.
+    /// The owner of new files on the nodes. 0 means the service's own user.
     uid: u32,
     gid: u32,
     /// 0: no limit.
@@ -49,7 +49,7 @@ pub(crate) struct UserBody {
     quota_size: u64,
     /// Files; 0: no limit.
     quota_files: u64,
-    /// By path; `/` is needed.
+    /// The permissions by path. An entry for `/` is required.
     #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
     permissions: BTreeMap<String, Vec<String>>,
     /// KB/s; 0: no limit.
@@ -61,7 +61,7 @@ pub(crate) struct UserBody {
     additional_info: String,
     /// At most 8, one of them primary.
     groups: Vec<MembershipBody>,
-    /// Admins of a role see and change only the users of it.
+    /// The user's role. Admins with a role see and change only that role's users.
     role: String,
     filters: FiltersBody,
 }
@@ -71,7 +71,7 @@ fn user_fields(schema: &mut schemars::Schema) {
     known::needed(schema, &["username", "permissions"]);
 }
 
-/// A group of a user.
+/// A user's membership in a group.
 #[derive(Clone, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Membership")]
@@ -82,7 +82,7 @@ pub(crate) struct MembershipBody {
     r#type: u32,
 }
 
-/// The filters that have an effect.
+/// The supported filters.
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "FiltersInput", description = "", transform = known::of_filters)]
@@ -94,7 +94,7 @@ pub(crate) struct FiltersBody {
     max_upload_file_size: u64,
 }
 
-/// The name of a user's permission, for the document: a text, since few generators make a map of lists of an enumeration.
+/// The schema of a user permission. It is a plain string, because few generators support maps of lists of enums.
 pub(crate) enum PermissionName {}
 
 impl JsonSchema for PermissionName {
@@ -113,13 +113,12 @@ impl JsonSchema for PermissionName {
 }
 
 impl Received for UserBody {
-    /// Says which field was wrong.
     fn receive(body: Value) -> Result<UserBody, ApiError> {
         page::typed(known::strip(body)?)
     }
 }
 
-/// A user as `POST /users` takes it, with its name.
+/// Parses a user in the format of `POST /users`.
 pub(crate) fn user_of_json(text: &str) -> Result<(Username, UserInput), ApiError> {
     let body = UserBody::receive(serde_json::from_str(text).map_err(|error| ApiError::field("user_json", error))?)?;
     Ok((flotilla_auth::name::username(&body.username)?, body.into()))

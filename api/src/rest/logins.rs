@@ -1,4 +1,4 @@
-//! `/logins`: which were refused, on all nodes, and which addresses are held off.
+//! `/logins`: the refused logins and banned addresses of all nodes.
 
 use std::sync::Arc;
 
@@ -19,11 +19,11 @@ const MOST: usize = 1_000;
 #[derive(Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct RefusedQuery {
-    /// Only this user's.
+    /// Only logins of this user.
     username: String,
     /// Only from this address or range (ADDRESS/BITS).
     address: String,
-    /// Only those at or after this time: milliseconds since 1970.
+    /// Only logins at or after this time, in milliseconds since 1970.
     since: u64,
     /// At most 1000.
     limit: usize,
@@ -40,29 +40,30 @@ impl Default for RefusedQuery {
 pub(super) struct RefusedShown {
     /// Newest first.
     logins: Vec<RefusedLogin>,
-    /// How many there are in all.
+    /// The number of matches before `limit` is applied.
     total: usize,
-    /// Nodes that did not answer in time: theirs are missing.
+    /// Nodes that did not respond in time. Their entries are missing.
     unanswered_nodes: Vec<u64>,
 }
 
-/// Attempts from one address, under one name, by one method, for one cause, at one node.
+/// Refused login attempts with the same address, user name, method, cause and node.
 #[derive(Serialize, JsonSchema)]
 struct RefusedLogin {
-    /// Of the last one: milliseconds since 1970.
+    /// The time of the last attempt, in milliseconds since 1970.
     refused_at: u64,
     times: u64,
     node: u64,
-    /// As the client wrote it, cut to 255 characters; empty if it named none.
+    /// The name that the client sent, truncated to 255 characters. Empty if it sent none.
     username: String,
     address: String,
-    /// `password` or `publickey`; empty where it did not come to that.
+    /// `password` or `publickey`. Empty if the client was refused before it tried a method.
     method: String,
-    /// The client's version string, as it wrote it.
+    /// The version string that the client sent.
     client: String,
-    /// For programs: `disabled`, `expired`, `address`, `method`, `unknown_user`, `wrong_credential`, `session_limit` and others.
+    /// A machine-readable cause, such as `disabled`, `expired`, `address`, `method`, `unknown_user`, `wrong_credential`
+    /// or `session_limit`.
     cause: String,
-    /// For people.
+    /// A human-readable explanation.
     reason: String,
 }
 
@@ -95,23 +96,23 @@ pub(super) async fn refused(
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HeldAddresses")]
 pub(super) struct HeldShown {
-    /// Those that are held off longest come first.
+    /// The bans that end last come first.
     addresses: Vec<HeldAddress>,
-    /// Nodes that did not answer in time: theirs are missing.
+    /// Nodes that did not respond in time. Their entries are missing.
     unanswered_nodes: Vec<u64>,
 }
 
-/// An address whose connections or logins a node refuses for a while.
+/// An address that a node has temporarily banned from connecting or logging in.
 #[derive(Serialize, JsonSchema)]
 struct HeldAddress {
     /// An address, or the network of an IPv6 address (/64).
     address: String,
     node: u64,
-    /// From what: `sftp`, `admin`.
+    /// The service that the ban applies to, `sftp` or `admin`.
     door: String,
     /// Milliseconds since 1970.
     ends_at: u64,
-    /// For people.
+    /// A human-readable explanation.
     reason: String,
 }
 

@@ -16,7 +16,7 @@ use crate::error::ApiError;
 use crate::service::moves::{MoveInput, Steering};
 use crate::service::{Caller, Service};
 
-/// A new move. Its home is either `home_dir` or `filesystem`, as those of a user, and must be empty.
+/// A new move. Give the new home as either `home_dir` or `filesystem`, as for a user. It must be empty.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "NewMove")]
@@ -26,12 +26,12 @@ pub(super) struct MoveBody {
     home_dir: String,
     #[serde(default)]
     filesystem: Map<String, Value>,
-    /// KB/s; 0 = unlimited.
+    /// The bandwidth limit in KiB/s. 0 means unlimited.
     #[serde(default)]
     bandwidth: u64,
-    /// How long the switch waits for a moment without sessions, before it cuts them. Left out: 600.
+    /// How long the switch waits for the user to have no sessions before it ends them. The default is 600.
     grace_seconds: Option<u32>,
-    /// The old files stay.
+    /// Keeps the files in the old home.
     #[serde(default)]
     keep_files: bool,
 }
@@ -51,22 +51,22 @@ pub(super) struct MoveShown {
     to: String,
     #[schemars(extend("enum" = ["checking", "copying", "switching", "removing", "undoing", "done", "cancelled"]))]
     stage: String,
-    /// By an administrator, or by itself after `error`.
+    /// Whether the move is paused, by an administrator or automatically after `error`.
     paused: bool,
-    /// Why the last attempt failed; empty: it did not.
+    /// The error of the last attempt. Empty if it did not fail.
     error: String,
-    /// What has to happen before it goes on; empty: nothing.
+    /// The condition that the move is waiting for, if any.
     waits_for: String,
-    /// The node that works on it; 0 = none.
+    /// The node that runs the move, or 0 for none.
     node: u64,
     copied_size: u64,
     copied_files: u64,
     total_size: u64,
     total_files: u64,
-    /// KB/s; 0 = unlimited.
+    /// The bandwidth limit in KiB/s. 0 means unlimited.
     bandwidth: u64,
     grace_seconds: u32,
-    /// The files stay in the home that is given up.
+    /// Whether the files in the abandoned home are kept.
     keep_files: bool,
     /// Milliseconds since 1970.
     started_at: u64,
@@ -134,7 +134,7 @@ pub(super) async fn pause(
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct Pace {
-    /// KB/s; 0 = unlimited. Left out: as before.
+    /// The new bandwidth limit in KiB/s. 0 means unlimited. If omitted, the limit is unchanged.
     bandwidth: Option<u64>,
 }
 
@@ -154,7 +154,7 @@ pub(super) async fn resume(
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Keeping {
-    /// Nothing more is removed. After the switch this is the only way to cancel.
+    /// Stops without removing any more files. Required to cancel after the switch.
     keep_files: bool,
 }
 

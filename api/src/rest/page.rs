@@ -1,4 +1,4 @@
-//! Path, parameters and body of a request: what is wrong is said as every error is.
+//! Extractors for a request's path, query and body. They reject bad input in the API's error format.
 
 use std::sync::Arc;
 
@@ -21,14 +21,14 @@ use crate::service::asked;
 use crate::service::rows::Rows;
 use crate::service::users::MAX_PAGE;
 
-/// Parameters of a route.
+/// The query parameters that a route accepts.
 pub(super) struct Known {
     pub parameters: Vec<String>,
-    /// One that is taken, and not spoken of.
+    /// An undocumented parameter that is accepted and ignored.
     pub without_effect: Option<&'static str>,
 }
 
-/// Refuses a path that is no text, and parameters that the route does not know: a filter that is passed over would give everything.
+/// Refuses paths that are not UTF-8, and unknown query parameters. An ignored filter would return every row.
 pub(super) async fn understood(known: Arc<Known>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     match judge(&known, &mut parts).await {
@@ -48,12 +48,12 @@ async fn judge(known: &Known, parts: &mut Parts) -> Result<(), ApiError> {
     let Some((name, _)) = given.into_iter().find(|(name, _)| !is_known(name)) else { return Ok(()) };
     let why = match &known.parameters[..] {
         [] => "this route takes no parameters".to_owned(),
-        several => format!("this route has no such parameter, but {}", several.join(", ")),
+        several => format!("this route has no such parameter; it accepts {}", several.join(", ")),
     };
     Err(ApiError::field(name, why))
 }
 
-/// Which rows of a list.
+/// Extracts the pagination parameters of a list.
 pub(crate) struct Page(Rows);
 
 impl Page {
@@ -62,7 +62,7 @@ impl Page {
     }
 }
 
-/// The query, typed.
+/// Extracts the query string as `T`.
 pub(crate) struct Asked<T>(pub T);
 
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Asked<T> {
@@ -84,14 +84,14 @@ impl<T: JsonSchema> Described for Asked<T> {
 #[derive(Deserialize, JsonSchema)]
 #[serde(default)]
 struct PageQuery {
-    /// Only rows behind this name (or id), in the order of the list: the last of the page before. Where rows come and go meanwhile, none
-    /// is missed or seen twice, as may happen with `offset`.
+    /// Only rows after this name or id, in list order. Pass the last one of the previous page. Unlike `offset`, this
+    /// never skips or repeats a row when the list changes between pages.
     after: String,
     /// Rows to skip.
     offset: usize,
     /// At most 500.
     limit: usize,
-    /// By name.
+    /// The sort order, by name.
     #[schemars(extend("enum" = ["ASC", "DESC"]))]
     order: String,
 }
@@ -118,20 +118,20 @@ impl<S: Send + Sync> FromRequestParts<S> for Page {
             "DESC" => true,
             other => return Err(ApiError::field("order", format_args!("{other:?}: ASC or DESC")).into()),
         };
-        // As SFTPGo, silently.
+        // Clamp the limit silently, as SFTPGo does.
         Ok(Page(Rows { after, offset, limit: limit.min(MAX_PAGE), descending }))
     }
 }
 
-/// What a request's body is read into.
+/// A type that can be parsed from a JSON request body.
 pub(crate) trait Received: Sized {
-    /// Bytes of a body.
+    /// The maximum body size, in bytes.
     const MOST: usize = 1 << 20;
 
     fn receive(body: Value) -> Result<Self, ApiError>;
 }
 
-/// The body of a request, read and typed.
+/// Extracts the JSON body as `T`.
 pub(crate) struct Sent<T>(pub T);
 
 impl<T: Received, S: Send + Sync> FromRequest<S> for Sent<T> {
@@ -156,13 +156,13 @@ impl<T: JsonSchema> Described for Sent<T> {
     }
 }
 
-/// JSON of a body, whatever it holds. Files that are sent as they were saved may be in UTF-16.
+/// Parses a body as JSON. It may be UTF-16, because clients send files as they were saved.
 fn value(bytes: &[u8]) -> Result<Value, ApiError> {
     let text = flotilla_auth::text::decode(bytes).map_err(|error| ApiError::invalid(format!("body: {error}")))?;
     serde_json::from_str(&text).map_err(|error| ApiError::invalid(format!("body: {error}")))
 }
 
-/// Says which field was wrong.
+/// Deserializes a body. The error names the invalid field.
 pub(crate) fn typed<T: DeserializeOwned>(body: Value) -> Result<T, ApiError> {
     serde_path_to_error::deserialize(body).map_err(|error| match error.path().to_string() {
         path if path == "." => ApiError::invalid(format!("body: {}", error.inner())),

@@ -37,7 +37,7 @@ pub(super) struct How {
     force: Option<String>,
 }
 
-/// SFTPGo lets callers set what is used; here it is what nodes have counted, and a wrong number would be a hole in the quota.
+/// Refuses to set the usage, which SFTPGo allows. The nodes count it, and a wrong value would defeat the quota.
 pub(super) async fn usage(Extension(_caller): Extension<Caller>) -> Result<Answer<Message>, Failed> {
     let text = "usage is counted by the cluster and cannot be set: ask for a scan instead";
     Err(ApiError::new(Code::Unsupported, text).into())
@@ -48,11 +48,11 @@ pub(super) async fn usage(Extension(_caller): Extension<Caller>) -> Result<Answe
 #[schemars(rename = "Scan")]
 pub(super) struct ScanShown {
     username: String,
-    /// Milliseconds since 1970: when it was wanted, or when it began.
+    /// When the scan was requested or, once running, when it started. Milliseconds since 1970.
     start_time: u64,
     #[schemars(extend("enum" = ["waiting", "running"]))]
     state: &'static str,
-    /// What a waiting scan waits for; empty: nothing.
+    /// The condition that the scan is waiting for, if any.
     waits_for: String,
 }
 

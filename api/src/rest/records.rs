@@ -1,4 +1,4 @@
-//! `/admins`, `/groups`, `/folders`, `/roles`: the same five routes on four shapes.
+//! `/admins`, `/groups`, `/folders`, `/roles`: the same five routes for four kinds of records.
 
 use std::sync::Arc;
 
@@ -76,12 +76,12 @@ pub(super) async fn delete<S: Shape>(
     Ok(done(&changed, format!("{} deleted", titled::<S>())))
 }
 
-/// `admins`: in paths and in dumps.
+/// Returns the kind's plural as used in paths and dumps, such as `admins`.
 pub(super) fn path<S: Shape>() -> String {
     format!("{}s", S::KIND.word())
 }
 
-/// `Admin`: as SFTPGo's answers begin.
+/// Returns the capitalized kind that starts SFTPGo's messages, such as `Admin`.
 fn titled<S: Shape>() -> String {
     let word = S::KIND.word();
     let (first, rest) = word.split_at(1);

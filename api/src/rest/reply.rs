@@ -1,4 +1,4 @@
-//! Answers and errors as JSON, and what every request and answer carries in headers.
+//! JSON responses and errors, and the headers common to all routes.
 
 use std::num::NonZeroU64;
 
@@ -17,7 +17,7 @@ use super::page::Asked;
 use crate::error::{ApiError, Code};
 use crate::service::{Changed, asked};
 
-/// A JSON answer that says at which log index it holds.
+/// A JSON response with the log index at which it is valid.
 pub(crate) struct Answer<T, const STATUS: u16 = 200> {
     body: T,
     headers: HeaderMap,
@@ -29,7 +29,7 @@ impl<T, const STATUS: u16> Answer<T, STATUS> {
         Answer { body, headers }
     }
 
-    /// A change's answer: the index and the request id under which it was taken.
+    /// Builds the response to a change, with its log index, request id and warnings.
     pub(crate) fn of(changed: &Changed, body: T) -> Self {
         let mut answer = Answer::at(changed.index, body).header(REQUEST_ID, &shown_id(changed.request_id));
         for warning in asked::warnings().iter().filter_map(|text| HeaderValue::from_str(text).ok()) {
@@ -67,18 +67,18 @@ impl<T: JsonSchema, const STATUS: u16> Described for Answer<T, STATUS> {
     }
 }
 
-/// What a change that gives no record answers.
+/// The response to a change that returns no record.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Message {
     message: String,
-    /// Nodes that have not confirmed that they cut the sessions concerned: nothing of those is acknowledged there later than a
-    /// lease.
+    /// Nodes that have not confirmed the end of the affected sessions. After one lease period at most, they acknowledge
+    /// no more operations of those sessions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unconfirmed_nodes: Vec<u64>,
-    /// Settings of a dump that are stored and change nothing in this version, by their records.
+    /// The settings of a dump that were stored but have no effect in this version, by record.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     without_effect: Vec<String>,
-    /// Problems of a change that was made all the same.
+    /// Problems that did not prevent the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -94,20 +94,20 @@ impl Message {
     }
 }
 
-/// A load, and what of it is stored in vain.
+/// Builds the response to a load, which lists the settings without effect.
 pub(crate) fn loaded(changed: &Changed, message: &str, without_effect: Vec<String>) -> Answer<Message> {
     let mut answer = done(changed, message);
     answer.body.without_effect = without_effect;
     answer
 }
 
-/// A change that gives no record.
+/// Builds the response to a change that returns no record.
 pub(crate) fn done<const STATUS: u16>(changed: &Changed, message: impl Into<String>) -> Answer<Message, STATUS> {
     let unconfirmed_nodes = changed.unconfirmed.iter().map(|node| node.0).collect();
     Answer::of(changed, Message { unconfirmed_nodes, ..Message::new(message) })
 }
 
-/// An error as an answer.
+/// An [`ApiError`] as an HTTP response.
 pub(crate) struct Failed(pub ApiError);
 
 impl From<ApiError> for Failed {
@@ -140,7 +140,7 @@ impl IntoResponse for Failed {
     }
 }
 
-/// SFTPGo's two fields, and what a program needs to go on.
+/// An error, with SFTPGo's `message` and `error` fields and machine-readable details.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Error")]
 pub(crate) struct ErrorBody {
@@ -148,24 +148,23 @@ pub(crate) struct ErrorBody {
     error: String,
     #[schemars(extend("enum" = Code::ALL.map(|code| code.row().0)))]
     code: &'static str,
-    /// Nothing happened and nothing will.
+    /// Whether it is certain that the request had no effect and will have none.
     definite: bool,
-    /// A repeat, under the same request id, may succeed.
+    /// Whether a retry with the same request id may succeed.
     retryable: bool,
     /// UUIDv7.
     request_id: Option<String>,
     log_index: Option<u64>,
-    /// The field of the request that is wrong.
+    /// The invalid field of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     field: Option<String>,
-    /// Of `events_compacted`: events up to this number are no longer kept.
+    /// For `events_compacted`, the number of the last discarded event.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u64")]
     compacted_through: Option<u64>,
 }
 
-/// The body of an error.
 pub(crate) fn error_body(error: &ApiError) -> ErrorBody {
     let (code, status, _, retryable) = error.code.row();
     ErrorBody {
@@ -181,17 +180,17 @@ pub(crate) fn error_body(error: &ApiError) -> ErrorBody {
     }
 }
 
-/// Of a read: `?consistency=stale`.
+/// Extracts the `consistency` parameter of a read.
 pub(crate) struct Reading {
     pub stale: bool,
 }
 
-/// Of a change of what has no revision: the request's id.
+/// Extracts the request id of a change whose target has no revision.
 pub(crate) struct Once {
     pub request_id: Option<RequestId>,
 }
 
-/// Of a change of a record: the request's id, and the revision that `If-Match` names.
+/// Extracts the request id and the `If-Match` revision of a change to a record.
 pub(crate) struct Changing {
     pub request_id: Option<RequestId>,
     pub expected_revision: Option<LogIndex>,
@@ -216,9 +215,9 @@ impl<S: Sync> FromRequestParts<S> for Once {
     type Rejection = Failed;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Failed> {
-        // A condition that cannot be judged is not passed over.
+        // Refuse a precondition that cannot be checked, rather than ignore it.
         if expected_revision(&parts.headers)?.is_some() {
-            return Err(Failed(ApiError::invalid("If-Match: what this call changes has no revision: leave it out")));
+            return Err(Failed(ApiError::invalid("If-Match: the target of this call has no revision: leave it out")));
         }
         Ok(Once { request_id: request_id(&parts.headers)? })
     }
@@ -235,7 +234,7 @@ impl<S: Sync> FromRequestParts<S> for Changing {
 
 #[derive(Deserialize, JsonSchema)]
 struct ReadQuery {
-    /// `linearizable`, or `stale`: what the node has, at the index that the answer names.
+    /// `linearizable`, or `stale` to read the node's local state. The response gives that state's log index.
     #[schemars(extend("enum" = ["linearizable", "stale"]))]
     consistency: Option<String>,
 }
@@ -251,13 +250,13 @@ impl Described for Once {
         let uuid = json!({"type": "string", "format": "uuid"});
         operation.header(
             "Flotilla-Request-Id",
-            "UUIDv7: under one id a change is done once and answers the same; another change under it is refused (409, \
-             `request_id_reused`). Answers are kept for ten minutes from the time in the id, or longer; of an older id it may not be \
-             known whether it was used (409, `request_expired`).",
+            "A UUIDv7. A retry with this id gets the original response. A different change with it is refused (409, \
+             `request_id_reused`). Responses are retained for at least ten minutes from the time in the id. The \
+             outcome of an older id may be unknown (409, `request_expired`).",
             uuid,
         );
         let text = json!({"type": "string"});
-        operation.header("Idempotency-Key", "The same, where it is a UUIDv7; ignored otherwise.", text);
+        operation.header("Idempotency-Key", "An alias of Flotilla-Request-Id. Ignored unless it is a UUIDv7.", text);
         operation.gives("Flotilla-Request-Id");
     }
 }
@@ -266,14 +265,14 @@ impl Described for Changing {
     fn describe(operation: &mut Operation<'_>) {
         Once::describe(operation);
         let text = json!({"type": "string"});
-        operation.header("If-Match", "The record's ETag: on another revision nothing is changed (412).", text);
+        operation.header("If-Match", "The record's ETag. The call fails if the revision differs (412).", text);
         if operation.method == Method::Put {
             operation.gives("ETag");
         }
     }
 }
 
-/// `Flotilla-Request-Id`, or `Idempotency-Key` where it is a UUIDv7; another kind of key is not ours to judge and ignored.
+/// Reads `Flotilla-Request-Id`, or else `Idempotency-Key`. The latter is ignored unless it is a UUIDv7.
 fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failed> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let version_7 = |text: &str| uuid::Uuid::try_parse(text).ok().filter(|id| id.get_version_num() == 7);
@@ -298,7 +297,7 @@ fn shown_id(id: RequestId) -> String {
     uuid::Uuid::from_u128(id.0).to_string()
 }
 
-/// The path of a record, for a header: what a plain name does not hold is percent-encoded.
+/// Returns a record's percent-encoded path for the `Location` header.
 pub(super) fn location(kind: &str, name: &str) -> String {
     const ENCODED: &percent_encoding::AsciiSet =
         &percent_encoding::NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'@').remove(b'-');

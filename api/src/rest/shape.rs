@@ -15,33 +15,33 @@ use crate::service::record_input::{folder_spec, role_spec};
 use crate::service::records::{Administered, named_by};
 use crate::service::{Caller, Changed, Service};
 
-/// How a kind of record looks in JSON.
+/// The JSON representation of a kind of record.
 pub(super) trait Shape: Administered {
-    /// The field that names it.
+    /// The field that holds the record's name.
     const KEY: &'static str;
 
-    /// What is read.
+    /// The request body.
     type Body: Received + JsonSchema + Send;
-    /// What is shown.
+    /// The response body.
     type Shown: Serialize + JsonSchema + Send;
 
-    /// The name, which may be absent in a replacement, and what is said.
+    /// Validates a body and returns the record's name and spec. The name may be empty in a replacement.
     fn spec(service: &Service, body: Self::Body) -> impl Future<Output = Result<(String, Self), ApiError>> + Send;
     fn show(caller: &Caller, state: &State, row: &Kept<Self>) -> Self::Shown;
 
-    /// Refuses what a row of a dump may not hold, though a record that is sent alone may.
+    /// Runs the extra checks that apply only to records in a dump.
     fn judge_row(_body: &Self::Body) -> Result<(), ApiError> {
         Ok(())
     }
-    /// Whether the body is silent about something that a replacement leaves as it is stored.
+    /// Returns whether the body omits a field whose stored value a replacement must keep.
     fn is_silent(_body: &Self::Body) -> bool {
         false
     }
-    /// Takes that over.
+    /// Copies the omitted fields from the stored record.
     fn keep(&mut self, _stored: &Self) {}
 }
 
-/// Replaces a record. Of a body that was silent, what is kept is taken from the record as it is then.
+/// Replaces a record. If `was_silent` is set, the omitted fields are copied from the current record.
 pub(super) async fn replace<S: Shape>(
     service: &Service,
     caller: &Caller,
@@ -62,21 +62,21 @@ pub(super) async fn replace<S: Shape>(
     service.edit_record(caller, id, &name, expected, edit).await
 }
 
-/// Made by the server: taken and dropped, so that what was read can be sent back.
+/// The output-only fields. They are accepted and dropped, so that a client can send back a record that it read.
 const MADE: [&str; 9] =
     ["id", "created_at", "updated_at", "last_login", "revision", "has_password", "users", "admins", "used_quota"];
 
-/// Of folders besides.
+/// The additional output-only fields of folders.
 const MADE_OF_FOLDERS: [&str; 5] = ["filesystem", "groups", "used_quota_size", "used_quota_files", "last_quota_update"];
 
-/// What all kinds show.
+/// The fields common to all records.
 #[derive(Clone, Serialize, JsonSchema)]
 struct Base {
     id: u64,
     /// Milliseconds since 1970.
     created_at: u64,
     updated_at: u64,
-    /// Log index of the last change: also the ETag.
+    /// The log index of the last change. It is also the ETag.
     revision: u64,
 }
 
@@ -91,7 +91,8 @@ impl Base {
 #[schemars(rename = "FolderInput", transform = folder_fields)]
 pub(super) struct FolderBody {
     name: String,
-    /// Absolute path on the nodes. Not served in this version: refused unless it is stored already or comes in a dump.
+    /// An absolute path on the nodes. Not supported in this version, and refused unless it is already stored or comes
+    /// from a dump.
     mapped_path: String,
     description: String,
 }
@@ -126,7 +127,7 @@ pub(super) struct FolderShown {
     used_quota_size: u64,
     used_quota_files: u64,
     last_quota_update: u64,
-    /// Names of the groups that show it.
+    /// The names of the groups that mount the folder.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     groups: Vec<String>,
     filesystem: Filesystem,

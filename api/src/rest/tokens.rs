@@ -1,4 +1,4 @@
-//! `/token`, `/logout`, `/apikeys`. Here the server makes the secrets, shows them once and keeps their hashes.
+//! `/token`, `/logout`, `/apikeys`. Over REST, the server generates each secret, returns it once and stores its hash.
 
 use std::sync::Arc;
 
@@ -21,12 +21,12 @@ use crate::error::{ApiError, Code};
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView};
 use crate::service::{Caller, Service};
 
-/// 256 random bits.
+/// Generates a secret of 256 random bits.
 pub(super) fn secret() -> String {
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 
-/// A token for the password that the call was made with.
+/// A token issued in exchange for an admin's password.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Token")]
 pub(super) struct TokenMade {
@@ -35,7 +35,7 @@ pub(super) struct TokenMade {
     expires_at: String,
 }
 
-/// The one answer for a password.
+/// The response of the only route that accepts a password.
 pub(super) struct LoggedIn(Answer<TokenMade>);
 
 impl axum::response::IntoResponse for LoggedIn {
@@ -72,7 +72,7 @@ pub(super) async fn logout(
     Ok(done(&changed, "Your token has been invalidated"))
 }
 
-/// Seconds are enough.
+/// Formats a time as RFC 3339, truncated to seconds.
 fn rfc3339(ms: u64) -> String {
     prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: 0 }.to_string()
 }
@@ -85,12 +85,12 @@ const UNSERVED: [&str; 1] = ["user"];
 #[schemars(rename = "ApiKeyInput", transform = fields)]
 pub(super) struct KeyBody {
     name: String,
-    /// 1: admin. Users' keys are not served.
+    /// Must be 1 (admin). User keys are not supported.
     scope: u32,
     /// Milliseconds since 1970; 0: never.
     expires_at: u64,
     description: String,
-    /// Whom it acts for; empty: whom the caller names with the key, if that one allows it.
+    /// The admin that the key acts for. If empty, each request names an admin, who must allow API keys.
     admin: String,
 }
 
@@ -122,7 +122,7 @@ impl From<KeyBody> for ApiKeyInput {
     }
 }
 
-/// An API key, without the key.
+/// An API key, without its secret.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ApiKey")]
 pub(super) struct KeyShown {
@@ -132,14 +132,14 @@ pub(super) struct KeyShown {
     scope: u8,
     created_at: u64,
     updated_at: u64,
-    /// Not kept: 0.
+    /// Not tracked. Always 0.
     last_use_at: u64,
     expires_at: u64,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     admin: String,
-    /// Log index of the last change: also the ETag.
+    /// The log index of the last change. It is also the ETag.
     revision: u64,
 }
 
@@ -189,7 +189,7 @@ pub(super) async fn get(
     Ok(Answer::at(state.applied_index(), KeyShown::of(&key)).revision(key.revision))
 }
 
-/// The id comes from the request's, so that a repeated request meets the key that it made before.
+/// Creates an API key. Its id is derived from the request id, so that a retry finds the same key.
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,

@@ -17,7 +17,7 @@ use crate::error::ApiError;
 use crate::service::users::{Created, Unsaid, Wanted};
 use crate::service::{Caller, Service};
 
-/// With what its account counts.
+/// Builds a user's response body, including its quota usage.
 pub(super) fn shown(service: &Service, state: &flotilla_model::State, user: &User) -> UserShown {
     UserShown::of(service, state, user)
 }
@@ -38,7 +38,7 @@ pub(super) async fn list(
     page: Page,
     Asked(filter): Asked<Filter>,
 ) -> Result<Answer<Vec<UserShown>>, Failed> {
-    // An empty one is a variable that somebody forgot, not all users.
+    // Refuse an empty filter. It is more likely an unset variable than a request for all users.
     let role = filter.role.map(|role| name::record_name(&role).map_err(|error| ApiError::field("role", error.reason)));
     let username = filter.username.map(|name| name::username(&name)).transpose().map_err(ApiError::from)?;
     let wanted = Wanted { role: role.transpose()?, username };
@@ -73,7 +73,7 @@ pub(super) async fn create(
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct ReplaceQuery {
-    /// 1: the user's sessions end, also those that the change would not end.
+    /// 1 ends all of the user's sessions, even those that the change does not affect.
     disconnect: u8,
 }
 

@@ -1,4 +1,4 @@
-//! The accept loop of an HTTP listener: bounds on connections, handshakes, first bytes, headers and streams.
+//! The accept loop of an HTTP listener. It limits connections, handshake time, headers and streams.
 
 use std::convert::Infallible;
 use std::io::Cursor;
@@ -27,30 +27,30 @@ use crate::peer::CertificateName;
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]
 pub(super) struct Patience {
-    /// For the TLS handshake, and again for the first bytes.
+    /// The timeout for the TLS handshake, and again for the first bytes.
     first_bytes: Duration,
-    /// For the head of a request; also how long an idle HTTP/1 connection is kept.
+    /// The timeout for a request's headers. It is also the idle timeout of an HTTP/1 connection.
     head: Duration,
 }
 
 impl Patience {
-    /// People and programs far away.
+    /// The timeouts for remote users and programs.
     pub(super) const USUAL: Patience = Patience { first_bytes: Duration::from_secs(10), head: Duration::from_secs(30) };
-    /// Balancers and probes nearby that ask one thing.
+    /// The timeouts for nearby load balancers and probes, which send a single request.
     pub(super) const SHORT: Patience = Patience { first_bytes: Duration::from_secs(2), head: Duration::from_secs(5) };
 }
 
 const HEADER_COUNT: usize = 100;
 const HEADER_BYTES: usize = 32 * 1024;
-/// HTTP/2: calls at a time on one connection, pings to a silent peer, resets before the connection is closed.
+/// HTTP/2 limits per connection: concurrent streams, keepalive pings, and resets before it is closed.
 const STREAMS: u32 = 100;
 const PING_EVERY: Duration = Duration::from_secs(30);
 const PING_WITHIN: Duration = Duration::from_secs(20);
 const RESETS: usize = 100;
-/// A pause when the system has no descriptor or memory left.
+/// The delay after a failed accept, such as when descriptors or memory run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
 
-/// A bound listener and what answers on it.
+/// A bound listener and its router.
 pub(super) struct Site {
     pub listener: TcpListener,
     pub router: Router,
@@ -59,7 +59,7 @@ pub(super) struct Site {
 }
 
 impl Site {
-    /// Accepts until the stop, then lets the requests that run come to their end.
+    /// Accepts connections until `stop` is cancelled, then waits for running requests.
     pub(super) async fn serve(self, stop: CancellationToken) {
         let places = Arc::new(Places::default());
         loop {
@@ -124,7 +124,8 @@ async fn converse(
     }
 }
 
-/// Drives a connection to its end; after the stop it takes no further requests. The two versions share no trait for this.
+/// Drives a connection to completion, and shuts it down gracefully on `$stop`. This is a macro because HTTP/1 and
+/// HTTP/2 connections share no trait for it.
 macro_rules! finish {
     ($connection:expr, $stop:expr) => {{
         let mut connection = std::pin::pin!($connection);
@@ -138,7 +139,7 @@ macro_rules! finish {
     }};
 }
 
-/// HTTP/1 or HTTP/2, by the first bytes: with prior knowledge HTTP/2 begins with `PRI`, which is no method.
+/// Serves HTTP/1 or HTTP/2, depending on the first bytes. HTTP/2 starts with `PRI`, which is not an HTTP/1 method.
 async fn speak(
     mut io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     answering: Answering,
@@ -147,7 +148,7 @@ async fn speak(
 ) -> Result<(), String> {
     let mut first = [0; 3];
     tokio::select! {
-        // Nothing was asked yet, so nothing is lost.
+        // No request has arrived, so closing loses nothing.
         () = stop.cancelled() => return Ok(()),
         read = tokio::time::timeout(patience.first_bytes, io.read_exact(&mut first)) => {
             read.map_err(|_| "no request in time")?.map_err(|e| e.to_string())?;
@@ -176,7 +177,7 @@ async fn speak(
     served.map_err(|error| error.to_string())
 }
 
-/// What answers on a connection, and its place.
+/// The router and the permit of one connection.
 #[derive(Clone)]
 struct Answering {
     router: Router,
@@ -196,13 +197,13 @@ async fn answer(
     answering: Answering,
     request: http::Request<Incoming>,
 ) -> Result<http::Response<Answered>, Infallible> {
-    // The connection is about to be closed: what is not begun was not done.
+    // The connection was evicted and is about to close. Do not start the request.
     let Some(under_way) = answering.place.begin() else { return std::future::pending().await };
     let response = answering.router.oneshot(request).await?;
     Ok(response.map(|body| Answered { body, _under_way: under_way }))
 }
 
-/// An answer's body. Its request is under way until it is given: streams go on for long.
+/// A response body that keeps its request in flight until it is dropped, which matters for long streams.
 struct Answered {
     body: Body,
     _under_way: UnderWay,

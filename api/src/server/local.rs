@@ -1,5 +1,7 @@
-//! The local socket: a Unix socket in the node's data folder. Who can open it owns the node, so no token is asked for; it is how a
-//! lost admin token is made anew.
+//! The local socket, a Unix socket in the node's data folder.
+//!
+//! It requires no token, because any user who can open it already controls the node. Operators use it to replace a lost
+//! admin token.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -16,13 +18,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::peer::LocalUser;
 
-/// Connections at a time.
+/// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 16;
-/// For the head of a request over HTTP/1; also how long an idle connection is kept.
+/// The timeout for an HTTP/1 request's headers. It is also the idle timeout.
 const HEAD: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Bound, with a mode that lets only its owner in. Removed at the end.
+/// The bound local socket. Only its owner can open it, and it is removed at shutdown.
 pub(super) struct LocalSite {
     listener: UnixListener,
     path: PathBuf,
@@ -30,7 +32,7 @@ pub(super) struct LocalSite {
 }
 
 impl LocalSite {
-    /// What an earlier process left is replaced: the data folder has one process, by its lock.
+    /// Binds the socket, replacing a stale one. The data folder's lock ensures that no other process uses it.
     pub(super) fn bind(path: &Path, router: Router) -> std::io::Result<LocalSite> {
         let named = |error: std::io::Error| {
             std::io::Error::new(error.kind(), format!("local socket {}: {error}", path.display()))
@@ -40,12 +42,12 @@ impl LocalSite {
             _ => {}
         }
         let listener = UnixListener::bind(path).map_err(named)?;
-        // Whoever connected before this is told apart by their user all the same.
+        // A client may connect before the mode is set, but its uid is still checked.
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).map_err(named)?;
         Ok(LocalSite { listener, path: path.to_owned(), router })
     }
 
-    /// gRPC, and REST over HTTP/1 too: `curl --unix-socket`.
+    /// Serves gRPC and REST. HTTP/1 works too, for `curl --unix-socket`.
     pub(super) async fn serve(self, stop: CancellationToken) {
         let places = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
@@ -76,14 +78,14 @@ impl LocalSite {
             });
         }
         let _ = std::fs::remove_file(&self.path);
-        // Every connection holds a place until it is through.
+        // Each connection holds a permit, so this waits for all to close.
         let _ = places.acquire_many(CONNECTIONS as u32).await;
     }
 }
 
 type Place = tokio::sync::OwnedSemaphorePermit;
 
-/// `None`: nobody, or somebody who is neither root nor the node's own user.
+/// Accepts a connection. Returns `None` on an error, or if the peer is neither root nor the node's own user.
 async fn next(listener: &UnixListener, places: &Arc<Semaphore>) -> Option<(UnixStream, LocalUser, Place)> {
     let place = Arc::clone(places).acquire_owned().await.ok()?;
     let stream = match listener.accept().await {

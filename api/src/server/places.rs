@@ -1,5 +1,6 @@
-//! Who holds the connections of a listener. Nobody keeps others out by holding them: when all are taken, whoever holds most loses
-//! the one that has been without a request for longest.
+//! Limits a listener's connections so that one source cannot lock out the others.
+//!
+//! At the limit, the source with the most connections loses its longest-idle one.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -10,44 +11,44 @@ use tokio_util::sync::CancellationToken;
 
 use crate::peer::network;
 
-/// Connections at a time; further ones wait in the kernel's queue while all of these have a request under way.
+/// The maximum number of connections. If all have a request in flight, new ones wait in the kernel's backlog.
 pub(super) const CONNECTIONS: usize = 1024;
-/// Connections with a request under way that one source may have.
+/// The maximum number of connections with a request in flight, per source.
 const BUSY: usize = CONNECTIONS / 4 * 3;
 
 #[derive(Default)]
 pub(super) struct Places {
     table: Mutex<Table>,
-    /// Some place was given back, or has no request any more.
+    /// Notified when a connection closes or a request ends.
     changed: Notify,
 }
 
 #[derive(Default)]
 struct Table {
-    /// Counts what happens, so that older and newer can be told.
+    /// A logical clock that orders connections and requests.
     turn: u64,
     rows: BTreeMap<u64, Row>,
 }
 
 struct Row {
     source: IpAddr,
-    /// Requests under way.
+    /// The number of requests in flight.
     requests: usize,
-    /// The turn of its beginning or of its last request's end.
+    /// The logical time at which the connection opened or its last request ended.
     idle_since: u64,
     gives_way: CancellationToken,
 }
 
-/// What becomes of a connection that has just come.
+/// The admission decision for a new connection.
 enum Answer {
     Taken(Place),
-    /// Its source has more than its share.
+    /// The source has too many busy connections.
     Refused,
     Full,
 }
 
 impl Places {
-    /// A place for a connection from there, as soon as there is one. `None`: its source has too many requests under way.
+    /// Waits for a permit for a connection from `peer`. Returns `None` if that source has too many busy connections.
     pub(super) async fn take(self: &Arc<Self>, peer: IpAddr) -> Option<Place> {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
@@ -75,7 +76,7 @@ impl Places {
         Answer::Taken(Place { places: Arc::clone(self), id, gives_way })
     }
 
-    /// Returns when nobody has a place any more.
+    /// Waits until all permits are released.
     pub(super) async fn emptied(&self) {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
@@ -97,7 +98,7 @@ impl Table {
         self.rows.values().filter(|row| row.source == source && row.requests > 0).count()
     }
 
-    /// Of those without a request: of whoever holds most, the one that has had none for longest.
+    /// Picks an idle connection to evict: the longest-idle one of the source with the most connections.
     fn superfluous(&self) -> Option<u64> {
         let mut held: HashMap<IpAddr, usize> = HashMap::new();
         self.rows.values().for_each(|row| *held.entry(row.source).or_default() += 1);
@@ -106,7 +107,7 @@ impl Table {
     }
 }
 
-/// Held by a connection until it is through.
+/// A permit that a connection holds until it closes.
 pub(super) struct Place {
     places: Arc<Places>,
     id: u64,
@@ -114,12 +115,13 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Returns when somebody else was given the place.
+    /// Waits until the connection is evicted.
     pub(super) async fn gives_way(&self) {
         self.gives_way.cancelled().await;
     }
 
-    /// Keeps the place for a request until its answer is given. `None`: somebody else has the place, so it is not begun.
+    /// Protects the connection from eviction during a request. Returns `None` if it is already evicted, in which case
+    /// the request must not start.
     pub(super) fn begin(self: &Arc<Self>) -> Option<UnderWay> {
         self.places.table().rows.get_mut(&self.id)?.requests += 1;
         Some(UnderWay(Arc::clone(self)))
@@ -133,7 +135,7 @@ impl Drop for Place {
     }
 }
 
-/// A request that was begun and not answered yet.
+/// A guard for a request in flight.
 pub(super) struct UnderWay(Arc<Place>);
 
 impl Drop for UnderWay {

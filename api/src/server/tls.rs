@@ -1,4 +1,4 @@
-//! TLS of the admin listener: which certificate it shows, whose client certificates it believes. Replaced while it runs.
+//! The admin listener's TLS certificate and trusted client CAs. Both can be replaced at runtime.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use x509_parser::time::ASN1Time;
 
 use crate::peer::CertificateName;
 
-/// Why the listener's TLS cannot be set up.
+/// An error in the listener's TLS setup.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("{0}: not PEM: {1}")]
@@ -30,18 +30,19 @@ pub enum TlsError {
     Validity(String),
 }
 
-/// What the listener shows and believes, as PEM.
+/// The listener's certificates, key and trusted client CAs, as PEM.
 pub struct Material {
-    /// The listener's own certificate first, then what leads to its CA.
+    /// The listener's certificate, followed by any intermediates.
     pub chain_pem: String,
     pub key_pem: String,
-    /// CAs of client certificates; `None`: none is asked for.
+    /// The CAs for client certificates. If `None`, no client certificate is requested.
     pub client_ca_pem: Option<String>,
     pub require_client: bool,
 }
 
 impl Material {
-    /// Refuses a certificate that callers refuse today. Of what leads to its CA they may need only a part.
+    /// Checks that the leaf certificate is currently valid. Intermediates are not checked, because clients may not need
+    /// all of them.
     pub fn check_validity(&self) -> Result<(), TlsError> {
         let chain = certificates("certificate", &self.chain_pem)?;
         let Validity { not_before, not_after } = validity(chain.first().ok_or(TlsError::Empty("certificate"))?)?;
@@ -50,13 +51,13 @@ impl Material {
             return Err(TlsError::Validity(format!("it has expired on {}", date(not_after))));
         }
         if not_before > now {
-            return Err(TlsError::Validity(format!("it begins only on {}", date(not_before))));
+            return Err(TlsError::Validity(format!("it is not valid before {}", date(not_before))));
         }
         Ok(())
     }
 }
 
-/// One for the life of a listener.
+/// A listener's reloadable TLS configuration.
 pub struct Tls {
     config: ArcSwap<ServerConfig>,
 }
@@ -66,7 +67,7 @@ impl Tls {
         Ok(Arc::new(Tls { config: ArcSwap::new(server_config(material)?) }))
     }
 
-    /// New connections see the new material; on an error the old stays.
+    /// Replaces the configuration for new connections. On an error, the old one stays in use.
     pub fn replace(&self, material: &Material) -> Result<(), TlsError> {
         self.config.store(server_config(material)?);
         Ok(())
@@ -121,14 +122,14 @@ fn validity(certificate: &CertificateDer<'_>) -> Result<Validity, TlsError> {
     Ok(certificate.validity().clone())
 }
 
-/// `2026-12-01 08:00 UTC`.
+/// Formats a time like `2026-12-01 08:00 UTC`.
 fn date(time: ASN1Time) -> String {
     let time = time.to_datetime();
     let (date, hour, minute) = (time.date(), time.hour(), time.minute());
     format!("{date} {hour:02}:{minute:02} UTC")
 }
 
-/// The subject's common name of a verified certificate, if it has exactly one.
+/// Returns the subject's common name from a verified certificate, if it has exactly one.
 pub(super) fn name_of(chain: Option<&[CertificateDer<'_>]>) -> Option<CertificateName> {
     let (_, certificate) = x509_parser::parse_x509_certificate(chain?.first()?).ok()?;
     let mut names = certificate.subject().iter_common_name();

@@ -1,4 +1,4 @@
-//! API keys: SFTPGo's, for programs that act for an admin. The cluster stores hashes.
+//! SFTPGo-style API keys, which let programs act for an admin. The cluster stores only their hashes.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use super::{Caller, Changed, Service, checks};
 use crate::access::{Act, Verb};
 use crate::error::ApiError;
 
-/// What a caller says of an API key.
+/// The fields of an API key that a caller sets.
 #[derive(Clone, Debug, Default)]
 pub struct ApiKeyInput {
     pub label: String,
     pub description: String,
-    /// Empty: whom the caller names with the key, if that one allows it.
+    /// The admin that the key acts for. If empty, each request names an admin, who must allow API keys.
     pub admin: String,
     /// Milliseconds since the epoch, 0 = never.
     pub expires_at: u64,
 }
 
-/// An API key as it is shown.
+/// An API key as returned to callers.
 pub struct ApiKeyView {
     pub id: String,
     pub input: ApiKeyInput,
@@ -36,7 +36,7 @@ pub struct ApiKeyView {
 
 const KIND: RecordKind = RecordKind::ApiKey;
 
-/// `None`: another kind of token.
+/// Returns the token as an API key, or `None` for other kinds of token.
 pub(crate) fn view(token: &Token) -> Option<ApiKeyView> {
     let TokenKind::ApiKey { id, label, description, admin } = &token.kind else { return None };
     let admin = admin.as_ref().map(Name::to_string).unwrap_or_default();
@@ -92,7 +92,7 @@ impl Service {
         caller.may(Verb::Record(Act::Create, KIND))?;
         label(&input.label)?;
         let hash = Some(checks::hash(hash)?);
-        // Behind a look at what was answered before: a repetition may come when the key has expired.
+        // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
         let put = |_: &State| {
             checks::ends_later(input.expires_at)?;
             command(id, Expected::Absent, hash, input)
@@ -100,7 +100,7 @@ impl Service {
         self.change_on(caller, request, put).await
     }
 
-    /// Says of a new key that it may do everything, where that is so.
+    /// Returns a warning sentence if the key has full access, or else an empty string.
     pub(crate) fn power_of(&self, id: &Name) -> String {
         let state = self.local_state();
         let admin = state.api_key(id).and_then(|row| state.kept::<AdminSpec>(row.admin()?));
@@ -122,7 +122,7 @@ impl Service {
         self.change(caller, request, command).await
     }
 
-    /// Changes what `edit` makes of it, on what is there.
+    /// Applies `edit` to the current API key.
     pub async fn edit_api_key(
         &self,
         caller: &Caller,
@@ -136,7 +136,7 @@ impl Service {
             let there = shown(state, id)?;
             let before = there.input.label.clone();
             let input = edit(there.input)?;
-            // One that is there stays while others are changed.
+            // Do not validate an unchanged label, so that other fields can still be edited.
             if input.label != before {
                 label(&input.label)?;
             }
@@ -158,10 +158,10 @@ impl Service {
     }
 }
 
-/// Names of API keys are words for people, with blanks; what other names refuse because it misleads is refused here too.
+/// Validates an API key's label. Spaces are allowed, but invisible characters are refused as in other names.
 fn label(text: &str) -> Result<(), ApiError> {
     match text.chars().find(|c| is_hidden(*c)) {
-        Some(c) => Err(ApiError::field("name", format_args!("it holds {}, which is not seen", c.escape_unicode()))),
+        Some(c) => Err(ApiError::field("name", format_args!("it contains the invisible character {}", c.escape_unicode()))),
         None => Ok(()),
     }
 }

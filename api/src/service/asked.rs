@@ -1,7 +1,7 @@
-//! The request that is being served: what was asked, and how long its caller waits. Known to the task that serves it.
+//! The task-local context of the current request: its digest, deadline and warnings.
 //!
-//! Each change that it makes is marked with a digest of the request as it came: the change itself is no measure, since salts, keys and
-//! what it is built on differ between the tries of one request.
+//! Each change is marked with a digest of the request as received, which detects a reused request id. A digest of the
+//! command would not work, because salts, keys and the base record differ between retries.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::error::{ApiError, Code};
 type Hash = [u8; 32];
 
 struct Asked {
-    /// Call and object.
+    /// The digest of the call and its target.
     line: Hash,
-    /// What came with it.
+    /// The normalized body, or its digest.
     body: RefCell<Vec<u8>>,
     holds_password: Cell<bool>,
     hardened: Arc<OnceCell<Hash>>,
@@ -33,7 +33,8 @@ tokio::task_local! {
     static ASKED: Asked;
 }
 
-/// Serves a request of which the head says this. `patience`: how long its caller waits, if it says so.
+/// Runs `serving` in a new request context. `head` identifies the call and its target. `patience` is the caller's
+/// timeout, if it sent one.
 pub(crate) async fn serve<F: Future>(head: &[&[u8]], patience: Option<Duration>, serving: F) -> F::Output {
     let mut line = Sha256::new();
     head.iter().for_each(|part| add(&mut line, part));
@@ -48,11 +49,11 @@ pub(crate) async fn serve<F: Future>(head: &[&[u8]], patience: Option<Duration>,
     ASKED.scope(asked, serving).await
 }
 
-/// Of a caller's time what the answer needs to reach it.
+/// The fraction of the caller's timeout that is reserved for delivering the response.
 const WAY: f32 = 0.1;
 const LONGEST_WAY: Duration = Duration::from_millis(200);
 
-/// How long this request may wait for something that may take `longest`.
+/// Returns `longest`, capped by the time left until the request's deadline.
 pub(crate) fn within(longest: Duration) -> Duration {
     let until = ASKED.try_with(|asked| asked.until).ok().flatten();
     until.map_or(longest, |until| until.saturating_duration_since(Instant::now()).min(longest))
@@ -63,8 +64,8 @@ fn add(hash: &mut Sha256, part: &[u8]) {
     hash.update(part);
 }
 
-/// The request came with this JSON. The order of an object's fields says nothing, nor do those of its own that are `made` by the server: a
-/// record may have been read anew.
+/// Records a JSON body for the digest. Field order is ignored. So are the top-level output-only fields in `made`,
+/// because the client may have read the record again.
 pub(crate) fn with_json(body: &Value, made: &[&str]) {
     let mut hash = Sha256::new();
     match body {
@@ -99,19 +100,20 @@ fn add_json(hash: &mut Sha256, value: &Value) {
     }
 }
 
-/// The request came with this message.
+/// Records a gRPC message for the digest.
 pub(crate) fn with_message(message: Vec<u8>) {
     let _ = ASKED.try_with(|asked| asked.body.replace(message));
 }
 
-/// The request holds a password: a plain digest of it could be guessed at faster than the password's hash.
+/// Notes that the request contains a password. Its digest must be hardened, or it would be cheaper to brute-force than
+/// the password's hash.
 pub(crate) fn with_password() {
     let _ = ASKED.try_with(|asked| asked.holds_password.set(true));
 }
 
 const MAX_WARNINGS: usize = 10;
 
-/// Adds a warning to the request's answer, once.
+/// Adds a warning to the response, unless it is a duplicate.
 pub(crate) fn warn(text: String) {
     let _ = ASKED.try_with(|asked| {
         let mut all = asked.warnings.borrow_mut();
@@ -134,7 +136,7 @@ fn plain() -> Option<Hash> {
     ASKED.try_with(of).ok()
 }
 
-/// `subject`: what the request is about, where only its caller's credentials tell.
+/// Derives a request mark from a digest. `subject` is the request's target if only the credentials identify it.
 fn mark(hash: Hash, subject: &str) -> RequestMark {
     let whole: Hash = Sha256::new_with_prefix(hash).chain_update(subject).finalize().into();
     let mut mark = [0; 16];
@@ -143,7 +145,10 @@ fn mark(hash: Hash, subject: &str) -> RequestMark {
 }
 
 impl Service {
-    /// The mark of a change that this request makes. `is_given`: the id is the caller's own; one that the node made is worth no hardening.
+    /// Returns the mark for a change of the current request.
+    ///
+    /// `is_given` means that the caller chose the id. Otherwise hardening is not worth its cost, and a request with a
+    /// password gets no mark.
     pub(super) async fn mark(
         &self,
         id: RequestId,
@@ -164,7 +169,7 @@ impl Service {
         }
     }
 
-    /// Refuses this request if another one was answered under its id.
+    /// Refuses the current request if a different one already used its id.
     pub(super) async fn refuse_reused(&self, state: &State, id: RequestId) -> Result<(), ApiError> {
         let Some((known, plain)) = state.mark_of(id).zip(plain()) else { return Ok(()) };
         if known == mark(plain, "") || known == mark(self.hardened(id, plain).await?, "") {
@@ -173,7 +178,8 @@ impl Service {
         Err(ApiError { request_id: Some(id), ..ApiError::from(Refusal::RequestReused).judged_by(state) })
     }
 
-    /// Made once per request, off the async threads. The salt is the part of the id that those of a load's parts share.
+    /// Hardens the digest on a blocking thread, once per request. The salt is the upper 96 bits of the id, which all
+    /// parts of a load share.
     async fn hardened(&self, id: RequestId, plain: Hash) -> Result<Hash, ApiError> {
         let cell = ASKED.try_with(|asked| Arc::clone(&asked.hardened)).unwrap_or_default();
         let salt = (id.0 >> 32).to_be_bytes();

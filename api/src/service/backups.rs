@@ -1,4 +1,4 @@
-//! A consistent cut of the replicated state, for `flotilla backup save`.
+//! A consistent snapshot of the replicated state, for `flotilla backup save`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::access::Verb;
 use crate::error::ApiError;
 
 impl Service {
-    /// The state behind a read barrier: everything acknowledged before the call is in it. It never changes, whatever follows.
+    /// Returns an immutable state that includes every change acknowledged before the call.
     pub async fn backup(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.may(Verb::SaveBackup)?;
         let state = self.state(false).await?;

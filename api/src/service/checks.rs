@@ -1,4 +1,4 @@
-//! What is checked of a user's fields before it is proposed. Every refusal names its field; apply checks again, for all proposers.
+//! Validates fields before a change is proposed. Every error names its field. Apply validates again, for all proposers.
 
 mod password;
 
@@ -14,11 +14,11 @@ use crate::error::ApiError;
 pub use password::PasswordKind;
 pub(crate) use password::{Password, is_lock, password, password_length};
 
-/// SFTPGo's bound: a positive 32-bit number.
+/// The largest uid or gid, as in SFTPGo.
 const MAX_ID: u32 = i32::MAX as u32;
 const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
 const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
-/// What is not offered here is denied anyhow.
+/// Protocols and login methods that are not offered, so denying them has no effect.
 const NOT_OFFERED: [&str; 6] = [
     "DAV",
     "keyboard-interactive",
@@ -37,9 +37,9 @@ pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
     }
 }
 
-/// Of a change that names it.
+/// Validates the status in an update whose mask names it.
 pub(crate) fn said_status(number: Option<u32>) -> Result<Status, ApiError> {
-    status(number.ok_or_else(|| ApiError::field("status", "neither disabled nor enabled is said"))?)
+    status(number.ok_or_else(|| ApiError::field("status", "must be either disabled or enabled"))?)
 }
 
 pub(crate) fn id(field: &str, number: u32) -> Result<u32, ApiError> {
@@ -49,7 +49,7 @@ pub(crate) fn id(field: &str, number: u32) -> Result<u32, ApiError> {
     Ok(number)
 }
 
-/// One key each, as a line of `authorized_keys`. What was read from a file may have its line end, or be in RFC 4716 form.
+/// Normalizes each entry to one `authorized_keys` line. An entry may end in a newline or be in RFC 4716 format.
 pub(crate) fn public_keys(given: Vec<String>) -> Result<Vec<String>, ApiError> {
     let key = |(position, text): (usize, &String)| {
         let bad =
@@ -64,12 +64,12 @@ pub(crate) fn public_keys(given: Vec<String>) -> Result<Vec<String>, ApiError> {
 
 pub(crate) fn permissions(named: BTreeMap<String, Vec<String>>) -> Result<BTreeMap<String, Vec<Permission>>, ApiError> {
     if !named.contains_key("/") {
-        return Err(ApiError::field("permissions", "those for \"/\" are missing, for example {\"/\": [\"*\"]}"));
+        return Err(ApiError::field("permissions", "an entry for \"/\" is required, for example {\"/\": [\"*\"]}"));
     }
     let parse = |path: &str, name: &str| {
         let unknown = || {
             let known: Vec<&str> = Permission::NAMES.iter().map(|(_, name)| *name).collect();
-            ApiError::field("permissions", format_args!("{path}: {name:?} is no permission: {}", known.join(", ")))
+            ApiError::field("permissions", format_args!("{path}: {name:?} is not a permission: {}", known.join(", ")))
         };
         Permission::parse(name).ok_or_else(unknown)
     };
@@ -77,17 +77,17 @@ pub(crate) fn permissions(named: BTreeMap<String, Vec<String>>) -> Result<BTreeM
     for (path, names) in named {
         let held = names.iter().map(|name| parse(&path, name)).collect::<Result<_, _>>()?;
         if read.insert(folder(&path)?, held).is_some() {
-            return Err(ApiError::field("permissions", format_args!("{path}: the folder stands there twice")));
+            return Err(ApiError::field("permissions", format_args!("{path}: the folder is listed twice")));
         }
     }
     Ok(read)
 }
 
-/// A folder's path as it is stored. People type a slash at its end, and programs put two in a row.
+/// Normalizes a folder path, removing trailing and repeated slashes.
 fn folder(path: &str) -> Result<String, ApiError> {
     let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
     if !path.starts_with('/') || names.contains(&"..") {
-        return Err(ApiError::field("permissions", format_args!("{path:?} is no absolute path")));
+        return Err(ApiError::field("permissions", format_args!("{path:?} is not an absolute path")));
     }
     Ok(format!("/{}", names.join("/")))
 }
@@ -95,7 +95,7 @@ fn folder(path: &str) -> Result<String, ApiError> {
 pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
     let methods = &mut filters.denied_login_methods;
     methods.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
-    // These names tell a closed account from one that needs two steps.
+    // These methods distinguish a user who may not log in at all from one who needs two steps.
     let is_closed = denies_all(methods, &LOGIN_METHODS) && denies_all(methods, &OTHER_SSH_METHODS);
     for denied in [methods, &mut filters.denied_protocols] {
         denied.retain(|name| !NOT_OFFERED.contains(&name.as_str()));
@@ -110,7 +110,7 @@ pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
     Ok(Filters { allowed_ip, denied_ip, ..filters })
 }
 
-/// Returns whether the user may log in, but only in a way that is not served.
+/// Returns whether the user may log in, but only by an unsupported method.
 pub(super) fn needs_two_steps(filters: &Filters) -> bool {
     let methods = &filters.denied_login_methods;
     denies_all(methods, &LOGIN_METHODS)
@@ -129,7 +129,7 @@ fn one_of(field: &str, given: &[String], known: &[&str]) -> Result<(), ApiError>
     }
 }
 
-/// Addresses and CIDR networks, in the form in which clients' addresses are compared with them.
+/// Validates addresses and CIDR networks. IPv4-mapped ones are converted to IPv4, to match client addresses.
 pub(crate) fn networks(field: &str, given: &[String]) -> Result<Vec<String>, ApiError> {
     let none = |text: &str| {
         ApiError::field(field, format_args!("{text:?} is neither an address nor a network like 192.0.2.0/24"))
@@ -142,7 +142,7 @@ pub(crate) fn networks(field: &str, given: &[String]) -> Result<Vec<String>, Api
     given.iter().map(read).collect()
 }
 
-/// SFTPGo's names; none is not enough.
+/// Checks that there is at least one permission and that all are known.
 pub(crate) fn admin_permissions(given: &[String]) -> Result<(), ApiError> {
     if given.is_empty() {
         return Err(ApiError::field("permissions", "none given; \"*\" is all"));
@@ -150,7 +150,7 @@ pub(crate) fn admin_permissions(given: &[String]) -> Result<(), ApiError> {
     one_of("permissions", given, &PERMISSIONS)
 }
 
-/// A group of a user; SFTPGo's `type`.
+/// Parses group memberships, each given as a group name and SFTPGo's `type`.
 pub(crate) fn memberships(given: &[(String, u32)]) -> Result<Vec<MemberOf>, ApiError> {
     let parse = |(name, kind): &(String, u32)| {
         let group =
@@ -169,7 +169,7 @@ pub(crate) fn memberships(given: &[(String, u32)]) -> Result<Vec<MemberOf>, ApiE
     given.iter().map(parse).collect()
 }
 
-/// A name that may be left empty.
+/// Parses a record name. An empty text gives `None`.
 pub(crate) fn optional_name(field: &str, text: &str) -> Result<Option<Name>, ApiError> {
     if text.is_empty() {
         return Ok(None);
@@ -177,16 +177,16 @@ pub(crate) fn optional_name(field: &str, text: &str) -> Result<Option<Name>, Api
     name::record_name(text).map(Some).map_err(|error| ApiError::field(field, error.reason))
 }
 
-/// Of a new token or key: one that has expired already is a mistake, often seconds for milliseconds.
+/// Checks that a new token or key has not already expired. A common cause is seconds in place of milliseconds.
 pub(crate) fn ends_later(expires_at: u64) -> Result<(), ApiError> {
     if expires_at == 0 || expires_at > wall_ms() {
         return Ok(());
     }
     let at = prost_types::Timestamp { seconds: (expires_at / 1_000) as i64, nanos: 0 };
-    Err(ApiError::field("expires_at", format_args!("{at} is past: milliseconds since 1970, or 0 for never")))
+    Err(ApiError::field("expires_at", format_args!("{at} is in the past: use milliseconds since 1970, or 0 for never")))
 }
 
-/// SHA-256 of a secret that the caller made.
+/// Checks the length of the SHA-256 hash of a caller's secret.
 pub(crate) fn hash(bytes: &[u8]) -> Result<[u8; 32], ApiError> {
     bytes.try_into().map_err(|_| ApiError::field("hash", "not 32 bytes: the SHA-256 of the secret"))
 }

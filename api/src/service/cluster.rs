@@ -1,4 +1,4 @@
-//! The cluster: who is in it, who leads, how far each is.
+//! Cluster status: the members, the leader and each node's progress.
 
 use flotilla_model::{LogIndex, NodeId, State};
 
@@ -6,16 +6,16 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-/// What this node knows of the cluster.
+/// This node's view of the cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterView {
     pub cluster_id: String,
-    /// The node that answers.
+    /// The responding node.
     pub node: NodeId,
     pub leader: Option<NodeId>,
     pub term: u64,
     pub log_index: LogIndex,
-    /// Of the state that this view was taken from.
+    /// The log index of the state that this view was taken from.
     pub applied_index: LogIndex,
     /// The state's rolling hash at `applied_index`: equal on all nodes.
     pub state_hash: [u8; 32],
@@ -24,28 +24,29 @@ pub struct ClusterView {
     pub has_quorum: bool,
     pub last_event: u64,
     pub nodes: Vec<NodeView>,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub notes: Vec<String>,
 }
 
+/// One node in a [`ClusterView`].
 #[derive(Clone, Debug)]
 pub struct NodeView {
     pub id: NodeId,
     pub name: String,
     /// `leader`, `voter`, `learner` or `none`.
     pub role: &'static str,
-    /// `alive` or `down`: whether its lease is current; `leaving`: removed, and its lease may still run.
+    /// `alive` with a current lease, `down` without one, or `leaving` if removed while its lease may still run.
     pub state: &'static str,
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
-    /// Exact for the node that answers; for others the index of their last renewal, which they had applied before.
+    /// The applied index. It is exact for the responding node. For others it is the index of their last renewal.
     pub applied_index: LogIndex,
     pub version: String,
 }
 
 impl Service {
-    /// Answers without a quorum too: an operator needs it most then.
+    /// Returns the cluster's status. It works without a quorum, when operators need it most.
     pub async fn cluster_view(&self, caller: &Caller) -> Result<ClusterView, ApiError> {
         caller.may(Verb::GetStatus)?;
         let storage_problems = self.storage_problems().await;
@@ -67,7 +68,7 @@ impl Service {
         })
     }
 
-    /// Which node this is and an index behind a read barrier: answers only while there is a quorum.
+    /// Returns this node's id and its applied index after a read barrier. Fails without a quorum.
     pub async fn ping(&self) -> Result<(NodeId, LogIndex), ApiError> {
         let state = self.state(false).await?;
         Ok((self.cluster.node(), state.applied_index()))
@@ -77,7 +78,7 @@ impl Service {
 /// A leader that no quorum has acknowledged for this long may have been replaced.
 const STALE_MS: u64 = 1_000;
 
-/// The caller was judged behind a read barrier, unless there was no quorum for one.
+/// Returns whether a leader is known and the read barrier of the caller's authentication succeeded.
 fn has_quorum(caller: &Caller, status: &flotilla_cluster::Status) -> bool {
     !caller.unproven && status.leader.is_some()
 }
@@ -86,20 +87,20 @@ fn notes(caller: &Caller, status: &flotilla_cluster::Status, state: &State) -> V
     let mut notes = status.trouble.clone();
     if status.leader.is_none() {
         notes.push(format!(
-            "no leader is known: fewer than {} of {} voters reach each other; what is shown may be old",
+            "no leader is known: fewer than {} of {} voters reach each other; this status may be old",
             status.voters.len() / 2 + 1,
             status.voters.len()
         ));
     }
-    // A sole voter is its own quorum, of which the engine has no answers.
+    // A sole voter is its own quorum, so Raft records no acknowledgements for it.
     let asks_others = status.leader == Some(status.node) && status.voters.len() > 1;
     if let Some(age) = status.quorum_ack_age_ms.filter(|age| asks_others && *age > STALE_MS) {
-        notes.push(format!("the leader has had no answer of a quorum for {age} ms; what is shown may be old"));
+        notes.push(format!("the leader has not heard from a quorum for {age} ms; this status may be old"));
     }
     if notes.is_empty() && caller.unproven {
-        notes.push("no quorum answers this node; what is shown may be old".to_owned());
+        notes.push("no quorum answers this node; this status may be old".to_owned());
     }
-    // With a quorum the leader has said in the log who is down.
+    // List unreachable nodes only when there is trouble. With a quorum, the log records which nodes are down.
     if !notes.is_empty() {
         let silent = status.away.iter().filter_map(|node| state.node(*node));
         notes.extend(silent.map(|node| format!("node {} ({}) does not answer this node", node.id, node.name)));

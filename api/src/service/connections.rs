@@ -1,4 +1,4 @@
-//! Sessions of the whole cluster: list and end.
+//! Lists and ends sessions across the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,20 +13,21 @@ use super::{Caller, Changed, Service, union};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// How long a list of sessions waits for what they do.
+/// How long a session list waits for nodes to report activity.
 const DOINGS: Duration = Duration::from_secs(1);
 
-/// What a session does, as its node tells.
+/// A session's activity, as reported by its node.
 #[derive(Debug, Default)]
 pub(crate) struct Doing {
-    /// `None`: the node did not say in time.
+    /// The transfers in progress, or `None` if the node did not respond in time.
     pub transfers: Option<Vec<ActiveTransfer>>,
-    /// When it was asked for something last, ms since 1970. `None`: as above, or the node's version does not know.
+    /// The time of the client's last request, in ms since 1970. `None` if the node did not respond in time or its
+    /// version does not report it.
     pub last_request: Option<u64>,
 }
 
 impl Service {
-    /// Live sessions on all nodes.
+    /// Lists the live sessions on all nodes.
     pub async fn list_sessions(
         &self,
         caller: &Caller,
@@ -38,7 +39,7 @@ impl Service {
         Ok((state, sessions))
     }
 
-    /// What these sessions read and write now, and when they were asked for something last.
+    /// Fetches each session's transfers and last request time from its node.
     pub(crate) async fn doings(&self, sessions: &[Arc<Session>]) -> BTreeMap<SessionId, Doing> {
         let nodes: BTreeSet<NodeId> = sessions.iter().map(|session| session.id.node).collect();
         let ask = async |node: NodeId| {
@@ -65,8 +66,10 @@ impl Service {
         doings
     }
 
-    /// Ends all sessions of users: part of a change of the users, so its permission is enough. Many at a time, since each may wait
-    /// for its node. `None`: there were none.
+    /// Ends all sessions of the given users. Returns `None` if there were none.
+    ///
+    /// This is part of a user update and needs only that permission. Sessions are ended concurrently, because each may
+    /// wait for its node.
     pub(crate) async fn disconnect_users(
         &self,
         caller: &Caller,
@@ -78,7 +81,7 @@ impl Service {
         let sessions: Vec<SessionId> = usernames.into_iter().flat_map(of_user).collect();
         let kill = async |session| match self.change(caller, None, Command::KillSession(KillSession { session })).await
         {
-            // It ended by itself.
+            // The session has already ended.
             Err(error) if error.code == Code::NotFound => Ok(None),
             done => done.map(Some),
         };

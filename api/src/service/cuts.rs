@@ -1,4 +1,4 @@
-//! For whom the answer to a revoking command waits (`docs/protocol.md` 3.3).
+//! Waits for nodes to confirm the cuts of a revoking command (protocol rule 3.3).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,8 +12,10 @@ use super::Service;
 const REVOKE: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Nodes that have not confirmed the cuts up to this index: of what was done, and of what earlier commands took away from the user
-    /// whose record was changed. A caller that repeats itself wants to know that all of it holds.
+    /// Returns the nodes that have not confirmed their cuts up to `index`.
+    ///
+    /// This includes cuts from earlier changes to `user`, because a caller who repeats a change needs to know that
+    /// those took effect too.
     pub(super) async fn unconfirmed(&self, done: &Done, user: Option<&Username>, index: LogIndex) -> Vec<NodeId> {
         let mut nodes = match done {
             Done::Revoked { nodes, .. } => nodes.iter().copied().collect(),
@@ -25,7 +27,8 @@ impl Service {
         self.unconfirmed_by(&Vec::from_iter(nodes), index).await
     }
 
-    /// Those of these nodes that have not confirmed it in time. With its lease over nothing of a node's sessions is left to cut.
+    /// Waits for `nodes` to confirm their cuts, and returns those that time out. A node whose lease has expired has no
+    /// sessions left and is omitted.
     pub(super) async fn unconfirmed_by(&self, nodes: &[NodeId], index: LogIndex) -> Vec<NodeId> {
         if nodes.is_empty() {
             return Vec::new();
@@ -39,7 +42,7 @@ impl Service {
     }
 }
 
-/// The user whose record a command changes, and may narrow.
+/// Returns the user that a command updates, and whose access it may reduce.
 pub(super) fn user_changed(command: &Command) -> Option<&Username> {
     let change = match command {
         Command::UpdateUser(update) => return Some(&update.username),

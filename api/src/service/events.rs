@@ -1,5 +1,6 @@
-//! The history for callers: pages and streams of events, resumable at any node; all of them, or the changes alone, which are kept for
-//! longer.
+//! Reads the history as pages or streams that can resume on any node.
+//!
+//! A reader gets either all events or only the administrative changes, which are retained longer.
 
 mod log;
 mod search;
@@ -19,20 +20,20 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 pub use search::Search;
 
-/// Events that a stream takes out of the state at one time.
+/// The maximum number of events that a stream reads from the state at once.
 const BATCH: usize = 256;
 
-/// What is read of the history.
+/// The part of the history to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// Without a gap, as far back as the window reaches.
+    /// All retained events, without gaps.
     All,
-    /// What administrators changed. Logins do not push it out.
+    /// Only administrative changes. Login events do not evict them.
     Changes,
 }
 
 impl Which {
-    /// Those that are kept behind a number, at most so many.
+    /// Returns up to `most` retained events after `number`.
     fn after(self, state: &State, number: u64, most: usize) -> Result<Vec<Arc<Event>>, EventsError> {
         self.found(state, number, &Search::default(), most)
     }
@@ -54,10 +55,10 @@ impl Which {
     }
 }
 
-/// Begins the tokens of those who read the changes; alone it is the first change that is kept.
+/// The prefix of resume tokens for [`Which::Changes`]. On its own, it starts at the oldest retained change.
 const CHANGES: &str = "changes";
 
-/// Where a reader of the history stands: cluster, number of the last event seen, its hash.
+/// A position in the history: the cluster id, and the number and hash of the last event read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken {
     which: Which,
@@ -77,7 +78,7 @@ impl std::fmt::Display for ResumeToken {
 
 impl ResumeToken {
     pub fn parse(text: &str) -> Result<ResumeToken, ApiError> {
-        let bad = || ApiError::field("resume_token", "not one of ours: CLUSTER_ID.NUMBER.HASH");
+        let bad = || ApiError::field("resume_token", "expected CLUSTER_ID.NUMBER.HASH");
         let (which, text) = match text.strip_prefix(CHANGES).and_then(|rest| rest.strip_prefix(':')) {
             Some(rest) => (Which::Changes, rest),
             None => (Which::All, text),
@@ -91,7 +92,7 @@ impl ResumeToken {
         Ok(ResumeToken { which, cluster: cluster.to_owned(), number, hash })
     }
 
-    /// Of a reader who has seen all up to there.
+    /// Returns the token of a reader that has seen all events through `number`.
     fn at(state: &State, which: Which, number: u64) -> Option<ResumeToken> {
         let (number, hash) = match which {
             Which::All => (number, state.event_hash(number)?),
@@ -100,15 +101,15 @@ impl ResumeToken {
         Some(ResumeToken { which, cluster: cluster_id(state), number, hash })
     }
 
-    /// The number, if the token is of this history.
+    /// Checks that the token belongs to this history, and returns its event number.
     fn number_in(&self, state: &State) -> Result<u64, ApiError> {
         if self.cluster != cluster_id(state) {
-            let text = format!("the resume token is of cluster {}, this is {}", self.cluster, cluster_id(state));
+            let text = format!("the resume token is from cluster {}, this is {}", self.cluster, cluster_id(state));
             return Err(ApiError { field: Some("resume_token".into()), ..ApiError::new(Code::Conflict, text) });
         }
         self.which.after(state, self.number, 0)?;
         if ResumeToken::at(state, self.which, self.number).is_none_or(|token| token != *self) {
-            let text = format!("event {} is another one here: the resume token is of another history", self.number);
+            let text = format!("event {} differs here: the resume token is from another history", self.number);
             return Err(ApiError { field: Some("resume_token".into()), ..ApiError::new(Code::Conflict, text) });
         }
         Ok(self.number)
@@ -146,22 +147,22 @@ fn unhex(text: &str) -> Option<[u8; 32]> {
     bytes?.try_into().ok()
 }
 
-/// From where events are asked for.
+/// The starting point of a read of the history.
 #[derive(Clone, Debug)]
 pub enum Since {
-    /// Those with a greater number.
+    /// Events with a greater number.
     Number(u64),
-    /// All that are kept.
+    /// All retained events.
     Beginning,
-    /// Only those that come.
+    /// Only future events.
     Now,
-    /// Changes with a greater number; of 0 all that are kept.
+    /// Changes with a greater number. 0 selects all retained changes.
     Changes(u64),
     Token(ResumeToken),
 }
 
 impl Since {
-    /// What a token says, if there is one. `number` goes with the token `changes` alone.
+    /// Parses a resume token, or returns `otherwise` if it is empty. `number` applies only to the token `changes`.
     pub(crate) fn of(token: &str, number: Option<u64>, otherwise: Since) -> Result<Since, ApiError> {
         match token {
             "" => Ok(otherwise),
@@ -182,7 +183,7 @@ impl Since {
 /// A page of the history.
 pub struct EventPage {
     pub events: Vec<EventView>,
-    /// Where to go on.
+    /// The token for the next page.
     pub resume_token: String,
     pub compacted_through: u64,
     pub last: u64,
@@ -203,7 +204,7 @@ impl Service {
         let after = start(&state, from)?;
         let events = which.found(&state, after, search, limit)?;
         let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, which, event)).collect();
-        // Those that were passed over need not be kept for this reader.
+        // Advance past events that did not match, so that the token survives their compaction.
         let is_all = events.len() < limit && which == Which::All;
         let at = if is_all { state.last_event_number() } else { events.last().map_or(after, |event| event.number) };
         Ok(EventPage {
@@ -215,8 +216,8 @@ impl Service {
         })
     }
 
-    /// Events, then those that come. Ends with an error when events that were not sent yet are no longer kept, and when the caller
-    /// may no longer read them.
+    /// Streams past events and then new ones. Ends with an error if unsent events are compacted or the caller loses its
+    /// permission.
     pub async fn watch_events(
         self: Arc<Self>,
         caller: Caller,
@@ -224,11 +225,11 @@ impl Service {
         search: Search,
     ) -> Result<impl Stream<Item = Result<EventView, ApiError>> + Send + use<>, ApiError> {
         caller.may(Verb::ReadEvents)?;
-        // What was acknowledged before the call is seen.
+        // The barrier ensures that all events acknowledged before the call are seen.
         let state = self.state(false).await?;
         let which = from.which();
         let after = start(&state, from)?;
-        // A stream that cannot go on does not begin: its reader would come back for ever.
+        // Fail before the stream starts, or the client would reconnect forever.
         which.after(&state, after, 0)?;
         let applied = self.cluster.applied();
         let ready = Vec::new().into_iter();
@@ -285,14 +286,14 @@ impl Follow {
         }
     }
 
-    /// Takes what has come; whether there was any.
+    /// Buffers the next matching events, and returns whether there were any.
     fn read(&mut self) -> Result<bool, ApiError> {
         self.caller = self.service.again(&self.caller, Verb::ReadEvents)?;
         let state = self.service.local_state();
         let events = self.which.found(&state, self.after, &self.search, BATCH)?;
         let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, self.which, event)).collect();
         if events.is_empty() {
-            // What came since is none that is read: it is not looked at again.
+            // No new event matches. Do not scan them again.
             self.after = self.after.max(state.last_event_number());
         }
         self.ready = events.into_iter();
@@ -300,7 +301,7 @@ impl Follow {
     }
 }
 
-/// An event as it is shown.
+/// An event as returned to callers.
 #[derive(Clone, Debug)]
 pub struct EventView {
     pub number: u64,

@@ -1,4 +1,5 @@
-//! A user's own storage. Only the node knows the kinds of stores, so it is JSON here, and sealed in the log.
+//! Per-user storage settings. Only the `node` crate knows the kinds of stores, so the settings are JSON here. They are
+//! sealed in the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,24 +11,24 @@ use serde_json::Value;
 use super::{Caller, Service, asked};
 use crate::error::{ApiError, Code};
 
-/// Each has at most 16 KiB.
+/// The number of secrets resealed per command. Each has at most 16 KiB.
 const RESEALED_AT_ONCE: usize = 32;
 const TRIED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Errors begin with the field that is wrong, and a colon.
+/// Validates, seals and reads per-user storage settings. Validation errors have the form `field: reason`.
 #[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
-    /// The user's home, and what to store unless that stays as it is. Secrets that are not said are taken from `before`.
+    /// Returns the user's home, and the sealed settings if they changed. Omitted secrets are taken from `before`.
     fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String>;
-    /// Tries the store. An error: the passphrase does not fit its files. A text: the store has another problem.
+    /// Probes the store. Returns an error if the passphrase does not match its files, and `Some` for any other problem.
     async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, String>;
-    /// Without its secrets.
+    /// Returns the settings without their secrets.
     fn show(&self, secret: &SealedSecret) -> Result<Value, String>;
-    /// Under today's cluster key.
+    /// Seals the settings again with the current cluster key.
     fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, String>;
 }
 
-/// What a caller says of a user, with a changed `filesystem` beside it.
+/// A value with the user's sealed `filesystem` settings, if they changed.
 #[derive(Clone, Debug)]
 pub struct Described<T> {
     pub record: T,
@@ -62,7 +63,7 @@ impl Service {
         home_dir: &str,
     ) -> Result<Described<Root>, ApiError> {
         if is_local(filesystem) {
-            // Passed over, it would leave files in the clear that are believed to be encrypted.
+            // Ignoring the passphrase would store files in the clear while the operator thinks they are encrypted.
             let passphrase = &filesystem["cryptconfig"]["passphrase"];
             if passphrase.as_str().or(passphrase["payload"].as_str()).is_some_and(|text| !text.is_empty()) {
                 let why = "with provider 0, choose a home on a storage that has a passphrase_file";
@@ -79,7 +80,8 @@ impl Service {
         })
     }
 
-    /// Tries a store that a change sets. One that fails may be down or not made yet, so that is only a warning.
+    /// Probes a newly set store. A wrong passphrase is an error. Other problems are warnings, because the store may be
+    /// down or not yet created.
     pub(super) async fn try_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
         let secret = SealedSecret { name: SealedSecret::name_for(username), sealed: sealed.to_vec(), revision: 0 };
         let tried =
@@ -111,7 +113,7 @@ impl Service {
 
     fn local_home(&self, username: &Username, home_dir: &str) -> Result<Root, ApiError> {
         let state = self.local_state();
-        // A user whom Swift has let in has no path. A record that is sent back as it was shown keeps that home.
+        // A user authenticated by Swift has no local path. Keep its home if the record is sent back unchanged.
         let present = state.user(username).filter(|_| state.filesystem(username).is_none());
         match present.filter(|user| user.home.to_string() == home_dir) {
             Some(user) => Ok(user.home.clone()),

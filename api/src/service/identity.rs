@@ -1,4 +1,5 @@
-//! Who calls: the holder of a token, of an API key, or of an admin's password. Judged at every call by what the cluster knows.
+//! Authenticates callers by token, API key, client certificate or admin password. Every call is checked against the
+//! replicated state.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::access::{self, Credential, Verb};
 use crate::error::{ApiError, Code};
 use crate::peer::{CertificateName, LocalUser};
 
-/// A token that was revoked elsewhere reads records for so long through a node that has lost its quorum, and no longer.
+/// How long a node without a quorum serves record reads. This bounds the use of a token that was revoked elsewhere.
 const REVOKED_READS: Duration = Duration::from_secs(60 * 60);
 
 const PASSWORD_NEEDED: &str = "an admin's name and password are needed: Authorization: Basic";
@@ -30,23 +31,23 @@ pub struct Caller {
     /// `admin NAME` or `admin token NAME`, for events.
     pub name: String,
     permissions: Vec<String>,
-    /// Only users of this role are seen and changed.
+    /// Restricts the caller to the users of this role.
     pub(crate) role: Option<Name>,
-    /// Whose permissions these are; `None`: a token's own.
+    /// The admin whose permissions apply, or `None` if the caller does not act for one.
     pub(crate) admin: Option<Name>,
-    /// The token of the call; `None`: a password.
+    /// The token or API key that authenticated the caller, if any.
     pub(crate) token: Option<Arc<Token>>,
     /// The revision of the admin whose password verified.
     pub(crate) verified: Option<LogIndex>,
     pub(crate) source: Option<SocketAddr>,
-    /// Its changes are parts of a larger one.
+    /// Whether the caller's changes are parts of a bulk change.
     pub(crate) in_bulk: bool,
-    /// No quorum answered when it was judged: by what this node knew.
+    /// Whether the caller was authenticated against the local state, because no quorum responded.
     pub(crate) unproven: bool,
 }
 
 impl Caller {
-    /// Whether the caller may do this (`access.rs`).
+    /// Checks that the caller is authorized for `verb`.
     pub fn may(&self, verb: Verb) -> Result<(), ApiError> {
         let Some(permission) = verb.permission() else { return Ok(()) };
         if verb.concerns_all_users() && self.role.is_some() {
@@ -59,7 +60,7 @@ impl Caller {
         Err(ApiError::new(Code::Forbidden, format!("{} lacks the permission {permission}", self.name)))
     }
 
-    /// Whether the caller may know of this user.
+    /// Returns whether the user is visible to the caller.
     pub(crate) fn sees(&self, user: &User) -> bool {
         self.role.is_none() || self.role == user.role
     }
@@ -68,12 +69,12 @@ impl Caller {
         self.role.is_none() || state.user(&session.username).is_some_and(|user| self.sees(user))
     }
 
-    /// For the parts of a change that has the request's id as a whole.
+    /// Returns the caller for the parts of a bulk change, whose request id covers the whole.
     pub(crate) fn in_bulk(self) -> Caller {
         Caller { in_bulk: true, ..self }
     }
 
-    /// Who and from where, for the history.
+    /// Formats the caller's name and address for the history.
     pub(crate) fn actor(&self) -> String {
         match self.source {
             Some(source) => format!("{} from {source}", self.name),
@@ -82,7 +83,7 @@ impl Caller {
     }
 }
 
-/// Where a request comes from, beside what it says.
+/// The connection-level identity of a request.
 pub(crate) struct Origin {
     source: Option<SocketAddr>,
     certificate: Option<CertificateName>,
@@ -96,7 +97,7 @@ impl Origin {
     }
 }
 
-/// Parts of what `Caller::actor` made: who, and from where if an outside caller.
+/// Splits the output of [`Caller::actor`] into name and address. Only remote callers have an address.
 pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
     match actor.rsplit_once(" from ") {
         Some((who, source)) if source.parse::<SocketAddr>().is_ok() => (who, source),
@@ -105,8 +106,10 @@ pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
 }
 
 impl Service {
-    /// Judged behind a read barrier: a token revoked through any node is refused at its next call, and none is refused because this
-    /// node lags. Only a verb that answers without a quorum is judged by what is here while there is none, and `still` looks again.
+    /// Authenticates a request after a read barrier. So a token revoked through any node fails on its next call, and a
+    /// valid one never fails because this node lags.
+    ///
+    /// A verb that works without a quorum falls back to the local state. [`Service::still`] then checks again.
     pub(crate) async fn identify(
         &self,
         headers: &http::HeaderMap,
@@ -135,7 +138,7 @@ impl Service {
             (Credential::Basic(pair), Some(Verb::Login)) => self.by_password(pair, source).await,
             (_, Some(Verb::Login)) => Err(refused(PASSWORD_NEEDED)),
             (Credential::Basic(_), _) => {
-                Err(refused("a password is taken by GET /api/v2/token alone: use the token that it gives"))
+                Err(refused("only GET /api/v2/token accepts a password: use the token that it returns"))
             }
             (Credential::Bearer(token), verb) => {
                 let judge = self.judge(verb).await?;
@@ -149,17 +152,17 @@ impl Service {
         }
     }
 
-    /// Whether an answer may go to its caller. One that was judged without a quorum may have been revoked: what it is answered from may be
-    /// newer, and then tells.
+    /// Rechecks a caller that was authenticated without a quorum, before the response is sent. The response may come
+    /// from a newer state in which the caller is revoked.
     pub(crate) fn still(&self, caller: &Caller, verb: Verb) -> Result<(), ApiError> {
         let is_same = || self.again(caller, verb).is_ok_and(|now| now.role == caller.role);
         if !caller.unproven || is_same() {
             return Ok(());
         }
-        Err(ApiError::new(Code::Unavailable, "what the caller may do has changed meanwhile: try again"))
+        Err(ApiError::new(Code::Unavailable, "the caller's permissions changed during the call: try again"))
     }
 
-    /// The caller as it would be let in now, by what this node has applied: for streams that go on. It may have another role.
+    /// Authorizes the caller again by the local state, as open streams must. The returned caller may have another role.
     pub(crate) fn again(&self, caller: &Caller, verb: Verb) -> Result<Caller, ApiError> {
         let state = self.local_state();
         let now = match (&caller.token, &caller.admin) {
@@ -179,7 +182,7 @@ impl Service {
         Ok(now)
     }
 
-    /// What a caller is judged by.
+    /// Waits for a read barrier and returns the state to authenticate against.
     async fn judge(&self, verb: Option<Verb>) -> Result<Judge, ApiError> {
         let unproven = match verb.filter(|verb| verb.answers_without_quorum()) {
             Some(verb) => {
@@ -194,8 +197,8 @@ impl Service {
         Ok(Judge { state: self.cluster.state(), unproven })
     }
 
-    /// The state, behind the first token of a new cluster: its founder answers before it has put what `init` made, and a new
-    /// node before it has applied anything.
+    /// Waits until the state has a token or a secret, and returns it. A founding node accepts calls before it has
+    /// proposed the records from `init`, and a new node before it has applied anything.
     async fn founded_state(&self) -> Result<Arc<State>, ApiError> {
         let mut applied = self.cluster.applied();
         let founded = async {
@@ -213,7 +216,8 @@ impl Service {
         })
     }
 
-    /// Costs the same for admins that do not exist. Failures are counted by source and by name.
+    /// Authenticates an admin by password. Unknown admins take equally long. Failures are counted by source and by
+    /// name.
     async fn by_password(&self, pair: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
         let (name, password) = basic(pair)?;
         let ip = source.map(|source| source.ip());
@@ -224,7 +228,7 @@ impl Service {
             ApiError { retry_after_s, ..ApiError::new(Code::TooMany, text) }
         })?;
         self.barrier(DEADLINE).await?;
-        // From here on it costs, whoever hangs up.
+        // From here on the attempt counts, even if the client disconnects.
         attempt.counts();
         let state = self.cluster.state();
         let found = name::record_name(&name).ok().and_then(|name| state.kept::<AdminSpec>(&name).cloned());
@@ -247,7 +251,8 @@ impl Service {
         }
     }
 
-    /// A right password whose hash came from another server gets a new hash. If that fails, the next login tries again.
+    /// Verifies a password, and upgrades a matching hash that came from another server. A failed upgrade is retried at
+    /// the next login.
     async fn verify(&self, state: &State, name: &str, admin: Option<&Admin>, password: &Secret) -> Verdict {
         let decoy = self.decoys.pick(state, name, state.hashes_of_admins());
         let Some((admin, stored)) = admin.and_then(|row| Some((row, row.spec.password_hash.as_deref()?))) else {
@@ -267,20 +272,23 @@ impl Service {
     }
 }
 
-/// A state to judge by, and whether it may be older than what was acknowledged.
+/// A state to authenticate against, which may be stale.
 struct Judge {
     state: Arc<State>,
-    /// No quorum has shown that it is not, for this verb.
+    /// The verb and the error, if the read barrier failed.
     unproven: Option<(Verb, ApiError)>,
 }
 
 impl Service {
-    /// Nobody is refused because this node lags: it may not know yet what the caller was given. Nor does it let in for ever whom it knows.
+    /// Adjusts an authentication result if there was no quorum.
+    ///
+    /// A refusal becomes retryable, because this node may not have applied the caller's credential yet. Record reads
+    /// are refused after [`REVOKED_READS`].
     fn says(&self, judge: &Judge, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
         let Some((verb, why)) = &judge.unproven else { return found };
         if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > REVOKED_READS) {
             let text = format!(
-                "{why}; what this node knows of callers is too old to show them records: ask through its local socket"
+                "{why}; this node's state is too old to authorize reading records: use its local socket"
             );
             return Err(ApiError { message: text, ..why.clone() });
         }
@@ -294,7 +302,7 @@ impl Service {
     }
 }
 
-/// Whoever owns a node's data folder owns the node.
+/// Returns the caller for the local socket. It has full access, because the data folder's owner controls the node.
 fn local(user: u32, node: NodeId) -> Caller {
     Caller {
         name: format!("uid {user} on node {node}"),
@@ -318,19 +326,20 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
     let text = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
     let pair = text.as_deref().and_then(|text| text.split_once(':'));
     let (name, password) = pair.ok_or_else(|| refused("Authorization: Basic: not the base64 of NAME:PASSWORD"))?;
-    // Failures are counted by name, however its letters are composed.
+    // Normalize the name, so that all its Unicode forms share one failure count.
     let name = name::record_name(name).map_or_else(|_| name.to_owned(), String::from);
     Ok((name, password.to_owned()))
 }
 
-/// A verified certificate speaks for the admin of its name, or for the token of its name: deleting or narrowing that revokes it.
+/// Authenticates a verified certificate as the admin, or else the token, of the same name. Deleting or restricting that
+/// record also applies to the certificate.
 fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let admin = name::record_name(name).ok().and_then(|name| state.kept::<AdminSpec>(&name));
     if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, source)) {
         return Ok(of_admin(row, None, source));
     }
     let token = state.token(name).filter(|row| row.kind == TokenKind::Standing && admin.is_none());
-    let nobody = || refused(format!("the client certificate names {name:?}, which is nobody here"));
+    let nobody = || refused(format!("the client certificate names {name:?}, which is no active admin or token"));
     let caller = holder(state, token.ok_or_else(nobody)?, None, source)?;
     Ok(Caller { name: format!("admin certificate {name}"), ..caller })
 }
@@ -341,7 +350,7 @@ fn by_token(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Cal
     holder(state, row, None, source)
 }
 
-/// `ID.KEY`, or `ID.KEY.ADMIN` for a key that names no admin itself.
+/// Authenticates `ID.KEY`, or `ID.KEY.ADMIN` for a key that is not bound to an admin.
 fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let mut parts = text.splitn(3, '.');
     let (id, key, admin) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next());
@@ -352,7 +361,7 @@ fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<C
     holder(state, &row, admin.as_ref(), source)
 }
 
-/// Whom a token makes of its holder. `named`: the admin that the caller says an API key acts for.
+/// Returns the caller that a token represents. `named` is the admin given in the API key header.
 fn holder(
     state: &State,
     row: &Arc<Token>,
@@ -391,7 +400,7 @@ fn holder(
         return Err(refused(format!("admin {admin} does not allow API keys (filters.allow_api_key_auth)")));
     }
     if !admits(found, source) {
-        return Err(refused(format!("admin {admin} may not come from there (filters.allow_list)")));
+        return Err(refused(format!("admin {admin} may not connect from this address (filters.allow_list)")));
     }
     Ok(of_admin(found, Some(Arc::clone(row)), source))
 }

@@ -1,4 +1,5 @@
-//! Imports. Sources are read elsewhere, by the command line: a node judges rows for a plan, and proposes the steps of a run.
+//! The node's side of an import. The command line reads the source. The node evaluates rows for a plan and proposes the
+//! steps of a run.
 
 mod folders;
 mod plan;
@@ -17,7 +18,7 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// For which cluster, source and moment a plan holds.
+/// The cluster, source and preceding run for which a plan is valid.
 pub(crate) struct PlanBase {
     pub cluster_id: String,
     pub source: Name,
@@ -26,14 +27,15 @@ pub(crate) struct PlanBase {
 }
 
 impl Service {
-    /// The state for who may import. The caller was judged behind a barrier, so it is as new as the call.
+    /// Authorizes an import and returns the local state. It is current, because authentication waited for a barrier.
     pub(crate) fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.may(Verb::Import)?;
         self.all_know(IMPORTS, "an import")?;
         Ok(self.local_state())
     }
 
-    /// Checked like any other user. Its password is a hash: the tool makes those, and no node spends minutes on them.
+    /// Validates an imported user like any other. The command line must have hashed the password, so that no node
+    /// spends minutes on hashing.
     pub(crate) async fn imported(
         &self,
         username: Username,

@@ -1,4 +1,4 @@
-//! A user as a caller describes it, whatever the interface: unchecked, with the names of the wire.
+//! Unvalidated user input, common to all interfaces. Fields have their wire names.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use super::checks::{self, PasswordKind};
 use super::filesystem::Described;
 use crate::error::ApiError;
 
-/// Creation and full replacement. Lengths and counts are apply's to judge.
+/// The input to create or replace a user. Apply validates lengths and counts.
 #[derive(Clone, Debug, Default)]
 pub struct UserInput {
-    /// 0 or 1. Nothing said: enabled in a creation.
+    /// 0 is disabled and 1 is enabled. A new user is enabled by default.
     pub status: Option<u32>,
     pub expiration_date: u64,
     pub password: Option<String>,
     pub password_kind: PasswordKind,
     pub public_keys: Vec<String>,
-    /// Empty: below the first storage, named like the user.
+    /// The home path. If empty, a folder named after the user in the first storage.
     pub home_dir: String,
-    /// Unless it is local, it takes the place of `home_dir`.
+    /// The user's own storage. Unless it is local, it replaces `home_dir`.
     pub filesystem: serde_json::Value,
     pub uid: u32,
     pub gid: u32,
@@ -34,14 +34,14 @@ pub struct UserInput {
     pub email: String,
     pub description: String,
     pub additional_info: String,
-    /// Name and SFTPGo's `type`.
+    /// Each group's name and SFTPGo's membership `type`.
     pub groups: Vec<(String, u32)>,
-    /// Empty: none.
+    /// Empty for no role.
     pub role: String,
 }
 
 impl Service {
-    /// Checks everything, then hashes the password, which costs most.
+    /// Validates the input and builds the spec. The password is hashed last, because that is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<Described<UserSpec>, ApiError> {
         let Described { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
         let mut spec = UserSpec {
@@ -71,7 +71,7 @@ impl Service {
         Ok(Described { record: spec, sealed })
     }
 
-    /// Takes the fields named in `mask` out of `input`. An unknown name is refused, and so is an empty mask.
+    /// Builds a patch from the fields named in `mask`. Refuses unknown names and an empty mask.
     pub async fn patch(
         &self,
         username: &Username,

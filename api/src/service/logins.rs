@@ -1,4 +1,4 @@
-//! Logins that were refused, and addresses that are held off: each node remembers its own, and all are asked.
+//! Refused logins and banned addresses. Each node records its own, so every call queries all nodes.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,31 +14,31 @@ use super::{Caller, Changed, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// A node that says nothing in this time is named as one that did not answer.
+/// How long to wait for a node before it is reported as unanswered.
 const WITHIN: Duration = Duration::from_secs(2);
-/// Of IPv6 a source is a whole network.
+/// The prefix length of the IPv6 network that counts as one source.
 const SOURCE_BITS: u8 = 64;
 
-/// What the nodes told, each row with its node.
+/// Rows collected from all nodes, each with its node's id.
 pub struct Told<T> {
     pub rows: Vec<(NodeId, T)>,
     /// Nodes that did not answer in time.
     pub unanswered: Vec<NodeId>,
 }
 
-/// Which refused logins are wanted.
+/// A filter for refused logins.
 #[derive(Default)]
 pub struct Wanted {
-    /// Only this user's, if not empty.
+    /// Only logins of this user, if not empty.
     pub username: String,
     /// Only from this address or range, if not empty.
     pub address: String,
-    /// Only those at or after this time, ms since 1970.
+    /// Only logins at or after this time, in ms since 1970.
     pub since: u64,
 }
 
 impl Service {
-    /// Newest first.
+    /// Lists the refused logins of all nodes, newest first.
     pub async fn refused_logins(&self, caller: &Caller, wanted: &Wanted) -> Result<Told<RefusedLogin>, ApiError> {
         caller.may(Verb::ListRefusedLogins)?;
         let range = Some(&wanted.address).filter(|text| !text.is_empty()).map(|text| range(text)).transpose()?;
@@ -54,7 +54,7 @@ impl Service {
         Ok(told)
     }
 
-    /// Longest first.
+    /// Lists the banned addresses of all nodes. The bans that end last come first.
     pub async fn held_addresses(&self, caller: &Caller) -> Result<Told<HeldOff>, ApiError> {
         caller.may(Verb::ListHeldAddresses)?;
         let mut told = self.ask_doors(&DoorQuestion::Held, held).await;
@@ -62,7 +62,7 @@ impl Service {
         Ok(told)
     }
 
-    /// Lets an address or a range in again, at all nodes, whether or not it is held off there. The history says who did.
+    /// Lifts any ban on an address or range on all nodes, and records the caller in the history.
     pub async fn release_address(
         &self,
         caller: &Caller,
@@ -107,13 +107,14 @@ fn released(answer: DoorAnswer) -> Option<Vec<()>> {
     if answer == DoorAnswer::Released { Some(Vec::new()) } else { None }
 }
 
-/// A role's admin sees what happened to the role's users. Who named no user, or one that is not there, is nobody's.
+/// Returns whether a refused login is visible to the caller. An admin with a role sees only logins of that role's
+/// existing users.
 fn sees_login(caller: &Caller, state: &State, login: &RefusedLogin) -> bool {
     let user = || name::user_meant(state, &login.username);
     caller.role.is_none() || user().is_some_and(|user| caller.sees(user))
 }
 
-/// An IPv6 address stands for its network, as it is held off.
+/// Parses an address or range. An IPv6 address is widened to its network, because bans apply to networks.
 fn range(text: &str) -> Result<Cidr, ApiError> {
     let invalid = |error: flotilla_auth::InvalidCidr| ApiError::field("address", error);
     let range: Cidr = text.trim().parse().map_err(invalid)?;
@@ -123,7 +124,7 @@ fn range(text: &str) -> Result<Cidr, ApiError> {
     }
 }
 
-/// Nodes as callers know them.
+/// Converts node ids to their wire form.
 pub(crate) fn numbers(nodes: &[NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }

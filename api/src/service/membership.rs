@@ -1,4 +1,4 @@
-//! Who is let in and put out, who leads, and the keys that go with it.
+//! Membership changes, leadership transfers and key rotation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::error::{ApiError, Code};
 
 const TRANSFER: Duration = Duration::from_secs(5);
 const DRAIN: Duration = Duration::from_secs(3);
-/// A removed node's lease is over after TTL (6 s), its margins and an election.
+/// How long to wait for a removed node's lease to expire. It covers the TTL (6 s), its margins and an election.
 const GONE: Duration = Duration::from_secs(10);
-/// A secret that changed while the others were sealed anew.
+/// The number of attempts to reseal the secrets. An attempt fails if a secret changes concurrently.
 const RESEAL_TRIES: usize = 3;
 
-/// What stands in a join token besides its secret.
+/// The contents of a join token, apart from its secret.
 #[derive(Clone, Debug)]
 pub struct JoinTokenMade {
     pub changed: Changed,
@@ -30,7 +30,7 @@ pub struct JoinTokenMade {
     pub addresses: Vec<String>,
 }
 
-/// What became of a removal.
+/// The outcome of a node's removal.
 #[derive(Clone, Debug)]
 pub struct Removed {
     pub changed: Changed,
@@ -39,7 +39,7 @@ pub struct Removed {
 }
 
 impl Service {
-    /// Lets apply do what every member's program knows. Returns once that is all that this one knows.
+    /// Keeps raising the feature level to the highest that all members support. Returns once it reaches this version's.
     pub(crate) async fn raise_feature_level(&self) {
         let mut applied = self.cluster.applied();
         loop {
@@ -62,7 +62,7 @@ impl Service {
         }
     }
 
-    /// Refuses what some member's program does not know yet.
+    /// Refuses the feature named by `what` unless the cluster has reached `level`.
     pub(super) fn all_know(&self, level: u32, what: &str) -> Result<(), ApiError> {
         if self.local_state().feature_level() >= level {
             return Ok(());
@@ -100,7 +100,7 @@ impl Service {
         })
     }
 
-    /// Who leads then.
+    /// Transfers leadership and returns the new leader.
     pub async fn transfer_leadership(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, ApiError> {
         caller.may(Verb::TransferLeadership)?;
         if let Some(node) = to.filter(|node| self.local_state().node(*node).is_none()) {
@@ -111,7 +111,8 @@ impl Service {
         Ok(self.cluster.transfer(to, TRANSFER).await?)
     }
 
-    /// For the history. What is asked for is the remedy where the log takes nothing: then this node's own log tells of it.
+    /// Records an action in the history, or logs a warning if that fails. The action must still proceed, because it may
+    /// be the fix for a stalled Raft log.
     pub(super) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
             tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
@@ -133,7 +134,7 @@ impl Service {
         }
     }
 
-    /// Moves leadership away, removes, replaces the cluster key, waits until the node's last lease is over.
+    /// Moves leadership off a node, removes it, rotates the cluster key, and waits for its last lease to expire.
     pub async fn remove_node(&self, caller: &Caller, id: Option<RequestId>, node: NodeId) -> Result<Removed, ApiError> {
         caller.may(Verb::RemoveNode)?;
         let state = self.state(false).await?;
@@ -145,7 +146,7 @@ impl Service {
             return Err(ApiError::new(
                 Code::Conflict,
                 format!(
-                    "node {node} is the one you ask: it could not tell how it ended; ask another node (--endpoint)"
+                    "node {node} cannot report the outcome of its own removal: ask another node (--endpoint)"
                 ),
             ));
         }
@@ -164,8 +165,10 @@ impl Service {
         Ok(Removed { changed, gone, notes })
     }
 
-    /// Without the node there must be voters left that can go on: its vote counts until a majority, of which it is none any more, has
-    /// agreed that it does not. Apply sees to a majority of the members, and does not know which of them are learners.
+    /// Checks that the other live voters form a majority of the current voters. The node counts as a voter until such a
+    /// majority commits its removal.
+    ///
+    /// Apply checks only for a majority of all members, because it cannot tell voters from learners.
     fn may_remove(&self, state: &State, node: NodeId) -> Result<(), ApiError> {
         let voters = self.cluster.status().voters;
         if voters == [node] {
@@ -241,7 +244,7 @@ impl Service {
         Ok((state.applied_index(), keys))
     }
 
-    /// By those that were brought, or else by new ones.
+    /// Replaces the host keys with imported ones, or with new ones if none are given.
     pub async fn replace_host_keys(
         &self,
         caller: &Caller,
@@ -257,7 +260,7 @@ impl Service {
         let failed = |why| if brought.is_some() { ApiError::invalid(why) } else { internal(why) };
         let (command, made) = self.vault()?.new_host_keys(brought.as_ref()).map_err(failed)?;
         let changed = self.change(caller, id, command).await?;
-        // A repeated request answers with the keys that are shown, not with those that it would have made.
+        // A retry returns the keys in use, not the ones that it just generated.
         let shown = || self.vault()?.host_keys().map_err(internal);
         let keys = if changed.is_repeated { shown().map_err(|error| changed.behind(error))? } else { made };
         Ok((changed, keys))

@@ -16,18 +16,18 @@ use crate::error::ApiError;
 
 const GRACE_SECONDS: u32 = 600;
 
-/// What a caller says of a new move.
+/// The input to start a move.
 pub struct MoveInput {
     pub username: String,
     pub home_dir: String,
-    /// Unless it is local, it takes the place of `home_dir`.
+    /// The new home's storage. Unless it is local, it replaces `home_dir`.
     pub filesystem: Value,
     pub bandwidth: u64,
     pub grace_seconds: Option<u32>,
     pub keep_files: bool,
 }
 
-/// What an administrator does to a move that is open.
+/// An administrator's action on an unfinished move.
 pub enum Steering {
     Pause,
     Resume { bandwidth: Option<u64> },
@@ -56,7 +56,8 @@ impl Service {
         self.change_on(caller, id, begin).await
     }
 
-    /// Nodes have the keys of a user whom Swift lets in only during its logins.
+    /// Checks that the node can reach the user's home. For a user authenticated by Swift, nodes have the keys only
+    /// during its logins.
     fn check_reached(&self, state: &State, username: &Username) -> Result<(), ApiError> {
         let configured = state.user(username).filter(|_| state.filesystem(username).is_none());
         match configured.filter(|user| self.storages.iter().all(|(name, _)| *name != user.home.storage)) {

@@ -1,4 +1,4 @@
-//! How far long operations are, as streams: read from the state and from what this node knows of the cluster.
+//! Progress streams for long operations, derived from the state and this node's cluster status.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -13,35 +13,35 @@ use super::{Caller, Changed, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-/// Between two looks: changes within are told together.
+/// The minimum time between two updates. Changes within it are coalesced.
 const PAUSE: Duration = Duration::from_millis(200);
-/// A look at what is no part of the applied state: votes, a load.
+/// The poll interval for progress outside the applied state, such as voter changes and loads.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How far something is.
+/// The progress of a long operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// What is being done, in a few words.
+    /// A short description of the current stage.
     pub stage: String,
     pub done: u64,
-    /// 0: not known.
+    /// The total amount of work, or 0 if unknown.
     pub total: u64,
     pub unit: &'static str,
-    /// What has to happen before it goes on; empty: nothing.
+    /// The condition that the operation is waiting for, if any.
     pub waits_for: String,
     pub ended: bool,
 }
 
-/// What of a node is waited for.
+/// The node state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
     Ready,
     Gone,
 }
 
-/// Of which a stream tells.
+/// The operation that a stream reports on.
 enum Watched {
-    /// A scan with a result behind this index.
+    /// A scan whose result is logged after the index `after`.
     Scan {
         username: Username,
         after: LogIndex,
@@ -57,7 +57,7 @@ enum Watched {
 }
 
 impl Service {
-    /// `after`: an older scan's result is not the one that is meant.
+    /// Streams the progress of a user's scan. Results at or before the index `after` are ignored.
     pub async fn watch_scan(
         self: Arc<Self>,
         caller: Caller,
@@ -79,7 +79,7 @@ impl Service {
         Ok(stream(self, caller, Verb::GetMove, Watched::Move(flotilla_auth::name::username(username)?)))
     }
 
-    /// Answers without a quorum too, from what this node knows.
+    /// Streams a node's progress toward `goal`. It reads the local state, so it works without a quorum.
     pub fn watch_node(
         self: Arc<Self>,
         caller: Caller,
@@ -105,7 +105,7 @@ impl Service {
         id: RequestId,
     ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
         caller.may(Verb::Load)?;
-        let missing = || ApiError::not_found("this node has begun no load under that request id, or long ago");
+        let missing = || ApiError::not_found("this node has no recent load with that request id");
         let load = self.loads.find(id).ok_or_else(missing)?;
         Ok(stream(self, caller, Verb::Load, Watched::Load(load)))
     }
@@ -130,10 +130,10 @@ impl Service {
             (true, ..) => ("scanned", true),
             (_, true, _) => ("being scanned", false),
             (_, _, true) => ("waiting", false),
-            // Nobody asks for one any more, and none will come.
+            // No scan is requested any more, so none will run.
             _ => ("no scan is wanted", true),
         };
-        // Nothing in the log tells how far a scan is: what it found is known at its end.
+        // The log records only a scan's result, not its progress.
         let done = if quota.last_scan_index > after { quota.used_files } else { 0 };
         Ok(Progress {
             stage: stage.into(),
@@ -154,7 +154,7 @@ impl Service {
             (true, 0) => ("ending", false),
             (true, _) => ("sessions end", false),
         };
-        // Some may have come since.
+        // Sessions may have opened since the watch began.
         let total = sessions.max(left);
         Progress { stage: stage.into(), done: total - left, total, unit: "sessions", ended, ..Progress::default() }
     }
@@ -242,18 +242,19 @@ impl Watch {
 
 const COUNTED: u128 = u32::MAX as u128;
 
-/// The id of a part of a load.
+/// Returns the request id of one part of a load.
 fn part(load: RequestId, at: u128) -> RequestId {
     RequestId(load.0 & !COUNTED | at & COUNTED)
 }
 
-/// The id under which the whole of a load is answered: behind those of all its parts.
+/// Returns the request id of a load's final reply. It sorts after the ids of all parts.
 fn whole(load: RequestId) -> RequestId {
     part(load, COUNTED)
 }
 
 impl Service {
-    /// What a load under that id did, if one was ended. Which nodes its cuts concerned is not kept: each that lives must have come that far.
+    /// Returns the outcome of a completed load with this id, if any. The nodes affected by its cuts are not stored, so
+    /// every live node must confirm.
     pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<Changed>, ApiError> {
         let state = self.state(false).await?;
         let Some(Ok(Done::Revision(index))) = state.answer_of(whole(id)) else { return Ok(None) };
@@ -269,10 +270,10 @@ impl Service {
     }
 }
 
-/// Loads that are remembered.
+/// The number of recent loads whose progress is retained.
 const LOADS: usize = 16;
 
-/// Loads of this node, the last ones.
+/// This node's most recent loads.
 #[derive(Default)]
 pub(crate) struct Loads {
     rows: Mutex<VecDeque<Arc<Load>>>,
@@ -281,17 +282,17 @@ pub(crate) struct Loads {
 /// A dump that is being loaded.
 pub(crate) struct Load {
     id: RequestId,
-    /// All are checked before the first is written.
+    /// The number of validated records. All are validated before the first is written.
     checked: AtomicU64,
     written: AtomicU64,
-    /// Ids given out.
+    /// The number of request ids issued.
     numbered: AtomicU32,
     total: u64,
     ended: AtomicBool,
 }
 
 impl Loads {
-    /// `total`: records.
+    /// Starts tracking a load of `total` records.
     pub(crate) fn begin(&self, id: RequestId, total: u64) -> Loading {
         let load = Arc::new(Load {
             id,
@@ -329,7 +330,7 @@ impl Load {
     }
 }
 
-/// The load has ended when this is dropped, however that comes.
+/// A guard that updates a load's progress, and marks the load as ended on drop.
 pub(crate) struct Loading(Arc<Load>);
 
 impl Loading {
@@ -337,8 +338,10 @@ impl Loading {
         self.0.checked.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Ids for the next record's creation and for its replacement. Those of one load rise and are the same whenever it is tried
-    /// again: the upper 96 bits are the load's, with its time; the lower 32 count.
+    /// Returns the request ids for creating and for replacing the next record.
+    ///
+    /// The ids increase and are the same on every retry. The upper 96 bits, including the time, come from the load's
+    /// id. The lower 32 are a counter.
     pub(crate) fn next_ids(&self) -> (RequestId, RequestId) {
         let at = u128::from(self.0.numbered.fetch_add(2, Ordering::AcqRel));
         (part(self.0.id, at), part(self.0.id, at + 1))

@@ -1,4 +1,4 @@
-//! Waits for a quorum: for as long as the caller does, and as one may still come.
+//! Waits for a quorum until the caller's deadline, or until the node is clearly isolated.
 
 use std::time::Duration;
 
@@ -8,24 +8,24 @@ use tokio::time::{Instant, sleep};
 use super::{Service, asked};
 use crate::error::{ApiError, Code};
 
-/// A node whose lease is over may have been paused: then a quorum answers within this time.
+/// How long to keep waiting after the lease expires. A node that was only paused reaches a quorum within this time.
 const PAUSED: Duration = Duration::from_millis(500);
 
 impl Service {
-    /// A read barrier: behind it the local state is as new as anything that was acknowledged before.
+    /// Waits for a read barrier. The local state then includes every change acknowledged before the call.
     pub(super) async fn barrier(&self, longest: Duration) -> Result<(), ApiError> {
         tokio::select! {
             biased;
             done = self.cluster.barrier(asked::within(longest)) => Ok(done.map(drop)?),
             () = self.cut_off() => {
-                let text = "no quorum: this node has no lease, so it has reached none for seconds";
+                let text = "no quorum: this node has no lease and has been isolated for several seconds";
                 Err(ApiError::new(Code::Unavailable, text))
             }
         }
     }
 
-    /// Returns once this node has been without a lease for longer than it takes to get one back. After a start it may take as long as a
-    /// lease lives.
+    /// Waits until this node has had no lease for longer than it takes to regain one. After a start, that may take a
+    /// full lease period.
     async fn cut_off(&self) {
         let first = self.begun + Duration::from_millis(TTL_MS);
         let left = || match self.cluster.lease() {
@@ -40,7 +40,7 @@ impl Service {
         }
     }
 
-    /// How long ago this node last had a quorum for certain: its lease ended then. `None`: it has had none since its start.
+    /// Returns the time since this node's lease expired, or `None` if it has had no lease since it started.
     pub(super) fn without_quorum_for(&self) -> Option<Duration> {
         self.cluster.lease().map(|lease| Duration::from_nanos(lease.over_for_ns()))
     }

@@ -1,4 +1,4 @@
-//! Quotas: the ledger behind a user's home, and what asks for a scan. Limits are fields of the user.
+//! Reads quota usage and requests scans. The limits are fields of the user.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::access::Verb;
 use crate::error::ApiError;
 
 impl Service {
-    /// A user and the account of its home; none before the home's first use.
+    /// Returns a user and its home's account, which is `None` before the home's first use.
     pub async fn quota(
         &self,
         caller: &Caller,
@@ -27,8 +27,8 @@ impl Service {
         Ok((state, user, account))
     }
 
-    /// Asks for a scan of the user's account. It runs while the account is in use, too; with `force` it does not wait for processes of
-    /// stopped nodes that may still write.
+    /// Requests a scan of the user's account, which may be in use. With `force`, the scan does not wait for processes
+    /// of stopped nodes that may still write.
     pub async fn want_scan(
         &self,
         caller: &Caller,
@@ -45,7 +45,7 @@ impl Service {
         self.change_on(caller, id, want).await
     }
 
-    /// Users whose accounts wait for a scan or are being scanned.
+    /// Lists the users whose accounts have a waiting or running scan.
     pub async fn scans(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
         caller.may(Verb::ListScans)?;
         let state = self.state(false).await?;
@@ -59,7 +59,7 @@ impl Service {
         Ok((state, users))
     }
 
-    /// A user's view of its account.
+    /// Returns a user's limits and usage as an API message.
     pub(crate) fn shown_quota(&self, state: &State, user: &User) -> v1::Quota {
         convert::quota(state, user, self.home_dir(&user.home))
     }

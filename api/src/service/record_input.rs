@@ -1,4 +1,4 @@
-//! Admins, groups, folders and roles as a caller describes them, whatever the interface: unchecked, with the names of the wire.
+//! Unvalidated input for admins, groups, folders and roles, common to all interfaces. Fields have their wire names.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,16 @@ use crate::error::ApiError;
 
 #[derive(Clone, Debug, Default)]
 pub struct AdminInput {
-    /// 0 or 1. Nothing said: enabled in a creation.
+    /// 0 is disabled and 1 is enabled. A new admin is enabled by default.
     pub status: Option<u32>,
-    /// Empty or absent in a replacement: the stored one stays.
+    /// If this is empty or absent, a replacement keeps the stored password.
     pub password: Option<String>,
     pub password_kind: PasswordKind,
     pub permissions: Vec<String>,
     pub email: String,
     pub description: String,
     pub additional_info: String,
-    /// Empty: none.
+    /// Empty for no role.
     pub role: String,
     pub allow_list: Vec<String>,
     pub allow_api_key_auth: bool,
@@ -50,7 +50,7 @@ pub struct MountInput {
 }
 
 impl Service {
-    /// Checks everything, then hashes the password, which costs most.
+    /// Validates the input and builds the spec. The password is hashed last, because that is expensive.
     pub async fn admin_spec(&self, input: AdminInput) -> Result<AdminSpec, ApiError> {
         let input = AdminInput { status: input.status.or(Some(1)), ..input };
         let mut spec = EMPTY.clone();
@@ -81,11 +81,11 @@ const EMPTY: AdminSpec = AdminSpec {
     allow_api_key_auth: false,
 };
 
-/// All but the password, by their names in a field mask.
+/// The field mask names of all admin fields except the password.
 const ADMIN_FIELDS: [&str; 8] =
     ["status", "permissions", "email", "description", "additional_info", "role", "allow_list", "allow_api_key_auth"];
 
-/// Takes one field over, checked.
+/// Validates one field of `input` and copies it to `spec`.
 pub(crate) fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) -> Result<(), ApiError> {
     match field {
         "status" => spec.status = checks::said_status(input.status)?,

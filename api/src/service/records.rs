@@ -16,27 +16,27 @@ use super::{Caller, Changed, Service, wall_ms};
 use crate::access::{Act, Verb};
 use crate::error::{ApiError, Code};
 
-/// How often a partial change is tried on a record that others change.
+/// The number of attempts at a partial update when the record changes concurrently.
 const TRIES: u128 = 5;
 
-/// What the service layer asks of a kind beside what the model asks.
+/// The service layer's rules for a kind of record, in addition to the model's.
 pub trait Administered: Spec {
-    /// Whether the caller may make this of the record; `after` is `None` for its end.
+    /// Checks that the caller may make this change. `after` is `None` for a deletion.
     fn guard(_caller: &Caller, _name: &Name, _before: &Self, _after: Option<&Self>) -> Result<(), ApiError> {
         Ok(())
     }
 
-    /// What is set of it and changes nothing in this version: fields with their values, as `Spec::fields` shows them.
+    /// Returns the set fields that have no effect in this version, formatted as by [`Spec::fields`].
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }
 
-    /// Tells this node's log what a change leaves as it was although one may think otherwise.
+    /// Logs a warning if a change does less than an operator might expect.
     fn warn(_state: &State, _name: &Name, _before: &Self, _after: &Self) {}
 }
 
 impl Administered for GroupSpec {
-    /// Members are told apart by their groups, and take nothing over from them.
+    /// Returns all set fields but the description, because members inherit nothing from their groups.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         let unset = GroupSpec::default().fields();
         let set = self.fields().into_iter().filter(|field| field.0 != "description" && !unset.contains(field));
@@ -45,7 +45,7 @@ impl Administered for GroupSpec {
 }
 
 impl Administered for FolderSpec {
-    /// No session is shown a folder.
+    /// Returns the path if it is set, because sessions do not mount folders.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         self.fields().into_iter().filter(|field| field.0 == "mapped_path" && !self.mapped_path.is_empty()).collect()
     }
@@ -54,7 +54,7 @@ impl Administered for FolderSpec {
 impl Administered for RoleSpec {}
 
 impl Administered for AdminSpec {
-    /// Nobody locks themselves out.
+    /// Prevents admins from locking themselves out.
     fn guard(caller: &Caller, name: &Name, before: &Self, after: Option<&Self>) -> Result<(), ApiError> {
         if caller.admin.as_ref() != Some(name) {
             return Ok(());
@@ -69,7 +69,7 @@ impl Administered for AdminSpec {
         Err(ApiError::invalid(why))
     }
 
-    /// Who knew the old password may have made a key with it.
+    /// Warns that API keys survive a password change. Anyone with the old password could have created one.
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
         let keys = api_keys_of(state, name);
         if before.password_hash != after.password_hash && !keys.is_empty() {
@@ -79,7 +79,7 @@ impl Administered for AdminSpec {
     }
 }
 
-/// A setting without effect would be a promise that is not kept. What is stored of them, by a load or an earlier version, may be sent back.
+/// Refuses new settings that would not be enforced. Values stored by a load or an earlier version may be sent back.
 fn refuse_without_effect<S: Administered>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
     if caller.in_bulk {
         return Ok(());
@@ -89,7 +89,7 @@ fn refuse_without_effect<S: Administered>(caller: &Caller, before: Option<&S>, a
     new.map_or(Ok(()), |(field, _)| Err(ApiError::field(field, "not served in this version: it would change nothing")))
 }
 
-/// Ids of the keys that act for an admin.
+/// Returns the ids of the API keys bound to an admin.
 fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
     let id = |kind: &TokenKind| match kind {
         TokenKind::ApiKey { id, admin: Some(admin), .. } if admin == name => Some(id.to_string()),
@@ -126,7 +126,7 @@ impl Service {
         Ok((state, rows))
     }
 
-    /// In order of name after `after`, at most `limit`.
+    /// Returns up to `limit` records after `after`, in name order.
     pub async fn records_after<S: Administered>(
         &self,
         caller: &Caller,
@@ -190,7 +190,7 @@ impl Service {
         }
     }
 
-    /// Changes some fields on what is there, anew if somebody else changed the record meanwhile.
+    /// Applies `edit` to the current record. Without an expected revision, it retries after a concurrent change.
     pub async fn edit_record<S: Administered>(
         &self,
         caller: &Caller,
@@ -213,14 +213,14 @@ impl Service {
         let mut tries = 1;
         let mut done = self.change_on(caller, Some(id), put).await;
         while expected.is_none() && tries < TRIES && is_mismatch(&done) {
-            // The refusal stands under the id before.
+            // Use a new id, because the previous one would replay the refusal.
             done = self.change_on(caller, Some(of_try(id, tries)), put).await;
             tries += 1;
         }
         if done.is_ok() {
             self.warn::<S>(&before, name);
         }
-        // The caller knows none but its own.
+        // Report the caller's id, not a derived one.
         done.map(|done| Changed { request_id: id, ..done })
             .map_err(|error| ApiError { request_id: error.request_id.and(Some(id)), ..error })
     }
@@ -247,8 +247,9 @@ fn is_mismatch(done: &Result<Changed, ApiError>) -> bool {
     done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
 }
 
-/// The id of a request's later try: the same whenever the request comes again, so that it meets the same answers. The last bits stay:
-/// ids that a caller makes in one millisecond may differ in them alone.
+/// Derives the id of a later attempt deterministically, so that a repeated request gets the same replies.
+///
+/// The low bits are preserved, because a caller's ids from one millisecond may differ only there.
 fn of_try(request: RequestId, at: u128) -> RequestId {
     RequestId(request.0 ^ at << 40)
 }
@@ -257,7 +258,7 @@ pub(crate) fn missing(kind: RecordKind, name: &Name) -> ApiError {
     ApiError::not_found(format!("{} {name} does not exist", kind.word().replace('_', " ")))
 }
 
-/// Names of the users that the caller may know of, of the admins and of the groups that name a record; at most so many together.
+/// Lists the visible users, the admins and the groups that refer to a record, up to [`MAX_NAMED`] in total.
 pub(crate) fn named_by(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> NamedBy {
     let mut by = NamedBy::default();
     let seen = |referrer: &&Referrer| match referrer {

@@ -1,19 +1,19 @@
-//! Which rows of a list one answer shows.
+//! Pagination of lists.
 
-/// Of all rows in order of name.
+/// Selects one page of a list that is sorted by name.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
-    /// Only those behind this name, in the order of the list; empty: all.
+    /// Only rows after this name, in list order. Empty starts at the beginning.
     pub after: String,
     /// Rows to skip.
     pub offset: usize,
     pub limit: usize,
-    /// From the last name to the first.
+    /// Whether to list in reverse name order.
     pub descending: bool,
 }
 
 impl Rows {
-    /// `after` is this list's own kind of name; `all` gives the rows behind one, from the first name to the last.
+    /// Returns the page. `after` is the parsed cursor, and `all` yields the rows after a name in ascending order.
     pub(crate) fn take<N: Ord, T, I: Iterator<Item = T>>(
         &self,
         after: Option<&N>,

@@ -1,4 +1,4 @@
-//! Sessions as a stream: all there are, then what changes.
+//! Streams the current sessions, and then changes to them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,26 +11,26 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-/// Between two looks: changes within are told together.
+/// The minimum time between two updates. Changes within it are coalesced.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Sessions of one message.
+/// The maximum number of sessions per message.
 const BATCH: usize = 500;
 
-/// What a watcher of sessions is told.
+/// One update in a session stream.
 #[derive(Clone, Debug, Default)]
 pub struct SessionsChanged {
     pub log_index: u64,
-    /// New or changed, with why they are being ended.
+    /// The new or changed sessions, each with the reason if it is being cut.
     pub sessions: Vec<(Arc<Session>, Option<CutReason>)>,
     pub ended: Vec<SessionId>,
-    /// The first view is complete.
+    /// Set on the last message of the initial list.
     pub complete: bool,
 }
 
 type View = BTreeMap<SessionId, (Arc<Session>, Option<CutReason>)>;
 
 impl Service {
-    /// `username`: only this user's, if not empty.
+    /// Streams session updates. A non-empty `username` selects only that user's sessions.
     pub async fn watch_sessions(
         self: Arc<Self>,
         caller: Caller,

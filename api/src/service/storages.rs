@@ -1,4 +1,4 @@
-//! The nodes' configured storages: their problems, and lost markers.
+//! Reports problems with the configured storages, and restores lost markers.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ impl Service {
         join_all(asked).await.concat()
     }
 
-    /// Has this node write a storage's marker again.
+    /// Rewrites a storage's marker from this node.
     pub async fn restore_marker(&self, caller: &Caller, storage: &str, force: bool) -> Result<(), ApiError> {
         caller.may(Verb::RestoreMarker)?;
         let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };

@@ -1,4 +1,4 @@
-//! Slows down those who guess admins' passwords: failures are counted by source and by name, each in a bounded table.
+//! Throttles guesses of admin passwords. Failures are counted by source and by name, each in a bounded table.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -10,21 +10,21 @@ use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
 
 use crate::peer::network;
 
-/// Rows of each table; a full one forgets who failed longest ago.
+/// The capacity of each table. A full table evicts the entry with the oldest last failure.
 const ROWS: usize = 4096;
-/// Failures are forgotten so long after the last one.
+/// How long a failure count is retained after the last failure.
 const MEMORY: Duration = Duration::from_secs(900);
 
-/// How failures of one kind of key are answered.
+/// The backoff policy of one table.
 struct Policy {
-    /// Failures without a wait.
+    /// The number of failures allowed without a delay.
     free: u32,
-    /// The wait doubles with each further failure, from a second up to this.
+    /// The maximum delay. The delay starts at one second and doubles with each failure.
     longest: Duration,
 }
 
 const BY_SOURCE: Policy = Policy { free: 8, longest: Duration::from_secs(60) };
-/// Milder: anybody can fail under an admin's name, and the admin shall still get in.
+/// A milder policy, because anyone can fail under an admin's name and must not lock that admin out.
 const BY_NAME: Policy = Policy { free: 24, longest: Duration::from_secs(15) };
 
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ struct Failures {
     last: Instant,
 }
 
-/// One per node.
+/// Counts this node's failed admin logins and delays further attempts.
 #[derive(Default)]
 pub(crate) struct Throttle(Mutex<Tables>);
 
@@ -44,7 +44,8 @@ struct Tables {
 }
 
 impl Throttle {
-    /// Counts an attempt as failed beforehand, so that many at once do not slip through; or says how long to wait.
+    /// Admits an attempt, or returns how long to wait. The attempt is counted as failed in advance, so that concurrent
+    /// attempts cannot exceed the limit.
     pub(crate) fn admit<'a>(&'a self, source: Option<IpAddr>, name: &'a str) -> Result<Attempt<'a>, Duration> {
         self.admit_at(source, name, Instant::now())?;
         Ok(Attempt { throttle: self, source, name, counts: false })
@@ -62,14 +63,14 @@ impl Throttle {
         Ok(())
     }
 
-    /// The password was right.
+    /// Clears the failure counts after a correct password.
     pub(crate) fn succeeded(&self, source: Option<IpAddr>, name: &str) {
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         source.into_iter().for_each(|source| _ = tables.sources.remove(&network(source)));
         tables.names.remove(&shortened(name));
     }
 
-    /// Nothing was verified: the attempt does not count.
+    /// Takes back the count of an attempt whose password was never verified.
     pub(crate) fn forgive(&self, source: Option<IpAddr>, name: &str) {
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let less = |row: &mut Failures| row.count = row.count.saturating_sub(1);
@@ -78,7 +79,7 @@ impl Throttle {
     }
 }
 
-/// By source alone: a name waits for seconds.
+/// Covers only bans by source, because a name is delayed for just seconds.
 impl Holds for Throttle {
     fn held(&self) -> Vec<HeldOff> {
         let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -101,7 +102,7 @@ impl Holds for Throttle {
     }
 }
 
-/// An attempt before its verification: forgiven when it ends there, by an error or because the caller left.
+/// An admitted attempt. It does not count if an error or a disconnect drops it before verification.
 pub(crate) struct Attempt<'a> {
     throttle: &'a Throttle,
     source: Option<IpAddr>,
@@ -110,7 +111,7 @@ pub(crate) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// The password is being verified.
+    /// Makes the attempt count, because verification is starting.
     pub(crate) fn counts(mut self) {
         self.counts = true;
     }

@@ -1,4 +1,4 @@
-//! Tokens of administration: the cluster stores hashes, callers keep the tokens.
+//! Admin tokens. The cluster stores only their hashes.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use super::{Caller, Changed, Service, checks, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// How long a login's token is taken, ms: SFTPGo's default.
+/// The lifetime of a login token in ms, the same as SFTPGo's default.
 const LOGIN_MS: u64 = 20 * 60 * 1_000;
 
 impl Service {
-    /// Makes the token of a login, after the admin's password verified. Answers when it expires, ms since 1970.
+    /// Issues a login token to an admin whose password was verified. Also returns the expiry, in ms since 1970.
     pub async fn log_in(
         &self,
         caller: &Caller,
@@ -33,7 +33,7 @@ impl Service {
             }
             changed => changed?,
         };
-        // A repeated request is answered as the first one; then the hash in it is not the one that is stored.
+        // A retry gets the original reply, so its hash may differ from the stored one.
         match self.local_state().token_by_hash(&hash) {
             Some(row) => Ok((changed, row.expires_at)),
             None => {
@@ -43,7 +43,7 @@ impl Service {
         }
     }
 
-    /// Ends the token of the call, if it is a login's.
+    /// Revokes the caller's token, which must be a login token.
     pub async fn log_out(&self, caller: &Caller, id: Option<RequestId>) -> Result<Changed, ApiError> {
         match &caller.token {
             Some(token) if matches!(token.kind, TokenKind::Login { .. }) => {
@@ -58,7 +58,7 @@ impl Service {
         }
     }
 
-    /// Never replaces a token of that name: a name in the history means one token.
+    /// Creates a token. It never replaces an existing one, so that a name in the history identifies one token.
     pub async fn create_token(
         &self,
         caller: &Caller,

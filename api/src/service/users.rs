@@ -16,17 +16,17 @@ use super::{Caller, Changed, Service, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// The longest list of one answer.
+/// The maximum number of rows in one response.
 pub const MAX_PAGE: usize = 500;
 
-/// Which users are listed; nothing said: all.
+/// A filter for user lists. The default matches all users.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
     pub role: Option<Name>,
     pub username: Option<Username>,
 }
 
-/// What a replacement says nothing of, so that it stays as it is stored.
+/// The fields that a replacement omits. They keep their stored values.
 #[derive(Clone, Copy, Debug)]
 pub struct Unsaid {
     pub status: bool,
@@ -41,7 +41,7 @@ pub struct Created {
 }
 
 impl Service {
-    /// Those that are wanted, with the state they come from.
+    /// Returns a page of matching users, and the state that they were read from.
     pub async fn list_users(
         &self,
         caller: &Caller,
@@ -67,7 +67,7 @@ impl Service {
         Ok((state, users))
     }
 
-    /// Users in order of name after `after`, at most `limit`.
+    /// Returns up to `limit` users after `after`, in name order.
     pub async fn users_after(
         &self,
         caller: &Caller,
@@ -111,7 +111,7 @@ impl Service {
         Ok(Created { changed, state, user })
     }
 
-    /// Replaces all that a caller may say of a user, but for what is unsaid.
+    /// Replaces all settable fields of a user, except the omitted ones.
     pub async fn replace_user(
         &self,
         caller: &Caller,
@@ -158,7 +158,7 @@ impl Service {
         self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision }), None).await
     }
 
-    /// Of an admin with a role, apply decides what is the role's own.
+    /// Proposes a change to a user. For an admin with a role, apply checks that the change stays within that role.
     async fn change_user(
         &self,
         caller: &Caller,
@@ -179,7 +179,7 @@ impl Service {
         }
         let command = match (caller.role.clone(), sealed) {
             (Some(role), None) => Command::ChangeOfRole(ChangeOfRole { role, change }),
-            // Stored keys and the node's own would reach the files of other tenants.
+            // Stored keys, or the node's own, could give access to other tenants' files.
             (Some(_), Some(_)) => {
                 return Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it"));
             }
@@ -190,7 +190,7 @@ impl Service {
     }
 }
 
-/// Users of an admin with a role have that role.
+/// Assigns the caller's role, if it has one, and refuses any other role.
 fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     match &caller.role {
         None => Ok(()),
@@ -202,7 +202,7 @@ fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     }
 }
 
-/// What a replacement that says nothing of the status changes: all else, but for the password if that is kept too.
+/// Converts a replacement into a patch that keeps the status and, if requested, the password.
 fn all_but_status(spec: UserSpec, keep_password: bool) -> UserPatch {
     let all = UserPatch::from(spec);
     UserPatch { status: None, password_hash: all.password_hash.filter(|_| !keep_password), ..all }

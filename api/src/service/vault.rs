@@ -1,4 +1,4 @@
-//! What administration asks of the holder of the cluster's keys. The keys themselves never come here.
+//! The interface to the holder of the cluster's keys. Those keys never enter this crate.
 
 use async_trait::async_trait;
 use flotilla_auth::Secret;
@@ -14,35 +14,37 @@ pub struct HostKeyView {
     pub public_key: String,
 }
 
-/// Host keys of another server.
+/// Host keys to import from another server.
 pub struct BroughtKeys {
     pub private_keys: Vec<Secret>,
-    /// Present keys of other types are dropped.
+    /// Whether to drop existing keys of other types.
     pub only: bool,
     pub allow_rsa: bool,
 }
 
-/// Makes keyed digests.
+/// A function that computes keyed digests of passwords.
 pub type Marker = Box<dyn Fn(&[u8]) -> PasswordMark + Send + Sync>;
 
-/// One per node.
+/// Performs the operations that need this node's copy of the cluster's keys.
 #[async_trait]
 pub trait Vault: Send + Sync + 'static {
-    /// SHA-256 of the cluster CA's certificate.
+    /// Returns the SHA-256 hash of the cluster CA's certificate.
     fn ca_fingerprint(&self) -> [u8; 32];
 
-    /// The host keys in the log, as far as this node has applied it.
+    /// Returns the public host keys in this node's applied state.
     fn host_keys(&self) -> Result<Vec<HostKeyView>, String>;
 
-    /// The host keys that were brought, or else new ones, sealed: the command that puts them in the place of those that are there now.
+    /// Seals the imported host keys, or newly generated ones, and returns the command that installs them.
     fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String>;
 
-    /// A key for marks, sealed under this name with today's cluster key: the one that was sealed before, or else a new one.
+    /// Seals a key for password marks under `name` with the current cluster key. It reuses the key in `before`, or
+    /// generates one.
     fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, String>;
 
     fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, String>;
 
-    /// Makes a new cluster key, gives it to the members, and seals all secrets with it: the command that puts them.
-    /// A majority of the members must have the key first, since whoever loses it loses the secrets.
+    /// Generates a cluster key, distributes it, and returns the command that stores the secrets sealed with it.
+    ///
+    /// A majority of the members must have the key first, because losing it loses the secrets.
     async fn rotate_cluster_key(&self) -> Result<Command, String>;
 }

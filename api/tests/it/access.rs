@@ -1,4 +1,4 @@
-//! Who may call what: nobody without a token, nobody without the permission; nothing outside the table.
+//! Tests that every call requires a token and its permission, and that unlisted calls are refused.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ pub async fn route(server: &Server, method: &str, route: &str, token: Option<&st
     server.bare(method.parse().expect("a method"), &path, headers, Body::empty()).await.status
 }
 
-/// Reflection is no call of ours, and a login is no matter of tokens.
+/// Returns the calls to test. Reflection is not our service, and a login takes no token.
 fn judged() -> impl Iterator<Item = &'static (&'static str, Verb)> {
     CALLS.iter().filter(|(path, verb)| path.starts_with("/flotilla.") && *verb != Verb::Login)
 }
@@ -121,7 +121,7 @@ async fn no_route_answers_without_a_token() {
     }
 }
 
-/// Who may do what, in words: a change of the table shows here.
+/// Compares the permission table with `access.txt`, so that any change shows in a diff.
 #[test]
 fn the_table_says_what_is_written_down() {
     let calls = CALLS.iter().map(|(path, verb)| format!("{path} {}\n", verb.permission().unwrap_or("-")));

@@ -1,4 +1,4 @@
-//! Admins with passwords: logins, tokens that act for them, keys, and the end of all that.
+//! Tests admin logins, tokens and API keys, and their revocation.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -11,7 +11,7 @@ use tonic_types::StatusExt;
 use crate::fixture::Server;
 use crate::http::Answer;
 
-/// Hashed once: hashing costs.
+/// A precomputed hash, because hashing is slow.
 const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$5TZ+mW+AO1BlZwUWNl8M0gQQ6hY4rPpr0rT3zpMmWXk";
 
 fn basic(name: &str, password: &str) -> String {
@@ -109,7 +109,7 @@ async fn guesses_are_slowed_down_and_told_when_to_come_back() {
     assert_eq!(right.status, StatusCode::TOO_MANY_REQUESTS, "nothing is verified meanwhile");
     server.get("/users").await.json();
 
-    // The same over gRPC, and who waits is told the real wait.
+    // gRPC is throttled too, and reports the actual delay.
     let mut tokens = v1::tokens_client::TokensClient::new(server.channel.clone());
     let mut login = async || {
         let mut request = tonic::Request::new(v1::LoginRequest { hash: vec![1; 32], ..Default::default() });

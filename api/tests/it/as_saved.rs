@@ -1,4 +1,4 @@
-//! Bodies, keys and addresses as people and their tools save and copy them.
+//! Tests bodies, keys and addresses in the encodings and formats that common tools produce.
 
 use axum::http::{Method, StatusCode};
 use serde_json::json;

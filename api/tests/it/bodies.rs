@@ -1,5 +1,5 @@
-//! Bad bodies on every route that takes one: a clear answer, and nothing half done. Old revisions and used request ids on every
-//! kind of record.
+//! Tests that bad bodies get a clear error and change nothing, on every route. Also tests stale revisions and reused
+//! request ids on every kind of record.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::document::DOCUMENT;
 use crate::fixture::Server;
 
-/// Method, path with a name in its hole, and the most that is taken, of each route with a body.
+/// Returns the method, a concrete path and the size limit of each route that takes a body.
 fn taking_bodies() -> Vec<(Method, String, usize)> {
     let paths = DOCUMENT["paths"].as_object().expect("paths").iter();
     let taking = paths.flat_map(|(path, item)| {
@@ -69,7 +69,7 @@ async fn huge_deep_mistyped_and_unknown_are_said_on_every_route_and_change_nothi
     assert_eq!(server.cluster.state().applied_index(), before, "nothing was even proposed");
 }
 
-/// A path, how a record of it is made, and its name's field.
+/// Returns the path and a creation body for each kind of record.
 fn kinds() -> [(&'static str, Value); 5] {
     [
         ("users", json!({"username": "one", "permissions": {"/": ["*"]}})),

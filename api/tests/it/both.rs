@@ -1,5 +1,6 @@
-//! Every verb over gRPC and over REST, on clusters that were made alike: the same answer, the same refusal, the same history. What is
-//! compared is found from the tables of `access.rs`; a verb without a row in `rest::of` and `grpc::say` does not compile.
+//! Runs every verb over gRPC and REST on identical clusters, and compares the responses, errors and history.
+//!
+//! The verbs come from the access tables. A verb missing from `rest::of` or `grpc::say` does not compile.
 
 mod grpc;
 mod rest;
@@ -23,7 +24,7 @@ use crate::http::Answer;
 const THERE: &str = "there";
 const MOVING: &str = "moving";
 const NOWHERE: &str = "nowhere";
-/// What `description` is before and after a change.
+/// The `description` before and after a change.
 const BEFORE: &str = "as it was made";
 const AFTER: &str = "as it was changed";
 /// The password of admin `there`, and the text of one of its logins' tokens.
@@ -59,7 +60,7 @@ fn changes(verb: Verb) -> bool {
     }
 }
 
-/// A cluster with one thing of each kind, at the same indices each time; and the id of its session.
+/// Starts a cluster with one record of each kind, always at the same indices. Also returns its session's id.
 async fn alike() -> (Server, String) {
     let server = Server::start().await;
     fn put<S: Spec>(server: &Server, spec: S) -> u64 {
@@ -129,7 +130,7 @@ async fn alike() -> (Server, String) {
     (server, session)
 }
 
-/// A user whose files are being moved for what is there, none for what is not.
+/// Maps `THERE` to a user with a running move.
 fn moving(name: &str) -> &str {
     if name == THERE { MOVING } else { name }
 }
@@ -138,12 +139,12 @@ fn new_home(name: &str) -> String {
     format!("/srv/files/cold/{name}")
 }
 
-/// An address for what is there, none for what is not.
+/// Maps `THERE` to a valid address.
 fn address(name: &str) -> &str {
     if name == THERE { "192.0.2.1" } else { name }
 }
 
-/// What either interface answered, in the same words.
+/// A response of either interface, in a common form.
 #[derive(Debug, PartialEq)]
 enum Said {
     Done(Value),
@@ -200,7 +201,7 @@ async fn under(server: &Server, verb: Verb, name: &str, session: &str, once: &st
     })
 }
 
-/// As much of what REST shows as gRPC's answer was made to show; what REST leaves out is empty.
+/// Reduces a REST response to the fields of the gRPC response `model`. Omitted fields count as empty.
 fn like(shown: &Value, model: &Value) -> Value {
     match (shown, model) {
         (Value::Object(_), Value::Object(fields)) => {
@@ -215,7 +216,7 @@ fn like(shown: &Value, model: &Value) -> Value {
     }
 }
 
-/// What the history says of a change, without what is made anew each time.
+/// Returns the events of a change, without the fields that differ between runs.
 async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
     let request = v1::ListEventsRequest { since: after, ..Default::default() };
     let page = server.events().list_events(request).await.expect("a page").into_inner();
@@ -232,7 +233,7 @@ async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
     page.events.into_iter().map(shown).collect()
 }
 
-/// What is left out where over REST the server makes it: the name of a key.
+/// Excludes the creation of an existing API key, because over REST the server chooses the key's id.
 fn comparable(verb: Verb, name: &str) -> bool {
     !(verb == Verb::Record(Act::Create, RecordKind::ApiKey) && name == THERE)
 }
@@ -258,7 +259,7 @@ async fn either_interface_says_and_does_the_same_for_every_verb() {
             let session = if name == THERE { session } else { "1-2-3".to_owned() };
             let before = one.cluster.state().last_event_number();
             let grpc = over_grpc(&one, verb, name, &session).await;
-            // What only reads is asked of the same cluster.
+            // Reads use the same cluster for both interfaces.
             let other = if changes(verb) { Some(alike().await.0) } else { None };
             let second = other.as_ref().unwrap_or(&one);
             let rest = over_rest(second, verb, name, &session).await;
@@ -332,19 +333,18 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Every change under one request id: done once, and answered the same.
 #[tokio::test]
 async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_twice() {
     for verb in verbs().into_iter().filter(|verb| changes(*verb)) {
         if rest::of(verb, THERE, "").is_none() {
             continue;
         }
-        // What shows a secret once says that it does not show it again.
+        // A call that returns a secret refuses to return it again.
         let shows_a_secret = matches!(verb, Verb::Login | Verb::Record(Act::Create, RecordKind::ApiKey));
         let creates = matches!(verb, Verb::CreateUser | Verb::Record(Act::Create, _));
         let (server, session) = alike().await;
         let call = rest::of(verb, if creates { NOWHERE } else { THERE }, &session).expect("a call");
-        // The end of a login's token ends who could ask again.
+        // A logout revokes the token that a retry would need.
         if verb == Verb::Logout {
             continue;
         }
@@ -373,10 +373,10 @@ async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_tw
     }
 }
 
-/// The same over gRPC, where the caller makes the secrets and is answered the same.
+/// Over gRPC the caller generates the secrets, so those calls can be repeated too.
 #[tokio::test]
 async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice() {
-    // What goes beside the log has no request id; the end of a login's token ends who could ask again.
+    // Calls that bypass the log have no request id. A logout revokes the token that a retry would need.
     let once = |verb: &Verb| {
         !matches!(verb, Verb::Load | Verb::TransferLeadership | Verb::DrainNode | Verb::RestoreMarker | Verb::Logout)
     };
@@ -390,7 +390,7 @@ async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice
         let told = server.cluster.state().last_event_number();
         let second = under(&server, verb, name, &session, &id).await;
         assert_eq!(second, first, "{verb:?}");
-        // A removal seals the secrets anew each time: it may have been for that that it was asked again.
+        // A removal reseals the secrets every time, because that may be the reason for the retry.
         if verb != Verb::RemoveNode {
             assert_eq!(server.cluster.state().last_event_number(), told, "{verb:?} was done twice");
         }

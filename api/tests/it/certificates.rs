@@ -1,4 +1,4 @@
-//! Client certificates of admins: who may call what by one, and that what is taken from the admin is gone at the next call.
+//! Tests authorization by client certificate, and that a revocation applies from the next call.
 
 use axum::http::StatusCode;
 use flotilla_api::Tls;
@@ -70,7 +70,7 @@ async fn every_route_answers_to_the_certificate_of_who_holds_its_permission_and_
         let name = format!("holder{number}");
         put(&server, &name, spec(&[held]));
         let mut own = Certified::connect(&server, &ca, clients.sign(&name)).await;
-        // A login is no matter of certificates.
+        // A login requires a password, not a certificate.
         for (method, route, verb) in ROUTES.iter().filter(|(.., verb)| *verb != Verb::Login) {
             let named = [("{username}", "nobody"), ("{name}", "nothing"), ("{id}", "1-2-3")];
             let path = named.iter().fold((*route).to_owned(), |path, (hole, name)| path.replace(hole, name));

@@ -1,4 +1,4 @@
-//! The in-memory cluster with switches: no quorum, lost answers, nodes that do not confirm a cut.
+//! An in-memory cluster with injectable faults: no quorum, lost replies and unconfirmed cuts.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,27 +32,27 @@ pub struct Switched {
     /// Nanoseconds.
     pub clock: Arc<Ahead>,
     pub no_quorum: AtomicBool,
-    /// The quorum is gone and nobody knows yet: a read waits for as long as it may.
+    /// Simulates an undetected loss of quorum, in which reads wait until their deadline.
     pub silent: AtomicBool,
-    /// So many more changes are taken, then there is no quorum.
+    /// The number of changes to accept before the quorum is lost.
     pub changes_left: Mutex<Option<u32>>,
     /// Changes are applied, their answers are lost.
     pub lose_answers: AtomicBool,
     /// Nodes that do not confirm a cut.
     pub unconfirmed: Mutex<Vec<NodeId>>,
-    /// What `cuts_effective` was asked for last.
+    /// The nodes passed to the last `cuts_effective` call.
     pub asked: Mutex<Vec<NodeId>>,
-    /// What the node's sessions transfer; `None`: it does not answer.
+    /// The transfers that the node reports, or `None` for no response.
     pub transfers: Mutex<Option<Vec<ActiveTransfer>>>,
-    /// When they were asked for something last; `None`: it does not answer, or does not know.
+    /// The last request times that the node reports, or `None` if it does not report them.
     pub last_requests: Mutex<Option<Vec<flotilla_cluster::LastRequest>>>,
-    /// What nodes say at their doors; one without an entry does not answer.
+    /// Each node's login monitor. A node without an entry does not respond.
     pub doors: Mutex<BTreeMap<NodeId, Door>>,
     /// Voters and learners, where they are not this node alone.
     pub members: Mutex<Option<(Vec<NodeId>, Vec<NodeId>)>>,
     /// How many read barriers were waited for.
     pub barriers: watch::Sender<u64>,
-    /// What is applied right behind one of the next looks at the state: so many are still before it.
+    /// A command to apply right after a read of the state, with the number of reads to skip first.
     pub behind_look: Mutex<Option<(u32, Command)>>,
 }
 
@@ -148,7 +148,7 @@ impl Cluster for Switched {
         let leader = self.has_quorum().is_ok().then(|| self.local.node());
         let status = Status { leader, ..self.local.status() };
         match self.members.lock().expect("no panic while held").clone() {
-            // Who is alive has caught up.
+            // Treat every live node as caught up.
             Some((voters, learners)) => Status { voters, learners, last_log_index: 0, ..status },
             None => status,
         }

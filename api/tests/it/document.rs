@@ -1,7 +1,6 @@
-//! Whether what is sent and answered is as the OpenAPI document says. Every REST call of these tests passes here.
+//! Validates requests and responses against the OpenAPI document. Every REST call in these tests is checked.
 //!
-//! Stricter than a JSON schema: a field that is not described is an error, and so are a header and a keyword that this page does not
-//! know.
+//! This is stricter than JSON Schema. Undocumented fields, undocumented headers and unknown keywords are errors.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -13,7 +12,7 @@ use crate::http::Answer;
 
 pub static DOCUMENT: LazyLock<Value> = LazyLock::new(flotilla_api::openapi);
 
-/// Panics if an answer is not as described; a body that was taken must be as described, too.
+/// Panics if a response, or an accepted request body, does not match the document.
 pub fn conforms(method: &Method, path: &str, sent: &[u8], answer: &Answer) {
     let Some(operation) = operation(method, path) else { return };
     let called = format!("{method} {path}: {} {}", answer.status, answer.text);
@@ -43,11 +42,11 @@ pub fn conforms(method: &Method, path: &str, sent: &[u8], answer: &Answer) {
     }
 }
 
-/// Headers that clients go on with.
+/// The response headers that clients rely on.
 const HEADERS: [&str; 6] =
     ["flotilla-log-index", "flotilla-request-id", "etag", "location", "retry-after", "www-authenticate"];
 
-/// What is sent is described, and a success has what is described.
+/// Checks that all sent headers are documented, and that a success has all documented headers.
 fn headers(response: &Value, answer: &Answer) -> Result<(), String> {
     let described: BTreeSet<String> =
         response["headers"].as_object().into_iter().flatten().map(|(name, _)| name.to_ascii_lowercase()).collect();
@@ -60,7 +59,7 @@ fn headers(response: &Value, answer: &Answer) -> Result<(), String> {
     missing.map_or(Ok(()), |name| Err(format!("the header {name} is missing")))
 }
 
-/// Null is as good as a field that is left out.
+/// Removes null fields, which count as omitted.
 fn drop_null(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -72,7 +71,7 @@ fn drop_null(value: &mut Value) {
     }
 }
 
-/// The operation of a path with values in its holes.
+/// Finds the operation that matches a concrete path.
 fn operation(method: &Method, path: &str) -> Option<&'static Value> {
     let base = DOCUMENT["servers"][0]["url"].as_str().expect("a server");
     let path = path.split('?').next()?.trim_end_matches('/').strip_prefix(base)?;
@@ -82,12 +81,12 @@ fn operation(method: &Method, path: &str) -> Option<&'static Value> {
         alike && parts.next().is_none()
     };
     let paths = DOCUMENT["paths"].as_object().expect("paths");
-    // A path without holes comes before one with them.
+    // A literal path takes precedence over a template.
     let found = paths.get(path).or_else(|| paths.iter().find(|(template, _)| matches(template)).map(|(_, item)| item));
     found?.get(method.as_str().to_ascii_lowercase())
 }
 
-/// What a `$ref` names.
+/// Resolves a `$ref`.
 pub fn resolved(schema: &Value) -> &Value {
     match schema.get("$ref").and_then(Value::as_str) {
         Some(name) => {
@@ -98,7 +97,7 @@ pub fn resolved(schema: &Value) -> &Value {
     }
 }
 
-/// Keywords that say nothing of what may stand there.
+/// Keywords that do not constrain a value.
 const WORDS: [&str; 6] = ["description", "title", "default", "format", "readOnly", "writeOnly"];
 
 pub fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
@@ -144,14 +143,14 @@ pub fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     fields(schema, value, at)
 }
 
-/// As one of several: the fields beside its own are judged by the whole.
+/// Checks one alternative of a union. The enclosing schema checks the other fields.
 fn loose(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     let schema = resolved(schema);
     match (schema.get("properties"), value) {
         (Some(Value::Object(known)), Value::Object(fields)) => {
             let own = fields.iter().filter(|(name, _)| known.contains_key(*name));
             let own = own.map(|(name, field)| (name.clone(), field.clone())).collect();
-            // A field that no alternative knows is found here, by the alternative itself, unless others stand beside it.
+            // Check only the fields that this alternative declares.
             check(schema, &Value::Object(own), at)
         }
         _ => check(schema, value, at),
@@ -176,7 +175,7 @@ fn fields(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Names of the fields that a schema describes, itself or by one of several; `None`: any.
+/// Returns the fields that a schema or its alternatives declare, or `None` if any field is allowed.
 fn names(schema: &Value) -> Option<BTreeSet<String>> {
     let schema = resolved(schema);
     if schema.get("additionalProperties").is_some_and(|further| *further != false) {

@@ -1,4 +1,4 @@
-//! Errors: their body, their headers, their gRPC details, and the same table behind both.
+//! Tests error bodies, headers and gRPC details, and that both interfaces use the same codes.
 
 use std::sync::atomic::Ordering;
 
@@ -212,7 +212,7 @@ async fn a_node_that_is_not_there_is_not_found_whatever_is_asked_of_it() {
     }
 }
 
-/// `errors.proto` is what authors of clients read.
+/// Client authors rely on the comments in `errors.proto`.
 #[test]
 fn every_reason_stands_in_the_proto_with_its_codes() {
     let files = FileDescriptorSet::decode(flotilla_proto::FILE_DESCRIPTOR_SET).expect("descriptors").file;
@@ -252,11 +252,11 @@ async fn a_token_or_key_that_has_expired_is_not_made() {
     let key = |expires_at: u64| json!({"name": "ci", "expires_at": expires_at});
     let refused = server.send(Method::POST, "/apikeys", &key(1_700_000_000)).await;
     assert_eq!((refused.status, &refused.json()["field"]), (StatusCode::BAD_REQUEST, &json!("expires_at")));
-    assert!(refused.text.contains("1970-01-20T16:13:20Z is past"), "seconds for milliseconds: {}", refused.text);
+    assert!(refused.text.contains("1970-01-20T16:13:20Z is in the past"), "seconds for milliseconds: {}", refused.text);
     let token = v1::Token { name: "t".into(), permissions: vec!["*".into()], expires_at: 7, ..Default::default() };
     let request = v1::CreateTokenRequest { token: Some(token), hash: vec![7; 32], ..Default::default() };
     assert_eq!(server.tokens().create_token(request).await.expect_err("past").code(), Code::InvalidArgument);
-    // One that is there may be ended so.
+    // An existing key may be given a past expiry.
     let made = server.send(Method::POST, "/apikeys", &key(0)).await;
     let path = format!("/apikeys/{}", made.header("x-object-id"));
     assert_eq!(server.send(Method::PUT, &path, &key(7)).await.status, StatusCode::OK);

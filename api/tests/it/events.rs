@@ -1,4 +1,4 @@
-//! The history over both interfaces: who, from where, before and after; resumable, never silently short.
+//! Tests the history over both interfaces: event contents, resumption, and that gaps are always reported.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -110,7 +110,7 @@ async fn what_is_no_longer_kept_is_told_and_not_passed_over() {
     assert_eq!(status.code(), Code::OutOfRange);
     let told = status.get_details_error_info().expect("typed details").metadata["compacted_through"].clone();
     assert_eq!((told, &old.json()["compacted_through"]), (through.to_string(), &json!(through)));
-    // A stream says so before it begins: with a 200 a browser would come back for ever.
+    // A stream fails before it starts, because after a 200 a browser would reconnect forever.
     let stream = async |query: &str| {
         let accept = [("accept", "text/event-stream")];
         let answer = server.call(Method::GET, &format!("/events{query}"), &accept, Body::empty()).await;
@@ -124,7 +124,7 @@ async fn what_is_no_longer_kept_is_told_and_not_passed_over() {
     let beginning = server.get("/events").await.json();
     assert_eq!(beginning["events"][0]["number"], through + 1);
     assert_eq!(beginning["compacted_through"], through);
-    // The stream was given what had been taken out of the state, then the end, never a gap.
+    // The stream delivers its buffered events and then an error, never a gap.
     let mut expected = 2;
     let end = loop {
         match slow.message().await {
@@ -213,7 +213,7 @@ async fn sessions_are_watched_from_a_complete_view_on() {
     assert!(!ended.ended.contains(&other.to_string()), "only those asked for");
 }
 
-/// Once all nodes run this version the server raises the level by itself.
+/// Starts a server and lets it raise the feature level, so that it retains changes separately.
 async fn that_keeps_changes() -> Server {
     let server = Server::without_tokens(([127, 0, 0, 1], 0).into(), None).await;
     server.give_tokens();
@@ -229,7 +229,7 @@ async fn that_keeps_changes() -> Server {
     server
 }
 
-/// Pushes everything out of the window with what is no change.
+/// Evicts all retained events by generating events that are not changes.
 fn crowd_out(server: &Server) {
     let epoch = || server.cluster.state().node(NodeId(1)).expect("a node").last_epoch;
     let last = server.cluster.state().last_event_number();
@@ -252,7 +252,7 @@ async fn changes_are_read_alone_from_any_point_after_the_window_has_gone_on() {
     let events = page["events"].as_array().expect("a list");
     let alice = events.iter().find(|event| event["object_name"] == "alice").expect("still known");
     assert_eq!(alice["kind"], "user_created");
-    // A reader stands behind a change: on either interface, as a page or as a stream.
+    // Resume after a change, on either interface, as a page or a stream.
     let token = alice["resume_token"].as_str().expect("a token");
     let page = server.get(&format!("/events?limit=1&resume_token={token}")).await.json();
     assert_eq!(page["events"][0]["object_name"], "bob");

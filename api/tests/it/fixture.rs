@@ -1,4 +1,4 @@
-//! A listener with an admin token, and ways to talk to it.
+//! A test server with an admin token, and clients for it.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -30,7 +30,7 @@ impl Readiness for Reasons {
     }
 }
 
-/// A keyholder whose keys are words.
+/// A fake vault that uses plain strings as keys.
 struct Keys;
 
 #[async_trait::async_trait]
@@ -112,7 +112,7 @@ impl Server {
         server
     }
 
-    /// Those that the tests call with.
+    /// Creates the tokens that the tests use.
     pub fn give_tokens(&self) {
         for (name, text, permission) in [("root", ROOT, "*"), ("powerless", POWERLESS, "manage_folders")] {
             let token = PutToken {
@@ -126,7 +126,7 @@ impl Server {
         }
     }
 
-    /// On a cluster that nobody has set up yet.
+    /// Starts a server on a cluster that has no tokens yet.
     pub async fn without_tokens(listen: SocketAddr, tls: Option<Arc<Tls>>) -> Server {
         let cluster = Switched::start();
         let (server, readiness) = bind(Arc::clone(&cluster), listen, tls).await.expect("a free port");
@@ -205,7 +205,7 @@ impl Server {
         self.users().create_user(request).await.expect("created").into_inner().user.expect("the record")
     }
 
-    /// The quorum goes behind so many more changes; `None`: it is back and stays.
+    /// Drops the quorum after `count` more changes. `None` restores it for good.
     pub fn changes_left(&self, count: Option<u32>) {
         *self.cluster.changes_left.lock().expect("no panic while held") = count;
         self.cluster.no_quorum.store(false, std::sync::atomic::Ordering::Release);
@@ -245,7 +245,7 @@ impl Server {
     }
 }
 
-/// Without a password: hashing costs.
+/// Returns a user without a password, because hashing is slow.
 pub fn user(username: &str) -> v1::User {
     v1::User {
         username: username.into(),

@@ -1,4 +1,4 @@
-//! A small HTTP client: one call, the whole answer, which must be as the OpenAPI document says.
+//! A small HTTP client that reads the whole response and validates it against the OpenAPI document.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
@@ -26,7 +26,7 @@ impl Answer {
 }
 
 impl Server {
-    /// With the root token and these headers; `path` is under `/api/v2`.
+    /// Sends a request with the root token. `path` is relative to `/api/v2`.
     pub async fn call(&self, method: Method, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
         let token = format!("Bearer {ROOT}");
         let headers: Vec<_> = [("authorization", token.as_str())].into_iter().chain(headers.iter().copied()).collect();
@@ -41,7 +41,7 @@ impl Server {
         self.call(method, path, &[], body.to_string()).await
     }
 
-    /// Without a token.
+    /// Sends a request without a token.
     pub async fn bare(&self, method: Method, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
         let mut request = Request::builder().method(&method).uri(format!("http://{}{path}", self.address));
         for (name, value) in headers {

@@ -1,4 +1,4 @@
-//! What a caller leaves out gives nothing away.
+//! Tests that omitting a field never grants access.
 
 use axum::http::{Method, StatusCode};
 use flotilla_proto::admin::v1;

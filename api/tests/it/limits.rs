@@ -1,4 +1,4 @@
-//! Bodies and messages that are too large or too deep are refused without being worked on.
+//! Tests that oversized or deeply nested requests are refused without being processed.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};

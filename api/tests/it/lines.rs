@@ -1,5 +1,7 @@
-//! Lines of the log that a test's own thread writes. One subscriber serves all tests and is there before a server logs anything, for
-//! whether a line is of interest is decided once for the whole process.
+//! Captures the log lines of a test's own thread.
+//!
+//! One global subscriber is installed before any server logs, because `tracing` caches each call site's interest for
+//! the whole process.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -19,7 +21,7 @@ pub fn install() {
     ONCE.call_once(|| tracing::subscriber::set_global_default(Writer).expect("the only one"));
 }
 
-/// What this thread has logged since: a test that runs on one thread has its server's lines.
+/// The lines logged by this thread. In a single-threaded test, they include the server's.
 pub struct Lines {
     coming: UnboundedReceiver<String>,
     read: Vec<String>,
@@ -43,7 +45,7 @@ impl Lines {
         tokio::time::timeout(Duration::from_secs(30), reached).await.expect(text);
     }
 
-    /// Those of a sender up to now.
+    /// Returns the lines logged so far with this `sender`.
     pub fn of(&mut self, sender: &str) -> Vec<&str> {
         self.read.extend(std::iter::from_fn(|| self.coming.try_recv().ok()));
         let sender = format!("sender={sender:?} ");

@@ -138,11 +138,11 @@ async fn ready_from(last: u8, to: SocketAddr) -> String {
         stream.read_to_string(&mut answer).await.expect("answered");
         answer
     };
-    // Held connections are given up after 2 s on the health port, after 10 on the other: none is waited for.
+    // Stay below the idle timeouts (2 s on the health port, 10 s on the admin port), so that only eviction can help.
     tokio::time::timeout(Duration::from_millis(1_500), ask).await.expect("in time")
 }
 
-/// More than there are places for, of one source: silent, and with half a request.
+/// One source opens more connections than the limit, some silent and some with half a request.
 #[tokio::test]
 async fn whoever_holds_all_connections_keeps_nobody_out() {
     let limit = getrlimit(Resource::Nofile);

@@ -1,4 +1,4 @@
-//! Lists: filters, and pages that miss nothing while rows come and go.
+//! Tests list filters, and that pagination misses no row while the list changes.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -39,7 +39,7 @@ async fn users_are_listed_by_role_and_by_name() {
     ] {
         assert_eq!(names(&server, &format!("/users?{query}")).await, expected, "{query}");
     }
-    // A variable that somebody forgot.
+    // An empty filter is probably an unset variable.
     for query in ["role=", "username=", "after=a/b"] {
         assert_eq!(server.get(&format!("/users?{query}")).await.status, StatusCode::BAD_REQUEST, "{query}");
     }
@@ -79,7 +79,7 @@ async fn a_page_token_says_of_which_list_it_is_and_an_earlier_one_is_taken() {
     let refused = users(&token).await.expect_err("of another list");
     assert_eq!(
         (refused.code(), refused.message()),
-        (Code::InvalidArgument, "page_token: it is of a list of groups, not of users")
+        (Code::InvalidArgument, "page_token: it belongs to a list of groups, not of users")
     );
     let first = users("").await.expect("a page");
     for token in [first.next_page_token.as_str(), "a"] {

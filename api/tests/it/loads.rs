@@ -1,4 +1,4 @@
-//! Loads under a request id: answered once for the whole, however often they are sent.
+//! Tests that a load with a request id is applied once, however often it is sent.
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster;
@@ -29,7 +29,7 @@ async fn a_load_is_answered_under_its_own_id_and_its_repetition_the_same() {
     let change = json!({"permissions": {"/": ["*"]}, "description": "changed since"});
     assert_eq!(server.send(Method::PUT, "/users/u7", &change).await.status, StatusCode::OK);
     let told = server.cluster.state().last_event_number();
-    // What its cuts concern may not be cut everywhere yet.
+    // The load's cuts may not have taken effect on every node yet.
     *server.cluster.unconfirmed.lock().expect("no panic while held") = vec![NodeId(1)];
     let unsure = load(&server, &id, "", &dump("first")).await;
     assert_eq!((unsure.status, &unsure.json()["unconfirmed_nodes"]), (first.status, &json!([1])), "{}", unsure.text);

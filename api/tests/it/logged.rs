@@ -1,4 +1,4 @@
-//! The line that a request leaves in the log where they are asked for.
+//! Tests the access log.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -7,7 +7,7 @@ use flotilla_proto::admin::v1;
 use crate::fixture::{ROOT, Server};
 use crate::lines::Lines;
 
-/// The fields of the last line, waited for by a text in it.
+/// Waits for a line that contains `text`, and returns the last access log line.
 async fn line(lines: &mut Lines, text: &str) -> String {
     lines.reach(text).await;
     lines.of("request").last().copied().expect("a line of a request").to_owned()

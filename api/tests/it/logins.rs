@@ -1,4 +1,4 @@
-//! Refused logins and held-off addresses, as all nodes tell them.
+//! Tests collecting refused logins and banned addresses from all nodes.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ fn login(at: u64, username: &str, address: &str, cause: &str) -> RefusedLogin {
     }
 }
 
-/// Three nodes of which the third does not answer, and what the others were asked to release.
+/// Starts three nodes, of which the third does not respond. Also returns the ranges that the others released.
 async fn cluster() -> (Server, Arc<Mutex<Vec<String>>>) {
     let server = Server::start().await;
     for node in [2, 3] {

@@ -1,4 +1,4 @@
-//! Removals that would cost the quorum.
+//! Tests node removals that would lose the quorum.
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{Expire, PutNode, RegisterNode};
@@ -12,7 +12,7 @@ fn apply(server: &Server, command: Command) {
     server.cluster.local.apply(command).reply.expect("taken");
 }
 
-/// A member that is alive, beside the one that is asked.
+/// Adds another live member.
 fn join(server: &Server, node: u64) {
     apply(
         server,

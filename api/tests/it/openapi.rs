@@ -1,4 +1,4 @@
-//! The OpenAPI document: every route of the router and nothing else, sound in itself, open to all.
+//! Tests that the OpenAPI document is public, is consistent, and lists exactly the router's routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -93,7 +93,7 @@ fn the_document_is_sound() {
     refs(&DOCUMENT, &mut |holder| assert!(resolved(holder).is_object(), "{holder}"));
 }
 
-/// What several generators of clients stumble over, each in its own way.
+/// Checks for constructs that break client generators.
 #[test]
 fn the_document_says_nothing_that_generators_do_not_know() {
     let formats = BTreeSet::from(["int32", "int64", "uuid"]);
@@ -121,7 +121,7 @@ fn the_document_says_nothing_that_generators_do_not_know() {
     assert_eq!((of("UserInput"), of("GroupInput")), (json!(["username", "permissions"]), json!(["name"])));
 }
 
-/// Every object, but the maps of names that hold schemas.
+/// Visits every object, except the maps from names to schemas.
 fn each(value: &Value, see: &mut impl FnMut(&Value)) {
     if let Value::Object(fields) = value {
         see(value);
@@ -137,7 +137,7 @@ fn each(value: &Value, see: &mut impl FnMut(&Value)) {
     value.as_array().into_iter().flatten().for_each(|item| each(item, see));
 }
 
-/// A filter that is passed over would give everything, and people delete what a list gives.
+/// An ignored filter would return every row, and scripts often delete the rows of a list.
 #[tokio::test]
 async fn an_unknown_parameter_is_refused_by_name_on_every_route_and_sftpgos_are_not() {
     let server = Server::start().await;
@@ -159,12 +159,12 @@ async fn an_unknown_parameter_is_refused_by_name_on_every_route_and_sftpgos_are_
     let refused = server.get("/groups?limit=1&role=east").await.json();
     assert_eq!(
         refused["message"],
-        "role: this route has no such parameter, but consistency, after, offset, limit, order"
+        "role: this route has no such parameter; it accepts consistency, after, offset, limit, order"
     );
     assert_eq!(server.get("/users/erin").await.status, StatusCode::OK, "nothing was done");
 }
 
-/// Everything that refers.
+/// Visits every object with a `$ref`.
 fn refs(value: &Value, see: &mut impl FnMut(&Value)) {
     match value {
         Value::Object(fields) => {
@@ -178,7 +178,7 @@ fn refs(value: &Value, see: &mut impl FnMut(&Value)) {
     }
 }
 
-/// The judge of all answers can say no.
+/// Checks that the response validator can fail.
 #[test]
 fn what_is_not_as_described_is_found() {
     let schema = json!({"$ref": "#/components/schemas/Error"});
@@ -203,7 +203,7 @@ fn what_is_not_as_described_is_found() {
     assert!(check(&roles, &json!([{"name": 5}]), "").is_err(), "within a list");
 }
 
-/// What an operation says it takes beside its path and body is taken, and what it does not say is not passed over where it matters.
+/// Documented headers and parameters are accepted. Undocumented ones are refused where ignoring them would do harm.
 #[tokio::test]
 async fn headers_and_parameters_are_taken_where_the_document_says_so_and_nowhere_else() {
     let server = Server::start().await;
@@ -216,7 +216,7 @@ async fn headers_and_parameters_are_taken_where_the_document_says_so_and_nowhere
         let asked = filled.join("/");
         let call = async |query: &str, headers: &[(&str, &str)]| {
             let verb: Method = method.to_uppercase().parse().expect("a method");
-            // Of a login it is the password that is judged first.
+            // A login checks the password first.
             let answer = server.call(verb, &format!("{asked}{query}"), headers, Body::empty()).await;
             (answer.status, answer.text)
         };
@@ -232,7 +232,7 @@ async fn headers_and_parameters_are_taken_where_the_document_says_so_and_nowhere
         assert_eq!(odd.1.contains("linearizable"), says("consistency"), "{method} {path}: {odd:?}");
         let odd = call("", &[("flotilla-request-id", "odd")]).await;
         assert_eq!(refused(&odd, "Request-Id"), says("Flotilla-Request-Id"), "{method} {path}: {odd:?}");
-        // A condition is judged, or refused; only what reads, or serves nothing, may not look at it.
+        // `If-Match` is checked or refused. Only reads and unsupported routes may ignore it.
         let odd = call("", &[("if-match", "odd")]).await;
         assert_eq!(refused(&odd, "If-Match"), says("Flotilla-Request-Id"), "{method} {path}: {odd:?}");
         let old = call("", &[("if-match", "\"1\"")]).await;

@@ -1,4 +1,4 @@
-//! The text of a hash never becomes a password, whoever sends it and by which way.
+//! Tests that no interface mistakes a hash for a plain password.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -32,7 +32,7 @@ impl Server {
         [user, admin.and_then(|admin| admin.spec.password_hash.clone())]
     }
 
-    /// Sends a password by each way that takes one; says which answers were good.
+    /// Sends a password through every call that takes one, and returns which calls accepted it.
     async fn by_each_way(&self, password: &str) -> Vec<bool> {
         let permissions = json!({"/": ["*"]});
         let user_body = json!({"username": "ann", "password": password, "permissions": permissions});
@@ -172,7 +172,7 @@ async fn who_says_what_the_text_is_is_believed() {
     assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), unverified.as_bytes()), Ok(true));
 }
 
-/// What the edge stores must pass there, in this version and in one that verifies more.
+/// Apply must accept every hash that the API stores, now or in a version that verifies more formats.
 #[tokio::test]
 async fn apply_takes_hashes_of_known_kinds_and_nothing_else() {
     let server = Server::start().await;
@@ -190,7 +190,7 @@ async fn apply_takes_hashes_of_known_kinds_and_nothing_else() {
     }
 }
 
-/// Texts of tables that somebody wrote into a dump.
+/// Covers password columns that were copied into a dump.
 #[tokio::test]
 async fn a_dump_leaves_locked_users_without_a_password_and_guesses_at_nothing() {
     let server = Server::start().await;

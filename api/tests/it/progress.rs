@@ -1,4 +1,4 @@
-//! How far long operations are: told at once, at each change, and to the end.
+//! Tests that progress streams report at once, on each change, and at the end.
 
 use axum::http::{Method, StatusCode};
 use flotilla_model::command::{DeleteToken, PutNode, RegisterNode};
@@ -133,7 +133,7 @@ async fn a_scan_is_not_told_to_an_admin_who_gets_another_role_meanwhile() {
     assert_eq!((gone.ended, gone.sessions.len()), (vec![session], 0));
     server.log_in("e");
     server.add("n").await;
-    // Its own users are still told.
+    // The stream still reports the role's own users.
     let user = json!({"username": "w", "permissions": {"/": ["*"]}, "role": "west"});
     server.send(Method::POST, "/users", &user).await;
     let own = server.log_in("w").to_string();

@@ -1,4 +1,4 @@
-//! Groups, folders and roles: made over one interface, read over the other; dumped and loaded.
+//! Tests groups, folders and roles across both interfaces, and in dumps.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -16,7 +16,7 @@ impl Server {
         made.json()
     }
 
-    /// A record with settings that change nothing, which come with dumps and from earlier versions alone.
+    /// Creates a record through a dump, the only way to store settings that have no effect.
     async fn load(&self, section: &str, body: Value) -> Value {
         let name = body["name"].as_str().expect("a name").to_owned();
         let loaded = self.send(Method::POST, "/loaddata", &json!({section: [body]})).await;

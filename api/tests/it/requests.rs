@@ -1,4 +1,4 @@
-//! Request ids and revisions: done once, and only on what was read.
+//! Tests deduplication by request id, and changes that are conditional on a revision.
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster;
@@ -44,7 +44,7 @@ async fn a_repeated_change_names_the_index_at_which_it_was_made() {
     assert_eq!(server.call(Method::GET, "/users/eve", &[], "").await.json()["description"], "changed since");
 }
 
-/// Others change the record between the read and the change that is built on it, then behind that change.
+/// Another caller changes the record between the read and the write, and again after the write.
 #[tokio::test]
 async fn a_repeated_partial_change_undoes_nothing_that_was_changed_behind_it() {
     let server = Server::start().await;

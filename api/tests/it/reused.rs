@@ -1,4 +1,4 @@
-//! A request id that was used before, for something else: the truth, and nothing done.
+//! Tests that reusing a request id for a different change is refused and has no effect.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -88,7 +88,7 @@ async fn another_call_under_a_used_id_is_refused_and_does_nothing() {
     assert_eq!((info.reason.as_str(), info.metadata["definite"].as_str()), ("REQUEST_ID_REUSED", "true"));
     server.users().create_user(create).await.expect("the first again");
 
-    // An id that the node made is told in the answer, and a repetition names it.
+    // The response carries the generated id, which a retry can use.
     let create = v1::CreateUserRequest { user: Some(user("bob")), ..Default::default() };
     let made = server.users().create_user(create.clone()).await.expect("created").into_inner();
     let request_id = made.result.expect("a result").request_id;
@@ -125,7 +125,7 @@ async fn another_password_is_another_change_and_its_mark_gives_nothing_away() {
     is_reused(&under(&server, &id, "POST", "/admins", Some(admin)).await, "an admin's");
 }
 
-/// Only the credentials tell whose login it is.
+/// Only the credentials identify the token to log out.
 #[tokio::test]
 async fn the_logout_of_another_token_is_another_change() {
     let server = Server::start().await;
@@ -167,7 +167,7 @@ async fn an_id_older_than_those_remembered_says_so_and_asks_for_no_repeat() {
     let now = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_secs();
     let minutes_ago =
         |minutes: u64| uuid::Uuid::new_v7(uuid::Timestamp::from_unix(uuid::NoContext, now - 60 * minutes, 0));
-    // With more than its window the table forgets the oldest, and with it all ids before.
+    // When the reply table overflows, it drops its oldest id and treats all earlier ids as expired.
     let window = server.cluster.state().settings().expect("there are settings").request_window;
     let nobody = Command::DeleteToken(DeleteToken { name: "nobody".into(), expected_revision: None });
     for _ in 0..=window {

@@ -1,4 +1,4 @@
-//! What takes something away: the answer waits for the nodes concerned and names those that have not confirmed.
+//! Tests that a revoking change waits for the affected nodes and lists those that did not confirm.
 
 use axum::body::Body;
 use axum::http::Method;
@@ -55,7 +55,7 @@ async fn rest_names_the_nodes_too_for_replacing_deleting_and_killing() {
     assert_eq!(deleted.json()["unconfirmed_nodes"], json!([1]), "a session cut before is still one to wait for");
 }
 
-/// What an earlier command cut and a node has not closed yet stays to be confirmed, whatever the next one changes.
+/// An earlier command's cut needs confirmation until the node closes the session, regardless of later changes.
 #[tokio::test]
 async fn the_same_lower_limit_again_names_the_node_that_has_not_confirmed_the_first() {
     let server = Server::start().await;

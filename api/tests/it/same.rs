@@ -1,4 +1,4 @@
-//! gRPC and REST say the same: each verb once over either, read over the other.
+//! Tests that a change made over gRPC or REST reads the same over the other.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -105,7 +105,7 @@ async fn what_rest_replaces_grpc_reads_and_the_password_stays_without_a_new_one(
     let body =
         json!({"username": "dave", "password": "correct horse", "permissions": {"/": ["*"]}, "email": "d@example.org"});
     server.send(Method::POST, "/users", &body).await;
-    // What was read is sent back with one change, as clients do.
+    // Send the record back with one change, as clients do.
     let mut record = server.get("/users/dave").await.json();
     record["max_sessions"] = json!(2);
     let put = server.send(Method::PUT, "/users/dave", &record).await;

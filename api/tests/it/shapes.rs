@@ -113,7 +113,7 @@ async fn a_connection_shows_its_own_transfers_and_says_when_its_node_does_not_te
     assert_eq!(row(busy).await["transfers_unknown"], true);
 }
 
-/// Programs end sessions by it: what is not known is not idle.
+/// Scripts use this field to end idle sessions, so unknown activity must not look idle.
 #[tokio::test]
 async fn the_last_activity_of_a_connection_is_its_last_request_or_now() {
     let server = Server::start().await;

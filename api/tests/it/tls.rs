@@ -1,4 +1,4 @@
-//! The admin listener with TLS: who is let in, what new certificates change, and that a slow caller holds nothing up.
+//! Tests TLS on the admin listener: client authentication, certificate reloads and slow clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ async fn with_tls_it_listens_anywhere_and_serves_tokens_over_it() {
     assert_eq!(get(io, USERS, Some(ROOT)).await.expect("an answer"), StatusCode::OK);
     let io = connect(server.address, &ca, None).await.expect("TLS");
     assert_eq!(get(io, USERS, None).await.expect("an answer"), StatusCode::UNAUTHORIZED);
-    // Whoever speaks plainly gets no answer in words.
+    // A plaintext request gets no HTTP response.
     let mut plain = TcpStream::connect(server.address).await.expect("TCP");
     plain.write_all(b"GET /livez HTTP/1.1\r\n\r\n").await.expect("written");
     let mut answer = Vec::new();

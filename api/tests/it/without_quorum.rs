@@ -1,4 +1,4 @@
-//! What a node says that reaches no quorum: what it knows to who asks for that, and the truth, at once, to all others.
+//! Tests that a node without a quorum serves stale reads on request and promptly refuses other calls.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -39,7 +39,7 @@ async fn stale_reads_answer_and_others_are_refused() {
     assert_eq!(removed.status, StatusCode::SERVICE_UNAVAILABLE);
 }
 
-/// The node may hear of the revocation between its look at the token and its answer.
+/// The node may apply the revocation between checking the token and responding.
 #[tokio::test]
 async fn no_answer_is_taken_from_a_state_in_which_the_token_is_revoked() {
     let server = Server::start().await;
@@ -112,7 +112,7 @@ async fn the_cluster_and_the_status_tell_that_there_is_no_quorum() {
     let (cluster, status) = shown().await;
     assert_eq!((&cluster["has_quorum"], &cluster["notes"]), (&json!(true), &json!([])));
     assert_eq!(status["data_provider"], json!({"is_active": true, "driver": "raft", "error": ""}));
-    // It still takes itself for the leader.
+    // The node still considers itself the leader.
     server.cluster.silent.store(true, Ordering::Release);
     let (cluster, status) = shown().await;
     assert_eq!((&cluster["has_quorum"], &cluster["leader"]), (&json!(false), &json!(1)));

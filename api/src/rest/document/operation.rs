@@ -1,4 +1,4 @@
-//! What a route takes and gives, said by the types of its handler.
+//! Derives an OpenAPI operation from the types of a route's handler.
 
 use axum::Extension;
 use axum::extract::{Path, State};
@@ -8,11 +8,11 @@ use serde_json::{Map, Value, json};
 
 use super::{Method, fields};
 
-/// An operation of the document, being made.
+/// A builder for an OpenAPI operation.
 pub(crate) struct Operation<'a> {
     pub(crate) method: Method,
     parameters: Vec<Value>,
-    /// Of its successes.
+    /// The headers of successful responses.
     headers: Vec<&'static str>,
     body: Option<Value>,
     answers: Map<String, Value>,
@@ -21,13 +21,13 @@ pub(crate) struct Operation<'a> {
     given: &'a mut SchemaGenerator,
 }
 
-/// A part of a handler's signature.
+/// An argument or return type of a handler that can describe itself in OpenAPI.
 pub(crate) trait Described {
-    /// What it adds to the operation; nothing by default.
+    /// Adds this type's parameters or responses to the operation. The default adds nothing.
     fn describe(_operation: &mut Operation<'_>) {}
 }
 
-/// A handler, of which every part is described.
+/// A handler whose argument and return types all describe themselves.
 pub(crate) trait Documented<Parts> {
     fn describe(operation: &mut Operation<'_>);
 }
@@ -58,7 +58,7 @@ documented!(P1, P2, P3, P4, P5, P6);
 
 impl<T> Described for State<T> {}
 impl<T> Described for Extension<T> {}
-/// Of which the path itself tells.
+/// Adds nothing, because path parameters are derived from the route's path.
 impl<T> Described for Path<T> {}
 impl Described for HeaderMap {}
 
@@ -75,18 +75,18 @@ impl<'a> Operation<'a> {
         Operation { method, parameters, headers, body, answers, security, taken, given }
     }
 
-    /// A header that may be sent.
+    /// Adds an optional request header.
     pub(crate) fn header(&mut self, name: &str, description: &str, schema: Value) {
         let header = json!({"name": name, "in": "header", "description": description, "schema": schema});
         self.parameters.push(header);
     }
 
-    /// A header of each success.
+    /// Adds a header to every successful response.
     pub(crate) fn gives(&mut self, name: &'static str) {
         self.headers.push(name);
     }
 
-    /// Each field of `T` is a parameter of the query.
+    /// Adds each field of `T` as a query parameter.
     pub(crate) fn query<T: JsonSchema>(&mut self) {
         for (name, mut schema, required) in fields::<T>() {
             let mut parameter = json!({"name": name, "in": "query", "required": required});
@@ -98,13 +98,14 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// A body that must be sent.
+    /// Sets the required request body.
     pub(crate) fn body<T: JsonSchema>(&mut self) {
         let schema = schema::<T>(self.taken);
         self.body = Some(json!({"required": true, "content": {"application/json": {"schema": schema}}}));
     }
 
-    /// A success, in one form or in several. Who made a record is told where it is; a record that shows its revision has it as ETag too.
+    /// Adds a successful response, or another media type to it. Status 201 adds `Location`, and a schema with a
+    /// `revision` adds `ETag`.
     pub(crate) fn answer<T: JsonSchema>(&mut self, status: u16, media: &str) {
         let schema = schema::<T>(self.given);
         let name = schema.get("$ref").and_then(Value::as_str).and_then(|name| name.rsplit('/').next());
@@ -122,7 +123,7 @@ impl<'a> Operation<'a> {
         answer["content"][media] = json!({"schema": schema});
     }
 
-    /// By a password, and by nothing else.
+    /// Marks the operation as accepting only password authentication.
     pub(crate) fn by_password(&mut self) {
         self.security = Some(json!([{"password": []}]));
     }
@@ -158,20 +159,20 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// As `subschema_for`, which leaves what it inlines as it is.
+/// Like `subschema_for`, but also applies the generator's transforms to an inlined schema.
 fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = generator.subschema_for::<T>();
     generator.transforms_mut().for_each(|transform| transform.transform(&mut schema));
     schema
 }
 
-/// Headers that the document's components describe.
+/// Returns references to headers defined in the document's components.
 pub(super) fn headers(names: impl IntoIterator<Item = &'static str>) -> Value {
     let described = |name: &str| json!({"$ref": format!("#/components/headers/{name}")});
     names.into_iter().map(|name| (name.to_owned(), described(name))).collect::<Map<_, _>>().into()
 }
 
-/// Names between braces.
+/// Returns the names of a path's `{parameters}`.
 fn holes(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
 }

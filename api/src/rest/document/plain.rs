@@ -1,16 +1,17 @@
-//! Schemas in words that generators of clients know. JSON Schema says more than most of them read, and then they make clients that do
-//! not work; `jepsen/tests/it/openapi.rs` makes some and uses them.
+//! Reduces schemas to the subset of JSON Schema that client generators support.
+//!
+//! Most generators produce broken clients otherwise. `jepsen/tests/it/openapi.rs` generates and runs several clients.
 
 use schemars::Schema;
 use serde_json::{Value, json};
 
-/// Of what is read and of what is written.
+/// Simplifies a request or response schema.
 pub(super) fn plain(schema: &mut Schema) {
     let Some(fields) = schema.as_object_mut() else { return };
     if fields.get("default").is_some_and(Value::is_null) {
         fields.remove("default");
     }
-    // OpenAPI's registry has signed formats alone; `minimum` says the rest.
+    // OpenAPI's registry has only signed formats. `minimum` excludes negative values.
     let format = match fields.get("format").and_then(Value::as_str) {
         Some("uint" | "uint32" | "uint64") => Some("int64"),
         Some("uint8" | "uint16") => Some("int32"),
@@ -26,7 +27,7 @@ pub(super) fn plain(schema: &mut Schema) {
     }
 }
 
-/// Of what is written: null is as good as a field that is left out (`ABOUT` says so), and no field has to name it.
+/// Removes the null type from a request schema. `ABOUT` states once that null counts as an omitted field.
 pub(super) fn never_null(schema: &mut Schema) {
     let Some(fields) = schema.as_object_mut() else { return };
     if let Some(Value::Array(types)) = fields.get_mut("type") {

@@ -1,4 +1,4 @@
-//! `/loaddata`: all of a dump is checked before anything is written.
+//! `/loaddata`. The whole dump is validated before anything is written.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,22 +32,22 @@ use crate::service::{Caller, Changed, Service, both, union};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub(in crate::rest) struct LoadQuery {
-    /// Not served: nodes read no files for callers.
+    /// Not supported. Nodes do not read files for callers.
     input_file: String,
-    /// 0: what exists is replaced; 1: it is left alone; 2: it is replaced and its sessions are ended.
+    /// 0 replaces existing records, 1 skips them, and 2 replaces them and ends the users' sessions.
     mode: u8,
-    /// 1: a scan of every user's quota is asked for; 2: of those users' that have one.
+    /// 1 requests a quota scan for every loaded user, and 2 only for users with a quota.
     scan_quota: u8,
-    /// `FROM=TO`: homes at or below the folder FROM get the same place below TO. No file is moved.
+    /// `FROM=TO` rewrites homes at or below the folder FROM to the same place below TO. No file is moved.
     home: String,
 }
 
-/// A user, and what the dump is silent about.
+/// A user, and the fields that the dump omits.
 type UserRow = (Username, crate::Described<UserSpec>, Unsaid);
-/// Another record, and whether the dump is silent about what then stays.
+/// Any other record, and whether the dump omits a field that then keeps its stored value.
 type Row<S> = (Name, (S, bool));
 
-/// Everything that was read and checked, in the order in which it is written.
+/// The validated records of a dump, in write order.
 #[derive(Default)]
 struct Loaded {
     roles: Vec<Row<RoleSpec>>,
@@ -57,7 +57,7 @@ struct Loaded {
     admins: Vec<Row<AdminSpec>>,
 }
 
-/// All of it is checked before anything is written. What exists is left alone or replaced, as `mode` says.
+/// Validates the whole dump and then writes it. `mode` decides whether existing records are replaced.
 pub(in crate::rest) async fn load(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
@@ -79,10 +79,10 @@ pub(in crate::rest) async fn load(
         body.rewrite_homes(from, to);
     }
     let (id, records) = (once.request_id.unwrap_or_else(new_request_id), body.rows() as u64);
-    // Two ids a record, of which the cluster must remember all until the load ends, beside what else is asked meanwhile.
+    // Each record uses two ids. The cluster must retain all of them until the load ends, plus those of other requests.
     if once.request_id.is_some() && records > MOST_UNDER_AN_ID {
         let text = format!(
-            "Flotilla-Request-Id: {records} records are more than the {MOST_UNDER_AN_ID} that are loaded under a request id: split the \
+            "Flotilla-Request-Id: {records} records exceed the limit of {MOST_UNDER_AN_ID} for a load with a request id: split the \
              dump, or leave the header out"
         );
         return Err(ApiError::invalid(text).into());
@@ -106,7 +106,7 @@ pub(in crate::rest) async fn load(
         let noted = service.note_load(&caller, id, records).await?;
         Ok::<_, ApiError>(done.into_iter().fold(noted, Changed::and))
     };
-    // Some of it may be written. Its parts have ids of their own.
+    // Part of the dump may be written. Report the load's id, not the failed record's.
     let unsure = |error: ApiError| ApiError { request_id: Some(id), definite: false, ..error };
     Ok(reply::loaded(&changed.await.map_err(unsure)?, RESTORED, without_effect))
 }
@@ -114,7 +114,7 @@ pub(in crate::rest) async fn load(
 const RESTORED: &str = "Data restored";
 const MOST_UNDER_AN_ID: u64 = 2_000;
 
-/// A dump: SFTPGo's or our own.
+/// A dump from SFTPGo or Flotilla.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "DumpInput")]
@@ -129,19 +129,19 @@ pub(in crate::rest) struct LoadBody {
     admins: Option<Vec<Value>>,
     #[schemars(with = "Option<Vec<<RoleSpec as Shape>::Body>>")]
     roles: Option<Vec<Value>>,
-    /// Not served: empty.
+    /// Not supported. Must be empty.
     api_keys: Option<Vec<Value>>,
-    /// Not served: empty.
+    /// Not supported. Must be empty.
     shares: Option<Vec<Value>>,
-    /// Not served: empty.
+    /// Not supported. Must be empty.
     event_actions: Option<Vec<Value>>,
-    /// Not served: empty.
+    /// Not supported. Must be empty.
     event_rules: Option<Vec<Value>>,
-    /// Not served: empty.
+    /// Not supported. Must be empty.
     ip_lists: Option<Vec<Value>>,
     /// Ignored.
     configs: Value,
-    /// SFTPGo's version of the form.
+    /// The version of SFTPGo's dump format.
     #[schemars(range(max = 17))]
     version: Option<u64>,
     /// Only Flotilla's own dumps have it. Its value is ignored.
@@ -159,7 +159,7 @@ impl LoadBody {
         }
     }
 
-    /// Of the sections that are served.
+    /// Counts the records in the supported sections.
     fn rows(&self) -> usize {
         let sections = [&self.users, &self.groups, &self.folders, &self.admins, &self.roles];
         sections.into_iter().flatten().map(Vec::len).sum()
@@ -167,11 +167,11 @@ impl LoadBody {
 }
 
 impl Received for LoadBody {
-    /// SFTPGo's bound.
+    /// The same limit as SFTPGo's.
     const MOST: usize = 20 << 20;
 
     fn receive(body: Value) -> Result<Self, ApiError> {
-        // A list would be taken for the fields in their order.
+        // serde would accept an array as the fields in order.
         if !body.is_object() {
             return Err(ApiError::invalid("body: not a JSON object"));
         }
@@ -194,7 +194,7 @@ impl Loaded {
             }
         }
         if let Some(version) = body.version.filter(|version| *version > VERSION) {
-            return Err(ApiError::field("version", format_args!("{version}: at most {VERSION} is read")));
+            return Err(ApiError::field("version", format_args!("{version}: the newest supported is {VERSION}")));
         }
         Ok(Loaded {
             roles: kept_of(service, loading, body.roles).await?,
@@ -206,7 +206,7 @@ impl Loaded {
     }
 }
 
-/// Records that an answer names.
+/// The maximum number of records that a response lists in `without_effect`.
 const MOST_NAMED: usize = 100;
 
 impl Loaded {
@@ -220,7 +220,7 @@ impl Loaded {
         })
     }
 
-    /// Lists records with settings that change nothing. They are loaded all the same.
+    /// Lists the records whose settings have no effect. They are still loaded.
     fn without_effect(&self) -> Vec<String> {
         fn named<S: Administered>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();
@@ -273,17 +273,17 @@ async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>
     Ok(read)
 }
 
-/// Writes what was read, many at a time within a section.
+/// Writes the validated records, concurrently within each section.
 struct Writer<'a> {
     service: &'a Service,
     caller: &'a Caller,
     loading: &'a Loading,
     only_new: bool,
-    /// Under an id of the caller's each record is written once, however often the load is tried again.
+    /// Whether the caller gave a request id. Each record is then written only once across retries.
     numbered: bool,
 }
 
-/// The ids of a row's creation and of its replacement, where the load has one.
+/// The request ids for creating and for replacing a record, if the caller gave the load an id.
 type Ids = (Option<RequestId>, Option<RequestId>);
 
 impl Writer<'_> {
@@ -308,7 +308,7 @@ impl Writer<'_> {
 
     async fn scan(&self, names: Vec<Username>) -> Result<Option<Changed>, ApiError> {
         let scan = async |name: Username| match self.service.want_scan(self.caller, None, name.as_str(), false).await {
-            // Somebody deleted the user meanwhile.
+            // The user was deleted in the meantime.
             Err(error) if error.code == Code::NotFound => Ok(None),
             done => done.map(Some),
         };
@@ -355,6 +355,6 @@ impl Writer<'_> {
 
 fn written(kind: RecordKind, name: &str, error: ApiError) -> ApiError {
     let word = kind.word();
-    let message = format!("{word} {name}: {} (what stands before it in the dump may be loaded already)", error.message);
+    let message = format!("{word} {name}: {} (earlier records of the dump may be loaded already)", error.message);
     ApiError { message, ..error }
 }

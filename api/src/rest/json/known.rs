@@ -1,12 +1,14 @@
-//! SFTPGo's fields of a user that have no effect here: what the server itself makes is dropped, so that what was read can
-//! be sent back; what is not served in this version is taken while empty and refused by name when set.
+//! Handles SFTPGo's fields that have no effect here.
+//!
+//! Output-only fields are dropped, so that a client can send back a record that it read. Unsupported fields are
+//! accepted when empty and refused when set.
 
 use schemars::Schema;
 use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 
-/// Made by the server.
+/// The output-only fields.
 pub(crate) const MADE: [&str; 17] = [
     "id",
     "has_password",
@@ -24,11 +26,11 @@ pub(crate) const MADE: [&str; 17] = [
     "oidc_custom_fields",
     "revision",
     "warnings",
-    // Of the addition to an answer that ended sessions.
+    // Added to the response of a change that ended sessions.
     "unconfirmed_nodes",
 ];
 
-/// A setting without effect would be a promise that is not kept.
+/// The unsupported fields. Accepting a value would suggest that it is enforced.
 const UNSERVED: [&str; 4] =
     ["virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"];
 
@@ -66,7 +68,7 @@ pub(crate) fn of_settings(schema: &mut Schema) {
     taken(schema, &[&MADE[..], &["filesystem"]].concat(), &UNSERVED);
 }
 
-/// Adds to a schema what `strip` takes.
+/// Adds the extra fields that [`strip`] accepts to the user schema.
 pub(crate) fn of_users(schema: &mut Schema) {
     taken(schema, &MADE, &UNSERVED);
 }
@@ -75,10 +77,11 @@ pub(crate) fn of_filters(schema: &mut Schema) {
     taken(schema, &[], &UNSERVED_FILTERS);
 }
 
-/// Made by the server, and no property in the document: clients in Go would have it beside the method that asks for `password`.
+/// An output-only field that is not a schema property. In Go clients it would clash with the generated method that
+/// tests for `password`.
 const HAS_PASSWORD: &str = "has_password";
 
-/// What `strip_of` takes beside the fields of the type.
+/// Adds the extra fields that [`strip_of`] accepts to a schema.
 pub(crate) fn taken(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
     let whole = schema.ensure_object();
     if made.contains(&HAS_PASSWORD) {
@@ -86,30 +89,30 @@ pub(crate) fn taken(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
     }
     let Some(fields) = whole.get_mut("properties").and_then(Value::as_object_mut) else { return };
     for name in made.iter().filter(|name| **name != HAS_PASSWORD) {
-        fields.entry(*name).or_insert_with(|| json!({"description": "Made by the server: taken and dropped."}));
+        fields.entry(*name).or_insert_with(|| json!({"description": "Set by the server. Ignored in requests."}));
     }
     for name in unserved {
-        fields.entry(*name).or_insert_with(|| json!({"description": "Not served in this version: refused when set."}));
+        fields.entry(*name).or_insert_with(|| json!({"description": "Not supported in this version. Must be empty."}));
     }
 }
 
-/// Names the fields without which no record is made.
+/// Marks the fields that are required to create a record.
 pub(crate) fn needed(schema: &mut Schema, names: &[&str]) {
     schema.ensure_object().insert("required".into(), json!(names));
 }
 
-/// Leaves the fields that have an effect, and those that nobody knows.
+/// Removes a user's output-only and empty unsupported fields. Supported and unknown fields remain.
 pub(crate) fn strip(body: Value) -> Result<Value, ApiError> {
     strip_of(body, &MADE, &UNSERVED, &UNSERVED_FILTERS)
 }
 
-/// As `strip`, of a group's settings. A group gives no storage.
+/// Like [`strip`], for a group's settings. A group cannot set a storage.
 pub(crate) fn strip_settings(mut body: Value) -> Result<Value, ApiError> {
     local_only(body.get_mut("filesystem").map(Value::take).as_ref(), "filesystem.provider")?;
     strip(body)
 }
 
-/// As `strip`, of a record with other names: made by the server, unserved, unserved within `filters`.
+/// Like [`strip`], with the given output-only fields, unsupported fields and unsupported filters.
 pub(crate) fn strip_of(
     body: Value,
     made: &[&str],
@@ -125,13 +128,13 @@ pub(crate) fn strip_of(
             filters.retain(|_, value| !value.is_null());
             drop_empty(filters, "filters.", unserved_filters)?;
         }
-        // A list would be taken for the fields in their order.
+        // serde would accept an array as the fields in order.
         Some(_) => return Err(ApiError::field("filters", "not a JSON object")),
     }
     Ok(Value::Object(fields))
 }
 
-/// A file system that is not served would be another place for files.
+/// Refuses any provider but the local one. Ignoring it would store files in the wrong place.
 pub(crate) fn local_only(filesystem: Option<&Value>, field: &str) -> Result<(), ApiError> {
     let provider = filesystem.and_then(|filesystem| filesystem.get("provider"));
     match provider {
@@ -152,7 +155,7 @@ fn drop_empty(object: &mut Map<String, Value>, prefix: &str, names: &[&str]) -> 
     Ok(())
 }
 
-/// What Go's encoder writes for a value nobody set; `None` is `tls_username`'s word for it.
+/// Returns whether Go encodes an unset field as this value. An unset `tls_username` is the string `None`.
 fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

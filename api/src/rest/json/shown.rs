@@ -1,4 +1,4 @@
-//! A user as it is shown: never a hash or a secret.
+//! A user in responses. It never includes a hash or a secret.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::service::{Service, asked};
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "User")]
 pub(crate) struct UserShown {
-    /// Problems of a user that was created all the same.
+    /// Problems that did not prevent the user's creation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
     id: u64,
@@ -55,7 +55,7 @@ pub(crate) struct UserShown {
     role: String,
     filters: FiltersShown,
     filesystem: Filesystem,
-    /// Log index of the last change: also the ETag.
+    /// The log index of the last change. It is also the ETag.
     revision: u64,
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn permissions_shown(
     permissions.iter().map(|(path, held)| (path.clone(), names(held))).collect()
 }
 
-/// `hooks` and `totp_config` are always present, the rest only where set.
+/// Access filters. `hooks` and `totp_config` are always present, and the others only if set.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Filters")]
 pub(crate) struct FiltersShown {
@@ -133,7 +133,7 @@ pub(crate) struct FiltersShown {
     totp_config: Totp,
 }
 
-/// Not served: all off.
+/// Not supported. All values are false.
 #[derive(Default, Serialize, JsonSchema)]
 struct Hooks {
     external_auth_disabled: bool,
@@ -141,7 +141,7 @@ struct Hooks {
     check_password_disabled: bool,
 }
 
-/// Not served: off.
+/// Not supported. Always disabled.
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct Totp {
     enabled: bool,
@@ -165,7 +165,7 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// Where the files are. SFTPGo's seven objects are always present.
+/// The storage that holds the files. SFTPGo's seven configuration objects are always present.
 #[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Filesystem {

@@ -1,4 +1,4 @@
-//! An admin.
+//! The JSON representation of an admin.
 
 use flotilla_model::{AdminSpec, Kept, State, Status};
 use schemars::{JsonSchema, Schema};
@@ -23,19 +23,19 @@ const UNSERVED_FILTERS: [&str; 5] =
 #[schemars(rename = "AdminInput", transform = fields)]
 pub(crate) struct AdminBody {
     username: String,
-    /// 0: disabled, 1: enabled. Left out: enabled in a creation, as stored in a replacement.
+    /// 0 is disabled and 1 is enabled. If omitted, a new admin is enabled and a replaced admin keeps its status.
     #[schemars(range(max = 1))]
     status: Option<u32>,
-    /// Plain, or a hash of a known kind. Left out in a replacement: the stored one stays.
+    /// A plain password, or a hash in a supported format. A replacement that omits it keeps the stored password.
     password: Option<String>,
-    /// As for users.
+    /// How to interpret `password`, as for users.
     password_kind: PasswordKind,
     email: String,
     #[schemars(with = "Vec<AdminPermission>")]
     permissions: Vec<String>,
     description: String,
     additional_info: String,
-    /// Only users of this role are seen and changed.
+    /// Restricts the admin to the users of this role.
     role: String,
     filters: AdminFiltersBody,
 }
@@ -49,7 +49,7 @@ fn fields(schema: &mut Schema) {
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "AdminFiltersInput", transform = filter_fields)]
 struct AdminFiltersBody {
-    /// Addresses and networks that the admin may come from; empty: all.
+    /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
     /// Whether an API key that names no admin may act for this one.
     allow_api_key_auth: bool,
@@ -59,7 +59,7 @@ fn filter_fields(schema: &mut Schema) {
     known::taken(schema, &[], &UNSERVED_FILTERS);
 }
 
-/// The name of an admin's permission, for the document.
+/// The schema of an admin permission.
 enum AdminPermission {}
 
 impl JsonSchema for AdminPermission {

@@ -1,4 +1,4 @@
-//! A group, its settings and the folders that it shows.
+//! The JSON representation of a group, with its settings and mounted folders.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ struct SettingsBody {
     filters: FiltersBody,
 }
 
-/// A mounted folder; what is said of the folder itself is the folder's.
+/// A mounted folder. Fields that describe the folder itself are ignored.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "MountInput", extend("additionalProperties" = true))]
@@ -65,7 +65,7 @@ impl Received for GroupBody {
     }
 }
 
-/// As for users: what has an effect, and what is refused when set. The path is part of an error's.
+/// Parses a group's settings by the same rules as a user's fields. Errors are prefixed with `user_settings`.
 fn settings(body: Value) -> Result<SettingsBody, ApiError> {
     if body.is_null() {
         return Ok(SettingsBody::default());
@@ -119,14 +119,14 @@ struct SettingsShown {
     filesystem: Filesystem,
 }
 
-/// A folder where a group shows it.
+/// A folder mounted by a group.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Mount")]
 struct MountShown {
     #[serde(flatten)]
     folder: Mounted,
     virtual_path: String,
-    /// −1 (both): counted in the user's.
+    /// The limit in bytes. If this and `quota_files` are -1, the folder counts toward the user's quota.
     quota_size: i64,
     quota_files: i64,
 }
@@ -135,7 +135,7 @@ struct MountShown {
 #[serde(untagged)]
 enum Mounted {
     Folder(Box<FolderShown>),
-    /// Of which no more is known.
+    /// A folder that is known only by name.
     Name {
         name: String,
     },

@@ -1,4 +1,4 @@
-//! What becomes of a text that is given as a password: it is hashed, kept because it is a hash, or refused.
+//! Decides whether a submitted password is hashed, stored as an existing hash, or refused.
 
 use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{self, Text};
@@ -8,18 +8,18 @@ use serde::Deserialize;
 use crate::error::ApiError;
 use crate::service::asked;
 
-/// What a caller says that its text is.
+/// How to interpret a submitted password.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PasswordKind {
-    // Said in the fields' descriptions: a variant with one of its own is a schema of its own.
+    // The fields of this type document the variants. A doc comment here would give each variant its own schema.
     #[default]
     Auto,
     Clear,
     Hash,
 }
 
-/// What is to be done with the text.
+/// A submitted password, classified as plain text or as a hash.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Password {
     ToHash(String),
@@ -39,10 +39,10 @@ pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, Api
             Ok(_) => Ok(Password::Hashed(stored::canonical(&text).into_owned())),
             Err(error) => refused(format_args!("{error}; {ANYHOW}")),
         },
-        (_, Text::LikeAHash) => refused(format_args!("built like a hash, but of no kind that is known; {ANYHOW}")),
-        (PasswordKind::Hash, _) => refused(format_args!("no hash of a known kind, though password_kind is \"hash\"")),
+        (_, Text::LikeAHash) => refused(format_args!("looks like a hash, but its format is unknown; {ANYHOW}")),
+        (PasswordKind::Hash, _) => refused(format_args!("not a known hash format, but password_kind is \"hash\"")),
         (PasswordKind::Auto, Text::Lock) => refused(format_args!(
-            "what account files hold where no password fits: leave the field out, or disable the record; {ANYHOW}"
+            "this value marks a locked account: leave the field out, or disable the record; {ANYHOW}"
         )),
         (PasswordKind::Auto, Text::Either | Text::Clear) => Ok(Password::ToHash(text)),
     }
@@ -62,8 +62,10 @@ pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiE
     Ok(())
 }
 
-/// Judges what a row of a dump holds as a password: such texts come out of tables, many at a time, and nobody looks at each. Whether it is
-/// a lock: then there is none. What may be a hash or a password is not guessed at.
+/// Returns whether a password in a dump is a lock marker, which means that the record has no password.
+///
+/// A text that could be either a hash or a password is refused, because dumps are bulk exports whose rows are not
+/// reviewed.
 pub(crate) fn is_lock(text: Option<&str>, kind: PasswordKind) -> Result<bool, ApiError> {
     match text.filter(|_| kind == PasswordKind::Auto).map(stored::read) {
         Some(Text::Either) => {

@@ -1,5 +1,5 @@
-//! Each change stands in the log of every node too: the history ends with its bounds, and after an incident one looks where logs are
-//! gathered.
+//! Writes each administrative change to every node's log output. The history is bounded, and incidents are usually
+//! investigated in collected logs.
 
 use flotilla_model::{Event, EventsError, FieldChange};
 
@@ -7,8 +7,8 @@ use super::{BATCH, Told, Which, split_actor};
 use crate::service::{Service, wall_ms};
 
 impl Service {
-    /// Writes a line for each change that is applied here, for as long as it is polled. What this process applies again from its own
-    /// log was told by an earlier one: it is dated before the start.
+    /// Logs each change that this node applies, until the future is dropped. Changes dated before the start are
+    /// skipped, because they are replays that an earlier process logged.
     pub(crate) async fn log_changes(&self) {
         let started = wall_ms();
         let mut applied = self.cluster.applied();
@@ -26,7 +26,7 @@ impl Service {
                     }
                     seen = state.last_event_number();
                 }
-                // Only behind a snapshot that passes over more changes than are kept.
+                // This happens only after a snapshot that skips more changes than are retained.
                 Err(EventsError::Compacted { through } | EventsError::ChangesCompacted { through }) => {
                     tracing::warn!(
                         sender = "change",
@@ -45,7 +45,7 @@ impl Service {
     }
 }
 
-/// Who, from where, what, which record, before and after. Secrets are redacted in the history already.
+/// Logs a change with its actor, source, record, and old and new values. The history has already redacted secrets.
 fn tell(event: &Event) {
     let (actor, source) = split_actor(&event.actor);
     let Told { kind, object_type, object_name, changes, details } = Told::of(&event.fact);

@@ -1,17 +1,17 @@
-//! Which events a reader wants: of a user, at a path, in a time.
+//! Filters events by user, path and time.
 
 use flotilla_model::Event;
 use flotilla_model::event::Fact;
 
 use super::told::Told;
 
-/// An empty text or a 0 asks for nothing.
+/// An event filter. An empty string or 0 matches everything.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
     pub username: String,
-    /// A file, or a folder with all below it.
+    /// A file, or a folder and everything below it.
     pub path: String,
-    /// Milliseconds since 1970; the second is not included.
+    /// The start of the time range, in ms since 1970. The end, `until_time`, is exclusive.
     pub from_time: u64,
     pub until_time: u64,
 }

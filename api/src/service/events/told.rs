@@ -1,10 +1,10 @@
-//! Facts of the history in words.
+//! Renders events as text.
 
 use flotilla_model::FieldChange;
 use flotilla_model::command::Note;
 use flotilla_model::event::{Fact, MoveMoment, RunMoment};
 
-/// A fact in words.
+/// The text fields that describe an event.
 pub(super) struct Told {
     pub kind: String,
     pub object_type: &'static str,

@@ -1,4 +1,4 @@
-//! Tries the folders of a plan's homes with the node's own rights. Nothing outside the storages is looked at.
+//! Checks that the node can access the home folders of a plan. Paths outside the storages are never touched.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -11,12 +11,12 @@ use rustix::fs::{Access, AtFlags, CWD};
 
 use crate::service::Service;
 
-/// How long a storage may take to say which folders it has.
+/// The timeout for checking one batch of folders.
 const LOOK: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
 pub(crate) struct Found {
-    /// `None`: it lies in no storage, or the storage does not answer.
+    /// Whether the folder exists. `None` if it is in no storage or the storage does not respond.
     pub exists: Option<bool>,
     pub problem: Option<String>,
 }
@@ -45,7 +45,7 @@ impl Service {
     }
 }
 
-/// Tries the home, or the last folder on the way to it.
+/// Checks access to the home, or to its nearest existing ancestor.
 fn try_home(storage: &Path, home: &str) -> io::Result<()> {
     // The path of an object store is only a name.
     let Ok(top) = storage.metadata() else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! What a plan asks of a node. Nothing here changes anything.
+//! The read-only queries that build an import plan.
 
 use flotilla_auth::name;
 use flotilla_model::command::ImportedUser;
@@ -17,7 +17,7 @@ pub(crate) enum Verdict {
 }
 
 impl Service {
-    /// A source's first key travels in its plan, sealed, and enters the log with the run.
+    /// Returns the base of a new plan. A new source's key is sealed into the plan, and enters the log with the run.
     pub(crate) fn plan_base(&self, state: &State, source: Name) -> Result<PlanBase, ApiError> {
         let last = state.source(&source);
         if last.is_some_and(|last| last.is_open()) {
@@ -38,7 +38,7 @@ impl Service {
     }
 }
 
-/// `overwrite`: the row wins over what was done by hand.
+/// Decides how importing `user` would change the state. With `overwrite`, the row overrides manual edits.
 pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
     let standing = state.standing(source, &user.username);
     let wins = overwrite && !matches!(standing, Standing::OfSource(_));
@@ -53,7 +53,8 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
     })
 }
 
-/// Why a new name cannot come. A twin that the source itself has brought was renamed there.
+/// Returns a conflict if a new name differs from an existing one only by case. An unedited user from the same source is
+/// no conflict, because it was renamed there.
 pub(super) fn twin_in_the_way(state: &State, source: &Name, username: &Username) -> Option<String> {
     let mut twins = name::twins(state, username).into_iter();
     let twin = twins.find(|twin| state.standing(source, &twin.username) != Standing::InStep)?;

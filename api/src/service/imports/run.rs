@@ -1,4 +1,4 @@
-//! Proposes the steps of a run. They are conditional by themselves, so they carry no ids and fill no table of replies.
+//! Proposes the steps of an import run. Each step is conditional, so it needs no request id or stored reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::service::{AT_ONCE, Caller, DEADLINE, Service, asked, wall_ms};
 
 #[derive(Default)]
 pub(crate) struct Advanced {
-    /// Why users no longer fit the plan, by name.
+    /// The users that no longer match the plan, each with the reason.
     pub misfits: BTreeMap<String, String>,
     pub unconfirmed: Vec<NodeId>,
 }
@@ -42,14 +42,14 @@ impl Service {
         Ok(())
     }
 
-    /// What an earlier try has staged does not enter the log again.
+    /// Batches users into staging steps, skipping those that an earlier attempt staged.
     pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<ImportedUser>) -> Vec<RunStep> {
         let state = self.local_state();
         users.retain(|user| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
         users.chunks(STAGED_AT_ONCE).map(|users| RunStep::Stage(users.to_vec())).collect()
     }
 
-    /// Proposes steps side by side, and waits for the nodes that must cut sessions.
+    /// Proposes steps concurrently, and waits for the nodes that must cut sessions.
     pub(crate) async fn advance_run(
         &self,
         caller: &Caller,
@@ -91,7 +91,7 @@ impl Service {
 
 const CHANGED: &str = "it was changed or deleted here";
 
-/// New users whose names somebody has taken in another case since the plan. Apply knows no cases.
+/// Finds new users whose names now differ from an existing one only by case. Apply does not check this.
 fn twins(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
     let new = steps.iter().flat_map(|step| if let RunStep::Stage(users) = step { &users[..] } else { &[] });
     new.filter_map(|user| Some((user.username.to_string(), twin_in_the_way(state, source, &user.username)?))).collect()
@@ -105,7 +105,7 @@ fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     }
 }
 
-/// The user whose planned change would be refused now, and why.
+/// Returns the user name and the reason if a planned change would now be refused.
 pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
     let why = match step {

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 use super::{AFTER, LOGIN, SECRET, THERE, basic};
 use crate::fixture::Server;
 
-/// What REST calls `status`.
+/// Converts a gRPC status to REST's number.
 fn status(status: i32) -> i32 {
     status - 1
 }
@@ -64,8 +64,8 @@ fn event(row: &v1::Event) -> Value {
     event
 }
 
-/// The answer in REST's words; `None`: gRPC has no such verb.
-/// `once`: its request id, or none.
+/// Calls a verb and returns the response in REST's form, or `None` if gRPC lacks the verb. `once` is the request id,
+/// which may be empty.
 pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) -> Option<Result<Value, Status>> {
     use Verb::*;
     let named = || name.to_owned();

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{AFTER, LOGIN, SECRET};
 
-/// Method, path under `/api/v2`, body, and the credential where it is not root's token. `None`: REST has no such verb.
+/// A REST request. Paths are relative to `/api/v2`, and the credential defaults to the root token.
 pub struct Call {
     pub method: Method,
     pub route: &'static str,
