@@ -1,4 +1,4 @@
-//! The model's records on the wire: one file per record. Only shapes; what is allowed is decided in the service layer.
+//! Conversions between the model's records and gRPC messages. Validation belongs to the service layer.
 
 mod quota;
 mod record;

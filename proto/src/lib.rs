@@ -1,6 +1,7 @@
-//! The wire of administration: generated gRPC code, checked in, and what the model's records look like on it.
+//! The admin API's generated gRPC code, and conversions from the model's records.
 //!
-//! `tests/it` makes the code anew from `proto/` without `protoc` and says when what is checked in is stale.
+//! The generated code is checked in. A test in `tests/it` regenerates it from `proto/` without `protoc`, and fails if
+//! it is stale.
 
 pub mod convert;
 
@@ -14,7 +15,7 @@ pub mod admin {
 
 /// `google.protobuf.FieldMask`, for callers of `UpdateUser`.
 pub use prost_types::FieldMask;
-/// Shows a time as RFC 3339 does.
+/// `google.protobuf.Timestamp`, which displays as RFC 3339.
 pub use prost_types::Timestamp;
 
 /// The serialized `FileDescriptorSet` of all services, for reflection and for tests that go through every call.

@@ -1,10 +1,10 @@
-//! A user's view of its account's ledger on the wire.
+//! Converts a user's limits and usage to a gRPC message.
 
 use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// Before its first use a root has no account: nothing is counted yet.
+/// Returns a user's limits and usage. The usage is zero before the home's first use, when it has no account.
 pub fn quota(state: &model::State, user: &model::User, home_dir: String) -> v1::Quota {
     let limits = v1::Quota {
         username: user.username.to_string(),
@@ -40,7 +40,7 @@ fn with_ledger(state: &model::State, account: &model::Account, limits: v1::Quota
     }
 }
 
-/// What a scan that is wanted waits for; empty: for nothing.
+/// Describes why a requested scan is waiting. Returns an empty string if nothing blocks it.
 fn waits_for(state: &model::State, account: &model::Account) -> String {
     let obstacle = match state.scan_obstacle(account, account.forced) {
         Some(model::reply::AccountRefusal::InUse) if state.scan_is_pressing(account) => None,

@@ -1,4 +1,4 @@
-//! Admins, groups, folders and roles on the wire: never a hash or a secret.
+//! Converts admins, groups, folders and roles to gRPC messages, without hashes or secrets.
 
 use flotilla_model as model;
 
@@ -17,7 +17,7 @@ pub fn admin(row: &model::Admin) -> v1::Admin {
         role: spec.role.as_ref().map(model::Name::to_string).unwrap_or_default(),
         allow_list: spec.allow_list.clone(),
         allow_api_key_auth: spec.allow_api_key_auth,
-        // Said of a password that is sent.
+        // Only used in requests.
         password_kind: 0,
         incarnation: row.incarnation,
         revision: row.revision,

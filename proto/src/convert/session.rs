@@ -1,10 +1,10 @@
-//! A session on the wire.
+//! Converts a session to a gRPC message.
 
 use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// `cut` as `State::session_cut` says.
+/// Converts a session. `cut` comes from `State::session_cut`.
 pub fn session(session: &model::Session, cut: Option<model::CutReason>) -> v1::Session {
     v1::Session {
         id: session.id.to_string(),

@@ -1,4 +1,4 @@
-//! A token on the wire: its hash stays in the cluster.
+//! Converts a token to a gRPC message, without its hash.
 
 use flotilla_model as model;
 

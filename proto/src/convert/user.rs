@@ -1,10 +1,10 @@
-//! A user on the wire: never a hash or a secret.
+//! Converts a user to a gRPC message, without hashes or secrets.
 
 use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// `home_dir` is the root as this node's absolute path.
+/// Converts a user. `home_dir` is the absolute path of its root on this node.
 pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: String) -> v1::User {
     let used = account.map(|account| account.used.at_least_zero()).unwrap_or_default();
     v1::User {
@@ -28,7 +28,7 @@ pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: Stri
         additional_info: user.additional_info.clone(),
         groups: user.groups.iter().map(membership).collect(),
         role: user.role.as_ref().map(model::Name::to_string).unwrap_or_default(),
-        // Said of a password that is sent.
+        // Only used in requests.
         password_kind: 0,
         has_password: user.password_hash.is_some(),
         incarnation: user.incarnation,
@@ -70,7 +70,7 @@ fn membership(member: &model::MemberOf) -> v1::GroupMembership {
     v1::GroupMembership { name: member.group.to_string(), r#type: kind }
 }
 
-/// Absent filters are none.
+/// Converts a request's filters. `None` gives empty filters.
 pub fn filters_from(filters: Option<v1::Filters>) -> model::Filters {
     let filters = filters.unwrap_or_default();
     model::Filters {

@@ -1,10 +1,10 @@
-//! The checked-in code of `proto/` is what the generator makes now.
+//! Tests that the checked-in code matches the .proto files.
 
 use std::path::{Path, PathBuf};
 
 use prost::Message;
 
-/// Set to anything, the test writes the files instead of comparing them.
+/// If this variable is set, the test writes the files instead of comparing them.
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const PACKAGE: &str = "flotilla.admin.v1";
 

@@ -1,3 +1,3 @@
-//! Tests of the wire: that the checked-in code is what the generator makes now.
+//! Tests of the generated code.
 
 mod generated;
