@@ -87,13 +87,7 @@ fn described() -> Routes {
         .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)
         .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Requests a scan of a user's quota", quotas::scan)
         .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not supported: use a scan", quotas::usage)
-        .route(
-            Put,
-            "/quotas/users/{username}/transfer-usage",
-            UpdateUser,
-            "Not supported: use a scan",
-            quotas::usage,
-        );
+        .route(Put, "/quotas/users/{username}/transfer-usage", UpdateUser, "Not supported: use a scan", quotas::usage);
     let routes = records::<AdminSpec>(routes);
     let routes = records::<GroupSpec>(routes);
     let routes = records::<FolderSpec>(routes);

@@ -348,8 +348,10 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
             // An answer may have been lost after the cluster had decided.
             let advice = match other_clusters == contacts.len() {
                 true => "nothing was changed there",
-                false => "run the same command again: this machine can reuse the token, whatever the outcome of this \
-                     attempt",
+                false => {
+                    "run the same command again: this machine can reuse the token, whatever the outcome of this \
+                     attempt"
+                }
             };
             bail!("no node let this machine in; {advice}. {}", all.join("; "));
         }

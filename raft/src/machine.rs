@@ -78,7 +78,11 @@ impl Machine {
             if entries.is_empty() {
                 let purged = log.get_log_state().await?.last_purged_log_id;
                 let gap = purged.is_some_and(|id| id.index >= next);
-                return if gap { Err(io::Error::other("entries are missing between snapshot and log")) } else { Ok(()) };
+                return if gap {
+                    Err(io::Error::other("entries are missing between snapshot and log"))
+                } else {
+                    Ok(())
+                };
             }
             let mut batch = Batch::default();
             for entry in entries {

@@ -161,7 +161,9 @@ impl Service {
 /// Validates an API key's label. Spaces are allowed, but invisible characters are refused as in other names.
 fn label(text: &str) -> Result<(), ApiError> {
     match text.chars().find(|c| is_hidden(*c)) {
-        Some(c) => Err(ApiError::field("name", format_args!("it contains the invisible character {}", c.escape_unicode()))),
+        Some(c) => {
+            Err(ApiError::field("name", format_args!("it contains the invisible character {}", c.escape_unicode())))
+        }
         None => Ok(()),
     }
 }

@@ -287,9 +287,8 @@ impl Service {
     fn says(&self, judge: &Judge, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
         let Some((verb, why)) = &judge.unproven else { return found };
         if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > REVOKED_READS) {
-            let text = format!(
-                "{why}; this node's state is too old to authorize reading records: use its local socket"
-            );
+            let text =
+                format!("{why}; this node's state is too old to authorize reading records: use its local socket");
             return Err(ApiError { message: text, ..why.clone() });
         }
         let admitted = found.and_then(|caller| caller.may(*verb).map(|()| caller));

@@ -145,9 +145,7 @@ impl Service {
         if node == self.cluster.node() {
             return Err(ApiError::new(
                 Code::Conflict,
-                format!(
-                    "node {node} cannot report the outcome of its own removal: ask another node (--endpoint)"
-                ),
+                format!("node {node} cannot report the outcome of its own removal: ask another node (--endpoint)"),
             ));
         }
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {

@@ -102,7 +102,7 @@ async fn what_does_not_end_in_time_is_cut_and_who_waits_for_the_drain_is_told_ho
     let _handle = begun(&busy, "/endless.bin").await;
     let short = fleet.admin(1, &["cluster", "drain", "2", "--wait", "--within", "1"]).await.unwrap();
     let said = short.refused().unwrap();
-    assert!(said.contains("is still there after 1 s"), "{said}");
+    assert!(said.contains("is still draining after 1 s"), "{said}");
     assert_eq!(fleet.ended(2).await.unwrap(), Some(0));
     fleet.serve(2).await.unwrap();
     fleet.until_ready(2).await.unwrap();

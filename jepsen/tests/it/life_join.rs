@@ -82,7 +82,7 @@ async fn a_join_without_a_quorum_says_so_and_the_same_call_succeeds_later() {
     fleet.kill(3).await.unwrap();
     let refused = fleet.join(4, &token).await.unwrap().refused().unwrap();
     assert!(
-        refused.contains("no node let this machine in") && refused.contains("make the same call again"),
+        refused.contains("no node let this machine in") && refused.contains("run the same command again"),
         "{refused}"
     );
     assert!(belongs_nowhere(&fleet, 4));
@@ -113,7 +113,7 @@ async fn a_join_on_a_full_disk_uses_no_token_up_and_one_that_fails_half_way_is_m
     let obstacle: PathBuf = folder.join("identity.new");
     std::fs::write(&obstacle, "").unwrap();
     let half = fleet.join(2, &token).await.unwrap().refused().unwrap();
-    assert!(half.contains("make the same call again") && half.contains("identity.new"), "{half}");
+    assert!(half.contains("run the same command again") && half.contains("identity.new"), "{half}");
     assert!(belongs_nowhere(&fleet, 2));
     std::fs::remove_file(&obstacle).unwrap();
     let joined = fleet.join(2, &token).await.unwrap();

@@ -17,46 +17,22 @@ pub enum Event<'a> {
     Begin(u64),
     /// Charges the upload if the node has enough room, and then yields [`Action::Charged`]. `limits` is the current
     /// result of [`Spender::limits`].
-    Raise {
-        upload: u64,
-        want: Want,
-        limits: Option<Limits>,
-    },
+    Raise { upload: u64, want: Want, limits: Option<Limits> },
     /// Charges the upload, and requests room from the log if necessary. Yields [`Action::Decided`], now or later. An
     /// upload has at most one request at a time.
-    Ask {
-        upload: u64,
-        want: Want,
-        spender: &'a Spender,
-        state: &'a State,
-    },
+    Ask { upload: u64, want: Want, spender: &'a Spender, state: &'a State },
     /// Makes the upload's request fail instead of waiting for room. The upload may try again after that refusal.
     Hurry(u64),
     /// The log has lent this room to the upload at this index (protocol rule 10.3).
-    Lent {
-        upload: u64,
-        limits: Limits,
-        amount: Amount,
-        index: LogIndex,
-    },
+    Lent { upload: u64, limits: Limits, amount: Amount, index: LogIndex },
     /// Requests a grant before it is needed, in response to [`Action::RunsLow`].
-    AskAhead {
-        spender: &'a Spender,
-        limits: Limits,
-    },
+    AskAhead { spender: &'a Spender, limits: Limits },
     /// The upload's wait has timed out (protocol rule 5.3), or its session's buffer is full (protocol rule 5.2).
-    Impatient {
-        upload: u64,
-        time_over: bool,
-        buffer_full: bool,
-    },
+    Impatient { upload: u64, time_over: bool, buffer_full: bool },
     /// Cancels the upload's request, because its caller has stopped waiting.
     Withdraw(u64),
     /// Frees the room that the upload holds beyond `total`.
-    Lower {
-        upload: u64,
-        total: Amount,
-    },
+    Lower { upload: u64, total: Amount },
     /// The upload will be discarded, so waiting uploads can expect its room.
     Fail(u64),
     /// The room that the upload holds now counts as stored. The upload can be charged again afterwards.
@@ -65,26 +41,16 @@ pub enum Event<'a> {
     End(u64),
 
     /// A file is about to be captured. `applied` is the node's applied index before the capture (protocol rule 6.1).
-    Capture {
-        token: u64,
-        applied: LogIndex,
-    },
+    Capture { token: u64, applied: LogIndex },
     /// The captured file is about to be measured and unlinked.
     Unlink(u64),
     /// Credits a removed file.
     Credit(CreditItem),
     /// Defers the credit of a captured file that is still open on this node.
-    Hold {
-        token: u64,
-        item: CreditItem,
-    },
+    Hold { token: u64, item: CreditItem },
     /// Releases a deferred credit, because the file's last handle is closed. `charged` is the size for which the file
     /// was charged. It counts only if `known_at` is still the last confirmed scan.
-    Release {
-        token: u64,
-        charged: u64,
-        known_at: LogIndex,
-    },
+    Release { token: u64, charged: u64, known_at: LogIndex },
     /// The capture has ended, with or without a credit.
     EndCapture(u64),
     /// Marks the account for a scan, because some usage is over-counted and cannot be credited.
@@ -93,10 +59,7 @@ pub enum Event<'a> {
     /// A rename or an in-place change of size begins (protocol rule 7.3).
     BeginMove,
     /// The rename or change of size has ended.
-    EndMove {
-        shrinks: bool,
-        state: &'a State,
-    },
+    EndMove { shrinks: bool, state: &'a State },
     /// An in-place write begins.
     BeginWrite,
     /// An in-place write has ended. The index is the value that `Book::last_scan` had when it began.
@@ -123,18 +86,13 @@ pub enum Action {
     /// Less than half of the last grant is left. The driver should deliver [`Event::AskAhead`].
     RunsLow(Limits),
     /// The outcome of an [`Event::Ask`].
-    Decided {
-        upload: u64,
-        outcome: Result<(), QuotaRefused>,
-    },
+    Decided { upload: u64, outcome: Result<(), QuotaRefused> },
     /// The driver must propose the command, and then deliver [`Event::Heard`].
     Send(Errand, AccountCommand),
     /// The driver must propose this settlement as an [`Errand::Parcel`]. It may batch it with those of other engines.
     Settle(AccountSettlement),
     /// The driver must deliver [`Event::Settle`], either at once or with its next batch.
-    Due {
-        at_once: bool,
-    },
+    Due { at_once: bool },
     /// The driver must deliver [`Event::Look`].
     Look,
     /// The driver must give the writes that began before this scan a moment to end, and then deliver

@@ -204,9 +204,10 @@ async fn passwd(client: &Client, username: &str, password: String, kind: Passwor
     let of_admin = |keys: Vec<v1::ApiKey>| keys.into_iter().filter(|key| key.admin == username).map(|key| key.id);
     match api_key::all(client).await.map(|keys| of_admin(keys).collect::<Vec<_>>()) {
         Ok(keys) if keys.is_empty() => {}
-        Ok(keys) => output
-            .notes
-            .push(format!("API keys of {username} stay valid: {} (revoke one with flotilla api-key remove ID)", keys.join(", "))),
+        Ok(keys) => output.notes.push(format!(
+            "API keys of {username} stay valid: {} (revoke one with flotilla api-key remove ID)",
+            keys.join(", ")
+        )),
         Err(_) => output.notes.push(format!("API keys of {username} stay valid: see flotilla api-key list")),
     }
     Ok(output)

@@ -69,9 +69,10 @@ async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result
                 "file": file.display().to_string(), "bytes": bytes, "cluster_id": manifest.cluster_id,
                 "log_index": manifest.log_index, "users": manifest.users, "encrypted": key.is_some(),
             });
-            Ok(Output::one(about)
-                .noting("the cluster key is not in the backup: keep a copy of a node's identity/cluster.key elsewhere, \
-                     and copy it again after each `cluster remove`"))
+            Ok(Output::one(about).noting(
+                "the cluster key is not in the backup: keep a copy of a node's identity/cluster.key elsewhere, \
+                     and copy it again after each `cluster remove`",
+            ))
         }
         Err(failure) => {
             let _ = std::fs::remove_file(file);

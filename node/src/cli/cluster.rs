@@ -269,8 +269,7 @@ pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> 
     let start = crate::init::how_to_start(config);
     output.notes.push(format!("start it: {start}. Then wipe the others' data folders and let them join anew"));
     output.notes.push(
-        "storages: a scan will count the files that the lost nodes accepted but this node's log lacks"
-            .to_owned(),
+        "storages: a scan will count the files that the lost nodes accepted but this node's log lacks".to_owned(),
     );
     Ok(output)
 }

@@ -153,7 +153,8 @@ async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
         connected.map_err(|error| Failure::other(format!("{address}: cannot be reached: {}", root_cause(&error))))?;
     if !secure {
         let said = tokio::time::timeout(CONNECT, first_answer(channel.clone())).await;
-        let said = said.map_err(|_| Failure::other(format!("{address}: accepts the connection but does not respond")))?;
+        let said =
+            said.map_err(|_| Failure::other(format!("{address}: accepts the connection but does not respond")))?;
         said.map_err(|error| {
             let cause = root_cause(&*error);
             Failure::other(format!(

@@ -9,7 +9,8 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
-    let factor = factor(unit.trim()).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
+    let factor =
+        factor(unit.trim()).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
     let no_size = || format!("{text:?} is not a size such as 10MiB");
     let (whole, digits) = (whole.parse::<u64>().map_err(|_| no_size())?, part.len() as u32);

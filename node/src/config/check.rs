@@ -167,7 +167,11 @@ fn admin(config: &Config, found: &mut Found<'_>) {
     for (number, name) in names.iter().enumerate() {
         if !admin_tls::is_name(name) || name.ends_with(OF_NODES) {
             let remedy = "give an IP address or a DNS name, without port";
-            found.note(&format!("admin.tls.names[{number}]"), format!("{name:?} is not a valid name for a certificate"), remedy);
+            found.note(
+                &format!("admin.tls.names[{number}]"),
+                format!("{name:?} is not a valid name for a certificate"),
+                remedy,
+            );
         }
     }
     if *require_client_certificate && client_ca_file.is_none() {

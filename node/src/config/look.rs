@@ -47,7 +47,8 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     }
     for (number, storage) in config.storage.iter().enumerate().filter(|(_, storage)| storage.is_folder()) {
         if let Some(why) = storage_is_closed(&storage.path) {
-            let remedy = "make or mount it; its owner must be the service's user, who needs the same uid on all machines";
+            let remedy =
+                "make or mount it; its owner must be the service's user, who needs the same uid on all machines";
             found.note(&format!("storage[{number}].path"), why, remedy);
         }
     }

@@ -1,4 +1,4 @@
-//! The simulation's invariants. They are checked at each applied entry, each reply to a client, and each millisecond.
+//! The simulation's invariants. They are checked at each applied entry, each reply to a client, and every 1 to 3 ms.
 
 mod promises;
 

@@ -21,7 +21,9 @@ pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<
     let is_packed = [&b"PK\x03\x04"[..], b"\xd0\xcf\x11\xe0", b"\x1f\x8b"].iter().any(|mark| head.starts_with(mark));
     ensure!(!is_packed, "it is a workbook or an archive: save it as CSV, or unpack it");
     let encoding = match &mapping.encoding {
-        Some(label) => Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is not a known encoding"))?,
+        Some(label) => {
+            Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is not a known encoding"))?
+        }
         None => text::encoding_of(head)?.0,
     };
     let mut decoding = DecodeReaderBytesBuilder::new();

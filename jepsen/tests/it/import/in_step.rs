@@ -78,7 +78,7 @@ async fn a_plan_that_no_longer_fits_is_refused_and_leaves_nothing() {
     operator.run(0, &format!("{PLAN} --apply")).await;
     operator.hears(0, "import apply old.plan", "applied before").await;
     operator.hears(4, "import apply early.plan", "since this plan was made").await;
-    operator.hears(1, &format!("{PLAN} --plan old.csv"), "is no plan").await;
+    operator.hears(1, &format!("{PLAN} --plan old.csv"), "is not a plan").await;
     operator.source_has("ann,#,new bob,#, cid,#,");
     operator.write("password", PASSWORD);
     for by_hand in [

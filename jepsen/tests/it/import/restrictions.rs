@@ -82,7 +82,7 @@ async fn a_plan_tries_homes_and_a_password_and_doubts_a_whole_column() {
     operator.table("login,password,home,quota big,,,204800 small,,,500 ann,#,/h/a, bob,,/h/a/, cid,,/h/link,1GB");
     let words = format!("{PLAN} --home /h=$FILES --try-password ann=password");
     operator.write("password", "another");
-    operator.hears(4, &words, "does not fit").await;
+    operator.hears(4, &words, "does not match").await;
     operator.write("password", PASSWORD);
     let plan = operator.json(&words).await;
     assert_eq!(with_verdict(&plan, "refused"), ["big", "small"]);

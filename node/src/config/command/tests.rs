@@ -114,7 +114,7 @@ fn a_certificate_that_callers_refuse_and_a_key_of_another_one_are_named_also_for
         machine.own_certificate((2020, 2021), false);
         one(&machine.said(reload), &["admin.tls", "own.pem", "has expired on 2021-01-01 00:00 UTC"]);
         machine.own_certificate((2099, 2100), false);
-        one(&machine.said(reload), &["admin.tls", "begins only on 2099-01-01"]);
+        one(&machine.said(reload), &["admin.tls", "is not valid before 2099-01-01"]);
         machine.own_certificate((2020, 2100), true);
         one(&machine.said(reload), &["admin.tls", "belong together"]);
         mode(&machine.at("own.key"), 0o644);
