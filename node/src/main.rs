@@ -101,7 +101,7 @@ fn main() -> ExitCode {
         Command::Join(join) => outcome(runtime().and_then(|runtime| runtime.block_on(init::join(join)))),
         Command::Serve(serve) => {
             let started = allocator::give_back().map_err(Into::into).and_then(|()| runtime());
-            outcome(started.and_then(|runtime| serve::concluded(to_the_end(runtime, serve::run(serve)))))
+            outcome(started.and_then(|runtime| serve::log_exit(to_the_end(runtime, serve::run(serve)))))
         }
         Command::Subsystem(arguments) => outcome(subsystem::command::run(&arguments)),
         Command::Config(command) => match config::command::run(command) {

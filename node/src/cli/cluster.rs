@@ -259,7 +259,7 @@ pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> 
              lost nodes and repeat with --others-are-lost",
         ));
     }
-    let recovered = crate::serve::recover(config).map_err(|error| Failure::other(format!("{error:#}")))?;
+    let recovered = crate::serve::consensus::recover(config).map_err(|error| Failure::other(format!("{error:#}")))?;
     let dropped: Vec<String> = recovered.dropped.iter().map(ToString::to_string).collect();
     let mut output = Output::done(format!(
         "this node is a cluster of one now, with everything up to log index {}; dropped for good: nodes {}",

@@ -32,7 +32,7 @@ impl Founder {
         };
         found(&config, CLUSTER, first).unwrap();
         let identity = Arc::new(Identity::open(&config.node.data).unwrap());
-        let raft_config = crate::serve::raft_config(&config, &identity).unwrap();
+        let raft_config = crate::serve::consensus::raft_config(&config, &identity).unwrap();
         let (raft, handle) = RaftNode::start(raft_config).await.unwrap();
         let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
         Bootstrap::once(&identity.bootstrap_file(), &cluster).await.unwrap();

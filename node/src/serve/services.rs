@@ -1,0 +1,79 @@
+//! Starts consensus, storage and the session core, which all listeners share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use flotilla_cluster::Cluster;
+use flotilla_raft::{Handle, RaftNode};
+use flotilla_session::{Core, CoreConfig, StoragePaths};
+
+use super::consensus::{check_pins, raft_config};
+use crate::config::Config;
+use crate::desk::NodeDesk;
+use crate::hook::Places;
+use crate::identity::Identity;
+use crate::readiness::NodeReadiness;
+use crate::secrets::Keyring;
+use crate::stores::{Stores, UsersStores};
+
+/// The parts of a node that its listeners use.
+pub(super) struct NodeServices {
+    pub identity: Arc<Identity>,
+    pub keyring: Arc<Keyring>,
+    pub handle: Handle,
+    pub cluster: Arc<dyn Cluster>,
+    pub vault: Arc<NodeDesk>,
+    pub user_stores: Arc<UsersStores>,
+    pub core: Arc<Core>,
+    pub readiness: Arc<NodeReadiness>,
+}
+
+impl NodeServices {
+    /// Opens the data folder and starts the services. The caller shuts the Raft node down.
+    pub async fn start(config: &Config) -> Result<(Self, RaftNode)> {
+        let identity = Arc::new(Identity::open(&config.node.data)?);
+        check_pins(config, &identity.member)?;
+        let keyring = Arc::new(identity.keyring()?);
+        let stores = Stores::new(&config.stores);
+        let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
+        let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
+        let cluster_id = identity.member.cluster_id.clone();
+        let user_stores = Arc::new(UsersStores { stores, keyring: Arc::clone(&keyring), cluster_id });
+        let (raft, handle) = RaftNode::start(raft_config(config, &identity)?).await.context("starting consensus")?;
+        let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
+        let vault = Arc::new(NodeDesk {
+            handle: handle.clone(),
+            identity: Arc::clone(&identity),
+            keyring: Arc::clone(&keyring),
+            certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
+            ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
+        });
+        let core = Core::new(core_config(config, &user_stores, &cluster)?, Arc::clone(&cluster), storages);
+        let readiness = Arc::new(NodeReadiness {
+            serving: Arc::default(),
+            cluster: Arc::clone(&cluster),
+            core: Arc::clone(&core),
+            draining: Arc::default(),
+        });
+        Ok((NodeServices { identity, keyring, handle, cluster, vault, user_stores, core, readiness }, raft))
+    }
+}
+
+fn core_config(config: &Config, user_stores: &Arc<UsersStores>, cluster: &Arc<dyn Cluster>) -> Result<CoreConfig> {
+    let locations = Places::new(&config.storage, Arc::clone(user_stores), Arc::clone(cluster));
+    Ok(CoreConfig {
+        actions: crate::hook::actions(&config.actions, locations)?,
+        reviews_uploads: config.actions.execute_sync.contains("upload") && !config.actions.publish_first,
+        sender_prefix: if config.log.compat.is_some() { "SFTP" } else { "" },
+        storage_paths: storage_paths(config),
+        opener: Some(Arc::clone(user_stores) as _),
+        series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
+        ledger: config.quota.ledger(),
+        ..config.sftp.core()
+    })
+}
+
+pub(super) fn storage_paths(config: &Config) -> StoragePaths {
+    StoragePaths(config.storage.iter().map(|storage| (storage.name.clone(), storage.path.clone())).collect())
+}

@@ -1,0 +1,127 @@
+//! Starts a node: first its services, then the admin API, then the front ends.
+//!
+//! The front ends need the host keys from the log. The API starts earlier, so that it answers while the node waits.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use anyhow::Result;
+use flotilla_api::{ApiServer, Service, Tls};
+use flotilla_model::StorageName;
+use flotilla_ssh::SshServer;
+use metrics_exporter_prometheus::PrometheusHandle;
+use tokio::signal::unix::Signal;
+use tokio_util::sync::CancellationToken;
+
+use super::front_ends::FrontEnds;
+use super::host_keys::{follow_host_keys, wait_host_keys};
+use super::services::{NodeServices, storage_paths};
+use super::signals::StopSignals;
+use super::{LOCAL_SOCKET, RunningNode};
+use crate::bootstrap::{Bootstrap, parse_host_keys};
+use crate::config::{Config, ConfigArgs};
+use crate::reload::{Reloader, Running};
+use crate::telemetry::Logs;
+use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
+
+impl RunningNode {
+    /// Returns once the node accepts clients. Each `hangup` signal reloads the configuration from `arguments`.
+    pub(super) async fn start(
+        config: &Config,
+        arguments: ConfigArgs,
+        hangup: Signal,
+        stop: &mut StopSignals,
+    ) -> Result<Self> {
+        let logs = Logs::init(&config.log)?;
+        let metrics = telemetry::init_metrics()?;
+        crate::addresses::check(config)?;
+        crate::descriptors::raise(config.sftp.max_connections as u64);
+        let (services, raft) = NodeServices::start(config).await?;
+        let NodeServices { identity, keyring, handle, cluster, vault, readiness, .. } = &services;
+        gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
+        let status_updates = tokio::spawn(notify::follow(Arc::clone(readiness)));
+
+        let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
+        let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
+        let mut front_ends = FrontEnds::default();
+        watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
+        stop.interruptible(Bootstrap::once(&identity.bootstrap_file(), cluster)).await?;
+        handle.set_desk(Arc::clone(vault) as _);
+        let cluster_id = identity.member.cluster_id.clone();
+        let (host_keys, revision) = stop.interruptible(wait_host_keys(handle, keyring, &cluster_id)).await?;
+
+        let running = Arc::new(Running::new(config.clone()));
+        let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
+        let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
+        tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls }.run(hangup));
+        let key_updates =
+            tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
+        readiness.serving.store(true, Ordering::Release);
+        tracing::info!(sender = "node", node = identity.member.node, version = env!("CARGO_PKG_VERSION"), "serving");
+        Ok(RunningNode {
+            raft,
+            services,
+            front_ends,
+            api,
+            stop_api,
+            status_updates,
+            background: vec![upkeep, key_updates],
+        })
+    }
+}
+
+async fn api_server(
+    config: &Config,
+    services: &NodeServices,
+    metrics: PrometheusHandle,
+    tls: Option<Arc<Tls>>,
+) -> Result<ApiServer> {
+    let storages: Result<Vec<_>, _> = config
+        .storage
+        .iter()
+        .map(|section| StorageName::parse(&section.name).map(|name| (name, section.path.clone())))
+        .collect();
+    let service = Service::new(Arc::clone(&services.cluster), storages?)
+        .with_vault(Arc::clone(&services.vault) as _)
+        .with_filesystems(Arc::clone(&services.user_stores) as _)
+        .with_min_password_length(config.admin.min_password_length);
+    services.core.door().add(service.holds());
+    let listen = flotilla_api::Config {
+        listen: config.admin.listen,
+        tls,
+        health: config.health.listen,
+        local: Some(config.node.data.join(LOCAL_SOCKET)),
+    };
+    Ok(ApiServer::bind(listen, Arc::new(service), Arc::clone(&services.readiness) as _, metrics).await?)
+}
+
+/// Starts the SSH server, and the socket for OpenSSH's subsystem if one is configured.
+fn start_sftp(
+    config: &Config,
+    NodeServices { core, cluster, .. }: &NodeServices,
+    host_keys: flotilla_ssh::HostKeys,
+    front_ends: &mut FrontEnds,
+) -> Result<flotilla_ssh::Handle> {
+    let ssh = ssh_config(config, host_keys)?;
+    if let Some(section) = config.subsystem.clone() {
+        let (paths, engine, idle) = (storage_paths(config), ssh.engine.clone(), ssh.limits.idle);
+        let (core, cluster) = (Arc::clone(core), Arc::clone(cluster));
+        crate::subsystem::listener::Listener { section, paths, engine, idle, core, cluster }.start()?;
+    }
+    let server = SshServer::bind(ssh, Arc::clone(core), Arc::clone(cluster))?;
+    let handle = server.handle();
+    front_ends.spawn("SFTP", server.run(front_ends.drain_token()));
+    Ok(handle)
+}
+
+fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flotilla_ssh::Config> {
+    Ok(flotilla_ssh::Config {
+        listen: config.sftp.listen.clone(),
+        trusted_proxies: config.sftp.trusted_proxies()?,
+        host_keys,
+        algorithms: config.sftp.algorithms,
+        login_banner: String::new(),
+        limits: config.sftp.limits()?,
+        engine: flotilla_sftp::Config::default(),
+    })
+}
