@@ -3,147 +3,15 @@
 //! Paths are bytes relative to the root, with components joined by `/`. They are canonical: they contain no NUL and no
 //! empty, `.` or `..` component. The empty path is the root.
 //!
-//! Every method that reads or changes files takes a [`Guard`], and checks it directly before **each** system call or
+//! Every method that reads or changes files takes a `Guard`, and checks it directly before **each** system call or
 //! request.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rustix::io::Errno;
 
-/// The caller's checks for its lease, for a cut and for permissions. A refusal ends the operation without another
-/// system call.
-pub trait Guard: Send + Sync + 'static {
-    fn check(&self) -> Result<(), Stopped>;
-
-    /// Checks only the lease. It replaces [`Self::check`] where a cut would leave a change half done.
-    fn check_lease(&self) -> Result<(), Stopped> {
-        self.check()
-    }
-
-    /// Authorizes the removal of the exact object that a store is about to delete.
-    fn may_remove(&self, _found: &FileStat) -> VfsResult<()> {
-        Ok(())
-    }
-    /// Charges an upload again before retrying a request that may have stored it (protocol rule 13.4). Returns `false`
-    /// if the quota does not allow that.
-    fn charge_again(&self) -> bool {
-        false
-    }
-    /// Authorizes a rename or hard link of this file.
-    fn may_move(&self, _file: InodeName) -> VfsResult<()> {
-        Ok(())
-    }
-
-    /// Authorizes the use of a name in a folder. The folder is already open, so a concurrent symlink change cannot
-    /// bypass the check. `real` returns the folder's path below the root, with symlinks resolved.
-    fn may_use(&self, _name: &[u8], _how: Use, _real: RealPath<'_>) -> VfsResult<()> {
-        Ok(())
-    }
-}
-
-/// A callback that computes an open folder's path on demand.
-pub type RealPath<'a> = &'a mut dyn FnMut() -> VfsResult<Vec<u8>>;
-
-/// The way in which an operation uses a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Use {
-    /// The name is the operation's subject.
-    Operate,
-    /// The name is the source or target of a move. Both are checked, with the kind of the source.
-    Move(FileKind),
-    /// The entry of this kind at the name is replaced.
-    Replace(FileKind),
-}
-
-/// The error returned when the caller's session was cut or its node lost its lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("stopped: the session was cut or its lease is over")]
-pub struct Stopped;
-
-/// A shared [`Guard`]. Blocking work takes a clone to its thread, and checks it directly before each system call.
-pub type GuardRef = Arc<dyn Guard>;
-
-/// A guard that allows everything, for work outside a session.
-pub struct NoGuard;
-impl NoGuard {
-    pub fn shared() -> GuardRef {
-        Arc::new(NoGuard)
-    }
-}
-impl Guard for NoGuard {
-    fn check(&self) -> Result<(), Stopped> {
-        Ok(())
-    }
-}
-
-/// An error from a storage operation. Front ends map it to their own status codes.
-#[derive(Debug, thiserror::Error)]
-pub enum VfsError {
-    #[error("no such file or directory")]
-    NotFound,
-    #[error("already exists")]
-    Exists,
-    #[error("permission denied by the storage")]
-    Denied,
-    /// The guard refused access to a folder. Holds the name of the missing permission.
-    #[error("permission denied: {0} is not allowed there")]
-    NotAllowed(&'static str),
-    #[error("is a directory")]
-    IsDirectory,
-    #[error("is not a directory")]
-    NotDirectory,
-    #[error("directory is not empty")]
-    NotEmpty,
-    #[error("is neither a regular file nor a directory")]
-    SpecialFile,
-    #[error("name is too long")]
-    NameTooLong,
-    #[error("too many symbolic links")]
-    LinkLoop,
-    #[error("crosses into another file system")]
-    CrossDevice,
-    #[error("storage is full")]
-    NoSpace,
-    #[error("invalid: {0}")]
-    Invalid(&'static str),
-    /// The passphrase is wrong or missing, or the file is damaged.
-    #[error("{0}")]
-    Undecryptable(&'static str),
-    #[error("not supported by this storage: {0}")]
-    Unsupported(&'static str),
-    /// The name was created and still exists, but a later step failed.
-    #[error("made, and then: {0}")]
-    Made(Box<VfsError>),
-    /// A file was captured, but a later step failed. The caller must still measure it, or it is never credited.
-    #[error("taken away, and then: {after}")]
-    Taken { caught: Box<dyn Caught>, after: Box<VfsError> },
-    /// The epoch's staging folder was fenced, so the upload can no longer be published.
-    #[error("upload was fenced: its node's lease ended")]
-    Fenced,
-    /// The storage is unavailable or does not belong to this cluster. Holds the reason.
-    #[error("storage is not usable: {0}")]
-    StorageRefused(String),
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
-    #[error("{0}")]
-    Io(#[from] std::io::Error),
-}
-
-pub type VfsResult<T> = Result<T, VfsError>;
-
-impl VfsError {
-    /// Wraps the error of a step that followed the creation of a name.
-    pub(crate) fn made(self) -> Self {
-        VfsError::Made(Box::new(self))
-    }
-
-    /// Returns whether the process or machine ran out of file descriptors, which is no fault of the storage.
-    pub fn lacks_descriptors(&self) -> bool {
-        matches!(self, VfsError::Io(error) if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)))
-    }
-}
+use crate::{DirEntry, FileStat, GuardRef, InodeName, Owner, SetStat, Space, Usage, UsageInUse, VfsError, VfsResult};
 
 /// The file system features of a storage, probed once when it is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,68 +43,6 @@ impl Capability {
 pub enum Durability {
     Close,
     None,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileKind {
-    File,
-    Directory,
-    Symlink,
-    Other,
-}
-
-/// A file's metadata. Times are seconds and nanoseconds since the Unix epoch.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileStat {
-    pub kind: FileKind,
-    pub size: u64,
-    /// Permission bits with the file type bits, as `st_mode`.
-    pub mode: u32,
-    pub uid: u32,
-    pub gid: u32,
-    pub atime: (i64, u32),
-    pub mtime: (i64, u32),
-    /// The time of the last change of any kind. Clients cannot set it.
-    pub ctime: (i64, u32),
-    pub links: u64,
-    pub inode: InodeName,
-}
-
-/// A file's permanent identity. It includes the birth time, because inode numbers are reused at once. It omits the
-/// device number, which is local to a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct InodeName {
-    pub inode: u64,
-    pub birth_ns: i64,
-}
-
-/// The attributes to set. `None` leaves one unchanged. The backend masks the setuid, setgid and sticky bits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SetStat {
-    pub size: Option<u64>,
-    pub mode: Option<u32>,
-    pub owner: Option<(u32, u32)>,
-    /// The access and modification times, in seconds.
-    pub times: Option<(i64, i64)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirEntry {
-    pub name: Vec<u8>,
-    /// `lstat` of the entry.
-    pub stat: FileStat,
-}
-
-/// The size and free space of a root's file system, in bytes and inodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Space {
-    pub block_size: u64,
-    pub total_bytes: u64,
-    pub free_bytes: u64,
-    pub available_bytes: u64,
-    pub total_files: u64,
-    pub free_files: u64,
-    pub name_max: u64,
 }
 
 /// Options for opening an existing file in place (without TRUNC), or creating one with EXCL.
@@ -283,29 +89,6 @@ impl Default for Counted {
     fn default() -> Self {
         Counted(|stored| stored)
     }
-}
-
-/// The owner of files and folders created under a root. `None` uses the process's id.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Owner {
-    pub uid: Option<u32>,
-    pub gid: Option<u32>,
-}
-
-/// The result of a scan. It counts regular files and symlinks, each inode once.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    pub bytes: u64,
-    pub files: u64,
-}
-
-/// The result of a scan of an account that is in use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct UsageInUse {
-    /// The total. Each inode counts once, with the largest size seen.
-    pub all: Usage,
-    /// The part of the total that is in staging folders.
-    pub staged: Usage,
 }
 
 /// One configured storage on this node.

@@ -10,7 +10,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
-use crate::backend::{
+use crate::{
     Capability, Counted, GuardRef, IsOver, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse, VfsError,
     VfsResult,
 };

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::backend::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
+use crate::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
 
 #[async_trait]
 pub trait Objects: Send + Sync {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
-use crate::backend::{GuardRef, VfsResult};
+use crate::{GuardRef, VfsResult};
 
 use super::descriptor::Descriptor;
 use super::file::write_all;

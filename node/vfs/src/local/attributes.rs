@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Gid, Statx, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use crate::backend::{GuardRef, Stopped, VfsResult};
+use crate::{GuardRef, Stopped, VfsResult};
 
 use super::set_stat::mode_of;
 use super::system::{MODE_BITS, attempt, descriptor_path, fact, guarded, stat_of};

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::backend::{Caught, CreditClaim, Durability, FileKind, GuardRef, VfsError, VfsResult};
+use crate::{Caught, CreditClaim, Durability, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::staging::StagingFolder;
 use super::system::{attempt, fact, guarded, inode_name, kind};
@@ -83,7 +83,7 @@ impl Caught for CaughtFile {
 mod tests {
     use super::super::{LocalOptions, Shared, marker};
     use super::*;
-    use crate::backend::{Marker, NoGuard, Stopped};
+    use crate::{Marker, NoGuard, Stopped};
 
     /// After a power cut the file may be back at its name.
     #[tokio::test]

@@ -5,7 +5,7 @@
 
 use rustix::fs::{AtFlags, Statx};
 
-use crate::backend::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::place::Place;

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::backend::{Durability, GuardRef, VfsResult};
+use crate::{Durability, GuardRef, VfsResult};
 
 use super::Shared;
 use super::system::{Identity, guarded, identity, stat_of};

@@ -3,7 +3,7 @@
 use rustix::fs::{Mode, RenameFlags};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, GuardRef, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, VfsError, VfsResult};
 
 use super::Shared;
 use super::ours::{KEPT, enter_or_make};

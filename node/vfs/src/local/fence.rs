@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, GuardRef, IsOver, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, IsOver, VfsError, VfsResult};
 
 use super::Shared;
 use super::exchange::keep_aside;

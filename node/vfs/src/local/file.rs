@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rustix::fs::Advice;
 use rustix::io::{Errno, ReadWriteFlags};
 
-use crate::backend::{Durability, File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
+use crate::{Durability, File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
 
 use super::Shared;
 use super::append::Appender;

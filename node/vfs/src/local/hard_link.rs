@@ -1,6 +1,6 @@
 //! Creates hard links. A symlink is linked itself, not followed.
 
-use crate::backend::{Durability, GuardRef, VfsError, VfsResult};
+use crate::{Durability, GuardRef, VfsError, VfsResult};
 
 use super::make_dir::access;
 use super::resolve::Access;

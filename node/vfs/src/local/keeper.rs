@@ -10,7 +10,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Statx};
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 
-use crate::backend::{Durability, GuardRef, Stopped, VfsResult};
+use crate::{Durability, GuardRef, Stopped, VfsResult};
 
 use super::system::{attempt, fact, guarded, wanted_stat};
 

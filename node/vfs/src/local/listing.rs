@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use rustix::fs::{Dir as Names, Mode, OFlags};
 
-use crate::backend::{Dir, DirEntry, GuardRef, Use, VfsError, VfsResult};
+use crate::{Dir, DirEntry, GuardRef, Use, VfsError, VfsResult};
 
 use super::Shared;
 use super::ours::is_ours;

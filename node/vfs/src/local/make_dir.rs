@@ -2,7 +2,7 @@
 
 use rustix::fs::Mode;
 
-use crate::backend::{Durability, FileKind, GuardRef, VfsResult};
+use crate::{Durability, FileKind, GuardRef, VfsResult};
 
 use super::resolve::Access;
 use super::root::OpenRoot;

@@ -8,7 +8,7 @@ use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::backend::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
+use crate::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
 use super::ours::{OURS, enter, enter_or_make};
 use super::system::{fact, guarded, identity, stat_of, wanted_stat};

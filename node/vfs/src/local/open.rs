@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::backend::{FileKind, GuardRef, InodeName, OpenHow, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, InodeName, OpenHow, VfsError, VfsResult};
 
 use super::attributes::fix_mode;
 use super::file::LocalFile;

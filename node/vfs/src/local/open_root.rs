@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use rustix::fs::{Dir, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::backend::{GuardRef, NoGuard, Owner, VfsError, VfsResult};
+use crate::{GuardRef, NoGuard, Owner, VfsError, VfsResult};
 
 use super::Shared;
 use super::ours::is_ours;

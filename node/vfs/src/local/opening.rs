@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{self, BoxFuture};
 
-use crate::backend::{VfsError, VfsResult};
+use crate::{VfsError, VfsResult};
 
 use super::{LocalOptions, Shared};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::backend::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::system::{attempt, fact};
@@ -65,7 +65,7 @@ pub(super) fn with_probe_folder<T>(
     storage: &OwnedFd,
     probe: impl Fn(BorrowedFd<'_>) -> VfsResult<T>,
 ) -> VfsResult<T> {
-    let guard = crate::backend::NoGuard::shared();
+    let guard = crate::NoGuard::shared();
     for _ in 0..TRIES {
         let (ours, made) = enter_or_make(keeper, &guard, storage, OURS)?;
         let probed = probe(ours.as_fd());

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::fs::{AtFlags, Gid, Uid};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, GuardRef, Owner, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, Owner, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::place::Place;

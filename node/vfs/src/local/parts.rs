@@ -14,7 +14,7 @@ use super::ours::{enter, enter_or_make};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::system::{fact, guarded, identity, inode_name, stat_of};
-use crate::backend::{Caught, File, GuardRef, Parts, VfsError, VfsResult};
+use crate::{Caught, File, GuardRef, Parts, VfsError, VfsResult};
 
 const PARTS: &str = "parts";
 

@@ -4,7 +4,7 @@ use std::os::fd::OwnedFd;
 
 use rustix::fs::{AtFlags, RenameFlags};
 
-use crate::backend::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::Shared;
 

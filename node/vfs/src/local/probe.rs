@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, RenameFlags, ResolveFlags, StatxFlags};
 use rustix::io::Errno;
 
-use crate::backend::{Capability, VfsError, VfsResult};
+use crate::{Capability, VfsError, VfsResult};
 
 use super::system::fact;
 

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{AtFlags, RenameFlags, Statx};
 use rustix::io::Errno;
 
-use crate::backend::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
 
 use super::attributes::take_over;
 use super::capture::CaughtFile;

@@ -4,7 +4,7 @@ use std::os::fd::{AsFd, AsRawFd};
 
 use rustix::fs::{CWD, OFlags};
 
-use crate::backend::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::ours::is_ours;
 use super::resolve::check_path;

@@ -1,6 +1,6 @@
 //! Removes a file or symlink by capturing it in staging, so that the credit is for exactly the removed file.
 
-use crate::backend::{Durability, FileKind, GuardRef, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::capture::CaughtFile;
 use super::exchange::keep_aside;

@@ -2,7 +2,7 @@
 
 use rustix::fs::AtFlags;
 
-use crate::backend::{Durability, GuardRef, VfsResult};
+use crate::{Durability, GuardRef, VfsResult};
 
 use super::make_dir::access;
 use super::root::OpenRoot;

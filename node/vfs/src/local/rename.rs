@@ -2,7 +2,7 @@
 
 use rustix::fs::{AtFlags, RenameFlags};
 
-use crate::backend::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
 
 use super::make_dir::access;
 use super::resolve::Spot;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::backend::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
 
 use super::capture::CaughtFile;
 use super::rename::rename_plainly;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rustix::fs::{Mode, OFlags, ResolveFlags, Statx};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, Use, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::place::Place;

@@ -10,7 +10,7 @@ use super::fence::each_name;
 use super::ours::{OURS, enter_or_make};
 use super::staged::StagedFile;
 use super::system::{guarded, identity};
-use crate::backend::{FileKind, GuardRef, Reviewed, Use, VfsResult};
+use crate::{FileKind, GuardRef, Reviewed, Use, VfsResult};
 
 const REVIEW: &str = "review";
 

@@ -6,9 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use crate::backend::{
-    Caught, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, Staged, VfsResult,
-};
+use crate::{Caught, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, Staged, VfsResult};
 
 use super::Shared;
 use super::listing::Listing;

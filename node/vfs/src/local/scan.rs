@@ -1,6 +1,6 @@
 //! Counts the usage of a root and its staging folders (protocol rules 7.2 and 7.3).
 
-use crate::backend::{GuardRef, Usage, UsageInUse, VfsResult};
+use crate::{GuardRef, Usage, UsageInUse, VfsResult};
 
 use super::Shared;
 use super::open_root::find_root;

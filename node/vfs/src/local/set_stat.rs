@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 
-use crate::backend::{FileKind, GuardRef, SetStat, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, SetStat, VfsError, VfsResult};
 
 use super::resolve::{Access, Found, HOPS, check_path};
 use super::root::OpenRoot;

@@ -1,6 +1,6 @@
 //! Reports the free space of a root's file system.
 
-use crate::backend::{GuardRef, Space, VfsResult};
+use crate::{GuardRef, Space, VfsResult};
 
 use super::root::OpenRoot;
 use super::system::guarded;

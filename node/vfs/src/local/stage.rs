@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustix::fs::{AtFlags, Mode, OFlags, Statx};
 
-use crate::backend::{FileKind, GuardRef, InodeName, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, InodeName, VfsError, VfsResult};
 
 use super::attributes::fix_mode;
 use super::owner::Ownership;

@@ -8,9 +8,7 @@ use bytes::Bytes;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::backend::{
-    Caught, Durability, File, FileStat, GuardRef, InodeName, Reviewed, SetStat, Staged, VfsError, VfsResult,
-};
+use crate::{Caught, Durability, File, FileStat, GuardRef, InodeName, Reviewed, SetStat, Staged, VfsError, VfsResult};
 
 use super::attributes::Chosen;
 use super::descriptor::Descriptor;

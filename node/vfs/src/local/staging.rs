@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use rustix::fs::Statx;
 use rustix::io::Errno;
 
-use crate::backend::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::Shared;
 use super::keeper::Keeper;

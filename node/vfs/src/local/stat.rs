@@ -1,6 +1,6 @@
 //! `stat` and `lstat`.
 
-use crate::backend::{FileStat, GuardRef, VfsError, VfsResult};
+use crate::{FileStat, GuardRef, VfsError, VfsResult};
 
 use super::keeper::measure;
 use super::resolve::{Access, HOPS, check_path};

@@ -1,6 +1,6 @@
 //! Creates and reads symlinks. Targets are stored as given, and resolving them never leaves the root.
 
-use crate::backend::{Durability, FileKind, GuardRef, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::make_dir::access;
 use super::resolve::Access;

@@ -6,7 +6,7 @@ use rustix::fd::{AsFd, AsRawFd};
 use rustix::fs::{AtFlags, Statx, StatxFlags};
 use rustix::io::Errno;
 
-use crate::backend::{FileKind, FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult};
+use crate::{FileKind, FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult};
 
 /// The mode bits that a client may set. They exclude setuid, setgid and sticky.
 pub(super) const MODE_BITS: u32 = 0o777;

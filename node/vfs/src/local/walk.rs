@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Dir, Mode, OFlags, Statx};
 use rustix::io::Errno;
 
-use crate::backend::{Counted, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
+use crate::{Counted, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
 
 use super::keeper::Keeper;
 use super::ours::folder_flags;

@@ -1,0 +1,72 @@
+//! The errors of storage operations.
+
+use rustix::io::Errno;
+
+use crate::{Caught, Stopped};
+
+/// An error from a storage operation. Front ends map it to their own status codes.
+#[derive(Debug, thiserror::Error)]
+pub enum VfsError {
+    #[error("no such file or directory")]
+    NotFound,
+    #[error("already exists")]
+    Exists,
+    #[error("permission denied by the storage")]
+    Denied,
+    /// The guard refused access to a folder. Holds the name of the missing permission.
+    #[error("permission denied: {0} is not allowed there")]
+    NotAllowed(&'static str),
+    #[error("is a directory")]
+    IsDirectory,
+    #[error("is not a directory")]
+    NotDirectory,
+    #[error("directory is not empty")]
+    NotEmpty,
+    #[error("is neither a regular file nor a directory")]
+    SpecialFile,
+    #[error("name is too long")]
+    NameTooLong,
+    #[error("too many symbolic links")]
+    LinkLoop,
+    #[error("crosses into another file system")]
+    CrossDevice,
+    #[error("storage is full")]
+    NoSpace,
+    #[error("invalid: {0}")]
+    Invalid(&'static str),
+    /// The passphrase is wrong or missing, or the file is damaged.
+    #[error("{0}")]
+    Undecryptable(&'static str),
+    #[error("not supported by this storage: {0}")]
+    Unsupported(&'static str),
+    /// The name was created and still exists, but a later step failed.
+    #[error("made, and then: {0}")]
+    Made(Box<VfsError>),
+    /// A file was captured, but a later step failed. The caller must still measure it, or it is never credited.
+    #[error("taken away, and then: {after}")]
+    Taken { caught: Box<dyn Caught>, after: Box<VfsError> },
+    /// The epoch's staging folder was fenced, so the upload can no longer be published.
+    #[error("upload was fenced: its node's lease ended")]
+    Fenced,
+    /// The storage is unavailable or does not belong to this cluster. Holds the reason.
+    #[error("storage is not usable: {0}")]
+    StorageRefused(String),
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+    #[error("{0}")]
+    Io(#[from] std::io::Error),
+}
+
+pub type VfsResult<T> = Result<T, VfsError>;
+
+impl VfsError {
+    /// Wraps the error of a step that followed the creation of a name.
+    pub(crate) fn made(self) -> Self {
+        VfsError::Made(Box::new(self))
+    }
+
+    /// Returns whether the process or machine ran out of file descriptors, which is no fault of the storage.
+    pub fn lacks_descriptors(&self) -> bool {
+        matches!(self, VfsError::Io(error) if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)))
+    }
+}
