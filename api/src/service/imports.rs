@@ -7,7 +7,8 @@ mod run;
 
 use std::sync::Arc;
 
-use flotilla_model::command::{IMPORTS, ImportedUser};
+use flotilla_model::command::ImportedUser;
+use flotilla_model::level::IMPORTS;
 use flotilla_model::{LogIndex, Name, PasswordMark, State, Username};
 
 pub(crate) use self::plan::{Verdict, verdict};

@@ -6,7 +6,8 @@ use std::time::Duration;
 use flotilla_auth::Cidr;
 use flotilla_auth::name;
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion, HeldOff, RefusedLogin};
-use flotilla_model::command::{NOTES_RELEASES, Note};
+use flotilla_model::command::Note;
+use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{Command, NodeId, RequestId, State};
 use futures::future::join_all;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
-use flotilla_model::command::{FEATURE_LEVEL, IMPORTS, MakeJoinToken, Note, RemoveNode};
+use flotilla_model::command::{MakeJoinToken, Note, RemoveNode};
+use flotilla_model::level::{FEATURE_LEVEL, IMPORTS};
 use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 

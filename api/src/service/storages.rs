@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use flotilla_cluster::StorageRequest;
 use flotilla_model::StorageName;
-use flotilla_model::command::{NOTES_MARKERS, Note};
+use flotilla_model::command::Note;
+use flotilla_model::level::NOTES_MARKERS;
 use futures::future::join_all;
 
 use super::{Caller, Service};

@@ -3,7 +3,8 @@
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster as _;
-use flotilla_model::command::{FEATURE_LEVEL, Note, PutToken, RegisterNode};
+use flotilla_model::command::{Note, PutToken, RegisterNode};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, NodeId, registered_as};
 use flotilla_proto::admin::v1;
 use http_body_util::BodyExt;

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vault};
 use flotilla_cluster::Cluster as _;
-use flotilla_model::command::{CloseSession, FEATURE_LEVEL, OpenSession, PutSecret, PutToken, ResealSecrets};
+use flotilla_model::command::{CloseSession, OpenSession, PutSecret, PutToken, ResealSecrets};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, Done, SessionId, StorageName, Username};
 use flotilla_proto::admin::v1;
 use metrics_exporter_prometheus::PrometheusBuilder;

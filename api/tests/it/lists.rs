@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use flotilla_model::Command;
-use flotilla_model::command::FEATURE_LEVEL;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 use tonic::Code;

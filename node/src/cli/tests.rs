@@ -6,6 +6,7 @@ use clap::Parser;
 use flotilla_api::{ApiServer, Config, Readiness, Service};
 use flotilla_cluster::LocalCluster;
 use flotilla_model::command::PutToken;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, StorageName};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -53,7 +54,7 @@ impl Node {
             replace: false,
         };
         cluster.apply(Command::PutToken(token)).reply.expect("the first token");
-        cluster.apply(Command::RaiseFeatureLevel(flotilla_model::command::FEATURE_LEVEL)).reply.expect("today's level");
+        cluster.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("today's level");
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(Service::new(cluster, storages));
         let folder = tempfile::tempdir().expect("a temporary folder");

@@ -112,22 +112,3 @@ pub enum Command {
     WithFilesystem(WithFilesystem),
     Move(MoveCommand),
 }
-
-/// The highest feature level that this program supports.
-pub const FEATURE_LEVEL: u32 = 8;
-/// The feature level from which the log has a note of each upload that replaces a file.
-pub const REPLACEMENTS: u32 = 8;
-/// The feature level from which nodes request scans to find other programs' changes.
-pub const RECOUNTS: u32 = 8;
-/// The feature level from which an import that disables a user preserves manual edits.
-pub const KEEPS_EDITS: u32 = 8;
-/// The feature level from which a user's files may be moved.
-pub const MOVES: u32 = 7;
-/// The feature level from which a user that an import took over can be restored after any number of runs.
-pub(crate) const KEEPS_TAKEN_OVER: u32 = 7;
-/// The feature level from which a user may have a storage of its own.
-pub const FILESYSTEMS: u32 = 6;
-/// The feature level from which requests carry a digest, and their replies are retained by age as well as by count.
-pub const MARKS_REQUESTS: u32 = 3;
-/// The feature level from which all nodes accept other servers' hashes, names, host keys and user tables.
-pub const IMPORTS: u32 = 4;

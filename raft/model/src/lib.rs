@@ -9,6 +9,7 @@ pub mod command;
 pub mod effect;
 pub mod event;
 pub mod ids;
+pub mod level;
 pub mod record;
 pub mod reply;
 pub mod rights;

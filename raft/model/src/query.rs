@@ -8,6 +8,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::index::{Referrer, SessionByAge};
+use crate::level::MARKS_REQUESTS;
 use crate::*;
 
 /// The maximum number of sessions that a refusal lists.
@@ -155,7 +156,7 @@ impl State {
     }
     /// Returns whether the feature level allows request digests.
     pub fn marks_requests(&self) -> bool {
-        self.feature_level() >= command::MARKS_REQUESTS
+        self.feature_level() >= MARKS_REQUESTS
     }
     /// Returns whether an external request may have had a reply that is no longer retained.
     pub fn has_forgotten(&self, request: RequestId) -> bool {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
-use flotilla_model::{Amount, CREDITS_BY_HANDLE, CreditedInode, LogIndex};
+use flotilla_model::level::CREDITS_BY_HANDLE;
+use flotilla_model::{Amount, CreditedInode, LogIndex};
 use flotilla_vfs::{CreditClaim, InodeName};
 
 use super::driver::Driver;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use flotilla_model::command::{AccountCommand, RECOUNTS, RecountCause};
+use flotilla_model::command::{AccountCommand, RecountCause};
+use flotilla_model::level::RECOUNTS;
 use flotilla_model::{Account, AccountId, LogIndex, State};
 use tokio::time::{Instant, sleep};
 

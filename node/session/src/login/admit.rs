@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use flotilla_cluster::Lease;
 use flotilla_model::command::OpenSession;
-use flotilla_model::{Epoch, PRECISE_CUTS, Refusal, SessionId, User, method_of_key};
+use flotilla_model::level::PRECISE_CUTS;
+use flotilla_model::{Epoch, Refusal, SessionId, User, method_of_key};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

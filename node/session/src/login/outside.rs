@@ -2,7 +2,8 @@
 //!
 //! Such a user gets a record, so that limits, kicks and bans apply.
 
-use flotilla_model::command::{CreateUser, FILESYSTEMS};
+use flotilla_model::command::CreateUser;
+use flotilla_model::level::FILESYSTEMS;
 use flotilla_model::{Command, CommandId};
 
 use super::judge::{Judged, Login};

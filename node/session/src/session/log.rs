@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{Owed, Patience, Submitted};
-use flotilla_model::command::{AccountCommand, NoteStep, REPLACEMENTS, UploadCommand};
-use flotilla_model::{Command, CreditedInode, SessionId, State, TRANSFERS};
+use flotilla_model::command::{AccountCommand, NoteStep, UploadCommand};
+use flotilla_model::level::{REPLACEMENTS, TRANSFERS};
+use flotilla_model::{Command, CreditedInode, SessionId, State};
 use flotilla_vfs::{GuardRef, InodeName};
 use tokio::time::{sleep, timeout};
 

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use flotilla_model::command::*;
-use flotilla_model::{Command, CutReason, PRECISE_CUTS, Permission, Status, UserPatch};
+use flotilla_model::level::PRECISE_CUTS;
+use flotilla_model::{Command, CutReason, Permission, Status, UserPatch};
 use flotilla_session::*;
 use futures::FutureExt;
 use futures::future::BoxFuture;

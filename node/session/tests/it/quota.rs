@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{AccountCommand, UpdateUser};
+use flotilla_model::level::CREDITS_BY_HANDLE;
 use flotilla_model::{Amount, Command, UserPatch};
 use flotilla_session::*;
 
@@ -115,7 +116,7 @@ async fn a_shrink_in_place_earns_no_credit_but_marks_and_regrowth_costs_nothing_
 #[tokio::test]
 async fn removing_at_a_full_quota_makes_room() {
     let (house, admitted) = limited(QUOTA, 1).await;
-    house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(flotilla_model::CREDITS_BY_HANDLE)).reply.unwrap();
+    house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(CREDITS_BY_HANDLE)).reply.unwrap();
     let session = admitted.session();
     for turn in 0..5 {
         put(session, "/f", &[b'x'; QUOTA as usize]).await.unwrap_or_else(|error| panic!("turn {turn}: {error}"));

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{AccountCommand, CreateUser};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Account, Amount, Command};
 use flotilla_session::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
@@ -54,7 +55,7 @@ impl Town {
     async fn of_today() -> Town {
         let town =
             Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
-        town.fleet.admin(Command::RaiseFeatureLevel(flotilla_model::command::FEATURE_LEVEL)).unwrap();
+        town.fleet.admin(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
         town
     }
 

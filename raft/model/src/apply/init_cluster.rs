@@ -3,9 +3,9 @@
 use super::{Scope, validate};
 use crate::command::InitCluster;
 use crate::event::Fact;
+use crate::level::INITIAL_LEVEL;
 use crate::{Done, Effect, NodeId, Refusal, Reply, Settings};
 
-const FEATURE_LEVEL: u32 = 1;
 const EVENT_WINDOW: u64 = 10_000;
 const REQUEST_WINDOW: u64 = 10_000;
 
@@ -16,7 +16,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &InitCluster) -> Reply {
     validate::text("cluster_id", &command.cluster_id, 1, 64)?;
     scope.put_settings(Settings {
         cluster_id: command.cluster_id.clone(),
-        feature_level: FEATURE_LEVEL,
+        feature_level: INITIAL_LEVEL,
         event_window: EVENT_WINDOW,
         request_window: REQUEST_WINDOW,
         last_node: NodeId(0),

@@ -1,6 +1,7 @@
 //! Decides whether a change reduces a user's access, and so cuts sessions (protocol rule 3.1).
 
-use crate::record::session::{PRECISE_CUTS, key_text};
+use crate::level::PRECISE_CUTS;
+use crate::record::session::key_text;
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
 

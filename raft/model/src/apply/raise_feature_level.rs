@@ -3,10 +3,8 @@
 //! Older entries were applied at the lower level, and are replayed at it too.
 
 use super::Scope;
+use crate::level::REMEMBERS;
 use crate::{Done, Effect, Refusal, Reply, Settings, State};
-
-/// The feature level from which change events outlive the event window, and users' former homes are recorded.
-const REMEMBERS: u32 = 2;
 
 pub(super) fn apply(scope: &mut Scope<'_>, to: u32) -> Reply {
     let settings = scope.state.settings.clone().ok_or(Refusal::NotInitialised)?;

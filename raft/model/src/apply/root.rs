@@ -6,9 +6,9 @@
 use imbl::OrdMap;
 
 use super::{Scope, moves, raise_feature_level};
-use crate::command::IMPORTS;
 use crate::history::LeftHome;
 use crate::index::AccountUsers;
+use crate::level::IMPORTS;
 use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username, rights};
 
 /// Refuses a home that would overlap another illegally. `before` is the user's current row, which is left out of the

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scope;
+use crate::level::IMPORTS;
 use crate::{Filters, MemberOf, Membership, Permission, Refusal, State, UserPatch, UserSpec};
 
 const MAX_KEYS: usize = 64;
@@ -86,7 +87,7 @@ pub(super) fn sealed(sealed: &[u8]) -> Checked {
 
 /// Validates an actor, which holds an admin's name and address.
 pub(super) fn actor(actor: &str, feature_level: u32) -> Checked {
-    text("actor", actor, 0, if feature_level >= crate::command::IMPORTS { 512 } else { 256 })
+    text("actor", actor, 0, if feature_level >= IMPORTS { 512 } else { 256 })
 }
 
 pub(super) fn list(field: &str, items: &[String], most: usize, longest: usize) -> Checked {

@@ -61,12 +61,6 @@ pub enum Note {
     },
 }
 
-/// The feature level from which all nodes can read [`Note::MarkerRestored`].
-pub const NOTES_MARKERS: u32 = 8;
-
-/// The feature level from which all nodes can read [`Note::AddressReleased`].
-pub const NOTES_RELEASES: u32 = 3;
-
 /// Issues a login token after the admin's password was verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssueToken {

@@ -1,15 +1,9 @@
 //! Computes the feature level that a command requires. An older member could not read the command, or would apply it
 //! differently.
-//!
-//! Each change to apply begins at a new level. Nodes register as `VERSION+level.N`, and a logged command raises the
-//! level once all members support it. So different versions make the same decisions, and old entries keep their
-//! meaning.
 
-use super::{Command, IMPORTS, UserChange, is_argon2id};
+use super::{Command, UserChange, is_argon2id};
+use crate::level::{BARE_FOLDERS, FILESYSTEMS, IMPORTS, MOVES};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
-
-/// The feature level from which a folder may have no path.
-const BARE_FOLDERS: u32 = 4;
 
 /// The required level and the feature that requires it, or `None` if every version accepts the command.
 type Need = Option<(u32, &'static str)>;
@@ -23,8 +17,8 @@ impl Command {
             Command::DeleteUser(delete) => of_name(delete.username.as_str()),
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
-            Command::WithFilesystem(_) => Some((super::FILESYSTEMS, "a user's own storage")),
-            Command::Move(_) => Some((super::MOVES, "a move")),
+            Command::WithFilesystem(_) => Some((FILESYSTEMS, "a user's own storage")),
+            Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))
             }

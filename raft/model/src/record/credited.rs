@@ -4,9 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::Account;
 
-/// The feature level from which nodes identify removed files on NFS by their handles.
-pub const CREDITS_BY_HANDLE: u32 = 4;
-
 /// The permanent identity of a file within a root. It includes the birth time, because inode numbers are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CreditedInode {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::FEATURE_LEVEL;
+use crate::level::FEATURE_LEVEL;
 use crate::{Epoch, LogIndex, LogTime, NodeId};
 
 /// A node's replicated record.

@@ -54,12 +54,6 @@ pub struct FirstGrant {
     pub amount: Amount,
 }
 
-/// The feature level from which revoking a credential ends only the sessions that it opened.
-///
-/// From this level on, a new file owner ends all of a user's sessions. So does a permission entry that may narrow an
-/// entry with a pattern.
-pub const PRECISE_CUTS: u32 = 2;
-
 /// The length of the suffix that identifies a key: 32 bytes in base64.
 const MARK: usize = 43;
 

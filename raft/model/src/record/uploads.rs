@@ -2,11 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::REPLACEMENTS;
+use crate::level::REPLACEMENTS;
 use crate::{Account, AccountId, Amount, CreditedInode, LogIndex, LogTime, SessionId, State, Username, WallTime};
-
-/// The feature level from which the log records uploads and file events.
-pub const TRANSFERS: u32 = 5;
 
 /// An account's upload notes and loans. The row exists only while there are any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_model::command::*;
+use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
 use crate::world::*;

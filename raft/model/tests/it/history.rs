@@ -2,6 +2,7 @@
 
 use flotilla_model::command::*;
 use flotilla_model::event::Fact;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
 use crate::world::*;

@@ -1,6 +1,7 @@
 //! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
 use flotilla_model::command::*;
+use flotilla_model::level::{FEATURE_LEVEL, IMPORTS};
 use flotilla_model::*;
 
 use crate::world::{World, kept, name, open_many, spec};

@@ -1,6 +1,7 @@
 //! Tests that a move has one runner, switches only under an unbroken lock, and has exclusive use of its homes.
 
 use flotilla_model::command::*;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
 use crate::world::*;

@@ -1,6 +1,7 @@
 //! Tests the deduplication of commands: repeated ids, floors and windows.
 
 use flotilla_model::command::*;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
 use crate::world::*;

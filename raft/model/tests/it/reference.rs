@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
 /// Addresses of the small world.

@@ -1,6 +1,7 @@
 //! Tests that snapshots round-trip, in bounded chunks.
 
 use flotilla_model::command::*;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
 use crate::world::*;

@@ -1,6 +1,7 @@
 //! Tests that apply confines an admin with a role to that role's users and homes.
 
 use flotilla_model::command::*;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
 use crate::world::*;

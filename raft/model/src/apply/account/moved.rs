@@ -1,7 +1,8 @@
 //! Switches a moving user from the old account to the new one (protocol rule 15.4).
 
 use super::{Scope, edit, inspected};
-use crate::command::{Inspected, REPLACEMENTS};
+use crate::command::Inspected;
+use crate::level::REPLACEMENTS;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{AccountId, Amount, NotedUpload, Refusal, State, UploadTarget};
 

@@ -1,7 +1,8 @@
 //! Records the notes of resumable uploads, and lets only one session resume each (protocol section 11).
 
 use super::sheet::Sheet;
-use crate::command::{NoteStep, REPLACEMENTS};
+use crate::command::NoteStep;
+use crate::level::REPLACEMENTS;
 use crate::reply::{AccountDone, AccountRefusal};
 use crate::{LogTime, NotedUpload, Session, UploadTarget};
 

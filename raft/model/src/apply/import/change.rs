@@ -2,7 +2,8 @@
 
 use super::judge::spec_to_store;
 use crate::apply::{Scope, change_user, validate};
-use crate::command::{ImportedUser, KEEPS_EDITS, KEEPS_TAKEN_OVER};
+use crate::command::ImportedUser;
+use crate::level::{KEEPS_EDITS, KEEPS_TAKEN_OVER};
 use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, State, Status, User, UserSpec, Username};
 
 pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::command::*;
 use flotilla_model::event::Fact;
+use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
 use super::generate::Random;

@@ -1,6 +1,7 @@
 //! Generates the random commands of nodes, administrators and the leader.
 
 use flotilla_model::command::*;
+use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
 use super::driver::{Change, Driver, NODES, Sent, USERS};

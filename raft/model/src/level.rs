@@ -1,0 +1,48 @@
+//! The table of feature levels. Each constant is the first level at which its behaviour applies.
+//!
+//! Every change to apply begins at a new level. Nodes register as `VERSION+level.N`, and a logged command raises the
+//! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
+
+/// The highest level that this program supports.
+pub const FEATURE_LEVEL: u32 = 8;
+
+/// The level of a new cluster.
+pub const INITIAL_LEVEL: u32 = 1;
+
+/// Removing a credential cuts only the sessions that it opened. All sessions of a user are cut when the owner of its
+/// files changes, or when a new permission path takes precedence over a pattern.
+pub const PRECISE_CUTS: u32 = 2;
+/// Administrative changes are retained beyond the event window, and the former homes of users are recorded.
+pub const REMEMBERS: u32 = 2;
+
+/// Requests carry a digest, and their replies are retained by age as well as by count.
+pub const MARKS_REQUESTS: u32 = 3;
+/// The history records lifted bans (`Note::AddressReleased`).
+pub const NOTES_RELEASES: u32 = 3;
+
+/// Users can be imported, with the password hashes, names and host keys of other servers.
+pub const IMPORTS: u32 = 4;
+/// A folder record may have no path.
+pub const BARE_FOLDERS: u32 = 4;
+/// Nodes identify a removed file on NFS by its file handle.
+pub const CREDITS_BY_HANDLE: u32 = 4;
+
+/// The log records resumable uploads and file events.
+pub const TRANSFERS: u32 = 5;
+
+/// A user may have a storage of its own.
+pub const FILESYSTEMS: u32 = 6;
+
+/// A user's files can be moved to another home.
+pub const MOVES: u32 = 7;
+/// A user that an import took over can be restored after any number of later runs.
+pub const KEEPS_TAKEN_OVER: u32 = 7;
+
+/// The log has a note of each upload that replaces a file.
+pub const REPLACEMENTS: u32 = 8;
+/// Nodes request scans that find the changes of other programs.
+pub const RECOUNTS: u32 = 8;
+/// An import that disables a user preserves its manual edits.
+pub const KEEPS_EDITS: u32 = 8;
+/// The history records restored storage markers (`Note::MarkerRestored`).
+pub const NOTES_MARKERS: u32 = 8;
