@@ -3,6 +3,7 @@
 pub mod access;
 pub mod error;
 pub mod grpc;
+pub mod human;
 mod peer;
 mod readiness;
 mod requests;

@@ -19,15 +19,12 @@ mod quota;
 mod records;
 mod secret;
 mod session;
-mod size;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod token;
-mod told;
 mod user;
 mod user_fields;
-mod when;
 mod yaml;
 
 use std::path::PathBuf;

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use clap::Subcommand;
+use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -9,7 +10,6 @@ use sha2::{Digest, Sha256};
 use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
-use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ApiKeyCommand {
@@ -29,7 +29,7 @@ pub enum ApiKeyCommand {
         #[arg(long, default_value = "")]
         description: String,
         /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
-        #[arg(long, default_value = "never", value_parser = when::parse, value_name = "DATE")]
+        #[arg(long, default_value = "never", value_parser = date::parse, value_name = "DATE")]
         expires_at: u64,
     },
     /// Lists keys without their secrets.

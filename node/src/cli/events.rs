@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use clap::Args;
+use flotilla_api::human::{date, value};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -31,10 +32,10 @@ pub struct EventsArgs {
     #[arg(long)]
     path: Option<String>,
     /// Only events from this time on: 2027-01-31, or "2027-01-31 14:00" (UTC).
-    #[arg(long, value_parser = super::when::parse_beginning)]
+    #[arg(long, value_parser = date::parse_beginning)]
     from: Option<u64>,
     /// Only events up to this time, or to the end of this day.
-    #[arg(long, value_parser = super::when::parse)]
+    #[arg(long, value_parser = date::parse)]
     until: Option<u64>,
 }
 
@@ -110,7 +111,7 @@ fn resume_token(arguments: &EventsArgs) -> String {
 
 fn line(event: &v1::Event) -> String {
     let row = shown(event);
-    let texts = ["time", "kind", "object", "actor", "changes"].map(|name| super::told::cell(name, &row[name]));
+    let texts = ["time", "kind", "object", "actor", "changes"].map(|name| value::cell(name, &row[name]));
     format!("{:>8}  {}", event.number, texts.join("  "))
 }
 

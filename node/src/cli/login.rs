@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Subcommand;
+use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use super::cluster;
 use super::connect::Client;
 use super::failure::Failure;
 use super::output::Output;
-use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoginCommand {
@@ -119,7 +119,7 @@ fn since(text: &str) -> Result<u64, String> {
         return Ok(now.saturating_sub(ago));
     }
     let is_day = text.len() == "2027-01-31".len();
-    when::parse(&if is_day { format!("{text} 00:00") } else { text.to_owned() })
+    date::parse(&if is_day { format!("{text} 00:00") } else { text.to_owned() })
         .map_err(|error| format!("{error}; or 30m, 2h, 7d"))
 }
 

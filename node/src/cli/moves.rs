@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use flotilla_api::human::{size, value};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
 use super::progress::{self, Followed};
-use super::size;
 use super::user_fields::text_of;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -156,7 +156,7 @@ impl Wait {
             Followed::Goes(_) => format!("is not done after {} s: it is {}", self.timeout, row.stage),
             _ if row.paused && row.error.is_empty() => "is paused".to_owned(),
             _ if row.paused => {
-                format!("has paused, until `flotilla move resume` or `cancel`: {}", super::told::seen(&row.error))
+                format!("has paused, until `flotilla move resume` or `cancel`: {}", value::seen(&row.error))
             }
             _ if wanted.is_some_and(|stage| stage != row.stage) => format!("is {}", row.stage),
             _ => return Ok(output.with(Data::One(shown(&row)))),

@@ -4,10 +4,10 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
+use flotilla_api::human::value::cell;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
-use super::told::cell;
 use super::yaml;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -4,10 +4,10 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use flotilla_api::human::value::seen;
 use flotilla_proto::admin::v1;
 
 use super::failure::Failure;
-use super::told::seen;
 
 /// The delay before a bar appears.
 const QUIET: Duration = Duration::from_secs(1);

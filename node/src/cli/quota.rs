@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -10,7 +11,7 @@ use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
 use super::progress::{self, Followed};
-use super::{size, user};
+use super::user;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum QuotaCommand {

@@ -1,6 +1,7 @@
 //! `flotilla group …`, `flotilla folder …` and `flotilla role …`, which share the same five subcommands.
 
 use clap::{Args, Subcommand};
+use flotilla_api::human::size;
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -8,7 +9,6 @@ use serde_json::{Value, json};
 use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
-use super::size;
 
 macro_rules! noun {
     (

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use clap::Subcommand;
+use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -13,7 +14,6 @@ use sha2::{Digest, Sha256};
 use super::connect::Client;
 use super::failure::Failure;
 use super::output::{Data, Output};
-use super::when;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum TokenCommand {
@@ -25,7 +25,7 @@ pub enum TokenCommand {
         #[arg(long = "permission")]
         permissions: Vec<String>,
         /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
-        #[arg(long, default_value = "never", value_parser = when::parse, value_name = "DATE")]
+        #[arg(long, default_value = "never", value_parser = date::parse, value_name = "DATE")]
         expires_at: u64,
         /// New file (mode 0600) for the token instead of stdout.
         #[arg(long)]

@@ -5,12 +5,12 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use flotilla_api::human::{date, size};
 use flotilla_auth::{key, text};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::failure::Failure;
-use super::{size, when};
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct UserFields {
@@ -42,7 +42,7 @@ pub struct UserFields {
     #[arg(long, value_parser = size::parse_rate)]
     download_bandwidth: Option<u64>,
     /// The account's last valid day (2027-01-31, UTC), its time of expiry ("2027-01-31 18:00"), or "never".
-    #[arg(long, value_parser = when::parse, value_name = "DATE")]
+    #[arg(long, value_parser = date::parse, value_name = "DATE")]
     expiration_date: Option<u64>,
     /// Owner of the user's files on the storage; 0 = the service's own user.
     #[arg(long)]

@@ -5,6 +5,7 @@ use std::io::{BufWriter, ErrorKind, Write};
 use std::path::Path;
 
 use anyhow::Result;
+use flotilla_api::human::value::cell;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Entry, Plan, Verdict};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 
 use super::link::Link;
 use crate::cli::output::{Data, Format, Output, table};
-use crate::cli::told::cell;
 use crate::cli::yaml;
 
 /// The number of rows that a summary includes in table format. `import show` lists all.

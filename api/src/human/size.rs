@@ -5,7 +5,7 @@ const KILOBYTE: u64 = 1024;
 const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
 /// Parses a size into bytes: `10MiB`, `10M` (the same), `1.5 GiB`, `10MB` (10,000,000) or `10485760`.
-pub(super) fn parse(text: &str) -> Result<u64, String> {
+pub fn parse(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
@@ -22,7 +22,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a rate into kilobytes per second: `500` is 500, and `10MiB` or `10MiB/s` is 10240.
-pub(super) fn parse_rate(text: &str) -> Result<u64, String> {
+pub fn parse_rate(text: &str) -> Result<u64, String> {
     let text = text.trim();
     match text.parse() {
         Ok(kilobytes) => Ok(kilobytes),
@@ -32,7 +32,7 @@ pub(super) fn parse_rate(text: &str) -> Result<u64, String> {
 }
 
 /// Formats a size in the largest binary unit that fits, with one decimal place unless it is whole.
-pub(super) fn shown(bytes: u64) -> String {
+pub fn shown(bytes: u64) -> String {
     let power = bytes.checked_ilog2().unwrap_or(0) / 10;
     let Some(unit) = (power as usize).checked_sub(1).map(|unit| UNITS[unit.min(UNITS.len() - 1)]) else {
         return format!("{bytes} B");

@@ -3,7 +3,7 @@
 use flotilla_auth::text::is_hidden;
 use serde_json::Value;
 
-use super::{size, when};
+use super::{date, size};
 
 /// The fields in which 0 means unlimited.
 const LIMITS: [&str; 7] = [
@@ -17,7 +17,7 @@ const LIMITS: [&str; 7] = [
 ];
 
 /// Formats a value according to the last component of its dotted field name.
-pub(super) fn cell(name: &str, value: &Value) -> String {
+pub fn cell(name: &str, value: &Value) -> String {
     let name = name.rsplit('.').next().unwrap_or(name);
     match value {
         Value::Null => "-".to_owned(),
@@ -39,14 +39,14 @@ fn of_number(name: &str, number: u64) -> String {
         _ if name.ends_with("_size") => size::shown(number),
         _ if name.ends_with("_at") || name.ends_with("_date") => match number {
             0 => "-".to_owned(),
-            ms => when::shown(ms),
+            ms => date::shown(ms),
         },
         _ => number.to_string(),
     }
 }
 
 /// Replaces characters that are invisible, move the cursor or change the text direction.
-pub(super) fn seen(text: &str) -> String {
+pub fn seen(text: &str) -> String {
     text.chars().map(|c| if is_hidden(c) { '\u{fffd}' } else { c }).collect()
 }
 

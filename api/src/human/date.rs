@@ -1,4 +1,4 @@
-//! Parses and formats command-line timestamps, which are dates or milliseconds since 1970.
+//! Parses and formats timestamps, which are dates or milliseconds since 1970.
 
 use flotilla_proto::Timestamp;
 
@@ -8,7 +8,7 @@ const DAY_MS: u64 = 86_400_000;
 
 /// Parses `2027-01-31` (the end of that day), `2027-01-31 18:00` (UTC) or `2027-01-31T18:00:00+01:00` into milliseconds
 /// since 1970. `never` is 0.
-pub(super) fn parse(text: &str) -> Result<u64, String> {
+pub fn parse(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("never") || text == "0" {
         return Ok(0);
@@ -31,7 +31,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// Like [`parse`], but a bare date means the start of that day.
-pub(super) fn parse_beginning(text: &str) -> Result<u64, String> {
+pub fn parse_beginning(text: &str) -> Result<u64, String> {
     let is_date = text.trim().len() == "2027-01-31".len();
     parse(text).map(|ms| if is_date { ms - ms % DAY_MS } else { ms })
 }
@@ -45,7 +45,7 @@ fn with_seconds(time: &str) -> String {
 }
 
 /// Formats a timestamp in UTC, to the second.
-pub(super) fn shown(ms: u64) -> String {
+pub fn shown(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
     let text = Timestamp { seconds, nanos: 0 }.to_string();
     text.replacen('T', " ", 1).replacen('Z', " UTC", 1)
