@@ -18,6 +18,6 @@ pub use readiness::Readiness;
 pub use requests::REQUESTS;
 pub use rest::openapi;
 pub use server::{ApiServer, Config, Material, Tls, TlsError};
-pub use service::filesystem::{Described, Filesystems};
-pub use service::vault::{BroughtKeys, HostKeyView, Marker, Vault};
+pub use service::filesystem::{Described, FilesystemError, Filesystems};
+pub use service::vault::{BroughtKeys, HostKeyView, Marker, Vault, VaultError};
 pub use service::{Caller, Service};

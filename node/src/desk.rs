@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
-use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault};
+use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault, VaultError};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, Done, MembershipRefusal, NodeId, Refusal};
@@ -173,8 +173,8 @@ impl Desk for NodeDesk {
         }
     }
 
-    fn keep_key(&self, key: &str) -> Result<(), String> {
-        self.keyring.add(key).map_err(|error| format!("{error:#}"))
+    fn keep_key(&self, key: &str) -> std::io::Result<()> {
+        self.keyring.add(key).map_err(|error| std::io::Error::other(format!("{error:#}")))
     }
 
     fn keys(&self) -> String {
@@ -247,30 +247,37 @@ impl Vault for NodeDesk {
         self.ca_fingerprint
     }
 
-    fn host_keys(&self) -> Result<Vec<HostKeyView>, String> {
-        self.opened_host_keys().map(|(_, keys)| shown(&keys)).map_err(|error| format!("{error:#}"))
+    fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError> {
+        self.opened_host_keys().map(|(_, keys)| shown(&keys)).map_err(internal)
     }
 
-    fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, String> {
+    fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError> {
         let cluster_id = &self.identity.member.cluster_id;
         let key = before.map_or_else(
             || Ok(rand::random::<[u8; 32]>().into()),
             |sealed| self.keyring.open(cluster_id, name, sealed),
         );
-        key.and_then(|key| self.keyring.seal(cluster_id, name, &key)).map_err(|error| format!("{error:#}"))
+        key.and_then(|key| self.keyring.seal(cluster_id, name, &key)).map_err(internal)
     }
 
-    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, String> {
+    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, VaultError> {
         let key = self.keyring.open(&self.identity.member.cluster_id, name, sealed_key);
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &key.map_err(|error| format!("{error:#}"))?);
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &key.map_err(internal)?);
         Ok(Box::new(move |text| *hmac::sign(&key, text).as_ref().first_chunk().expect("a tag has 32 bytes")))
     }
 
-    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String> {
-        self.make_host_keys(brought).map_err(|error| format!("{error:#}"))
+    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+        self.make_host_keys(brought).map_err(|error| match brought {
+            Some(_) => VaultError::InvalidKeys(format!("{error:#}")),
+            None => internal(error),
+        })
     }
 
-    async fn rotate_cluster_key(&self) -> Result<Command, String> {
-        self.new_key_for_all().await.map_err(|error| format!("{error:#}"))
+    async fn rotate_cluster_key(&self) -> Result<Command, VaultError> {
+        self.new_key_for_all().await.map_err(internal)
     }
+}
+
+fn internal(error: anyhow::Error) -> VaultError {
+    VaultError::Internal(format!("{error:#}"))
 }

@@ -8,8 +8,8 @@ mod url;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
-use flotilla_session::actions::{Actions, Call, Hook};
+use anyhow::Result;
+use flotilla_session::actions::{Actions, Call, Hook, HookError};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;
@@ -68,15 +68,18 @@ impl Caller {
 
 #[async_trait::async_trait]
 impl Hook for Caller {
-    async fn run(&self, call: &Call<'_>) -> Result<(), String> {
+    async fn run(&self, call: &Call<'_>) -> Result<(), HookError> {
         let mut pauses = PAUSES.into_iter();
         loop {
-            let called = tokio::time::timeout(self.timeout, self.attempt(call)).await;
-            match (called.unwrap_or_else(|_| Err(anyhow!("the hook took over {:?}", self.timeout))), pauses.next()) {
-                (Err(error), Some(pause)) if call.id.is_some() && error.is::<Unreached>() => {
-                    tokio::time::sleep(pause).await
-                }
-                (called, _) => return called.map_err(|error| format!("{error:#}")),
+            let error = match tokio::time::timeout(self.timeout, self.attempt(call)).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) if error.is::<Unreached>() => HookError::Unreachable(format!("{error:#}")),
+                Ok(Err(error)) => HookError::Failed(format!("{error:#}")),
+                Err(_) => HookError::TimedOut(self.timeout),
+            };
+            match (error, pauses.next()) {
+                (HookError::Unreachable(_), Some(pause)) if call.id.is_some() => tokio::time::sleep(pause).await,
+                (error, _) => return Err(error),
             }
         }
     }

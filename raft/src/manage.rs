@@ -62,7 +62,9 @@ impl Manager {
             },
             Manage::OfferKey(key) => match self.desk.get() {
                 None => Managed::Refused("this node is starting".to_owned()),
-                Some(desk) => desk.keep_key(&key).map_or_else(Managed::Refused, |()| Managed::Done),
+                Some(desk) => {
+                    desk.keep_key(&key).map_or_else(|error| Managed::Refused(error.to_string()), |()| Managed::Done)
+                }
             },
             Manage::Keys => match self.desk.get() {
                 None => Managed::Refused("this node is starting".to_owned()),

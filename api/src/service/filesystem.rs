@@ -19,13 +19,34 @@ const TRIED_WITHIN: Duration = Duration::from_secs(5);
 #[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
     /// Returns the user's home, and the sealed settings if they changed. Omitted secrets are taken from `before`.
-    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String>;
+    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>)
+    -> Result<Described<Root>, FilesystemError>;
     /// Probes the store. Returns an error if the passphrase does not match its files, and `Some` for any other problem.
-    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, String>;
+    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError>;
     /// Returns the settings without their secrets.
-    fn show(&self, secret: &SealedSecret) -> Result<Value, String>;
+    fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError>;
     /// Seals the settings again with the current cluster key.
-    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, String>;
+    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError>;
+}
+
+/// Why a user's storage settings cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FilesystemError {
+    /// A setting is wrong. `field` is its path below `filesystem`, such as `s3config.bucket`.
+    #[error("{field}: {reason}")]
+    InvalidField { field: String, reason: String },
+    /// The stored settings cannot be decrypted or sealed again.
+    #[error("{0}")]
+    Secret(String),
+}
+
+impl From<FilesystemError> for ApiError {
+    fn from(error: FilesystemError) -> Self {
+        match error {
+            FilesystemError::InvalidField { field, reason } => ApiError::field(format!("filesystem.{field}"), reason),
+            FilesystemError::Secret(reason) => ApiError::new(Code::Internal, reason),
+        }
+    }
 }
 
 /// A value with the user's sealed `filesystem` settings, if they changed.
@@ -74,10 +95,7 @@ impl Service {
         asked::with_password();
         let state = self.state(false).await?;
         let before = state.filesystem(username).map(Arc::as_ref);
-        self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before).map_err(|why| {
-            let (field, why) = why.split_once(": ").unwrap_or(("provider", &why));
-            ApiError::field(format!("filesystem.{field}"), why)
-        })
+        Ok(self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before)?)
     }
 
     /// Probes a newly set store. A wrong passphrase is an error. Other problems are warnings, because the store may be
@@ -89,7 +107,7 @@ impl Service {
         let tried = tried.unwrap_or_else(|_| {
             Ok(Some("the store does not answer: check the endpoint's scheme, host and port".into()))
         });
-        if let Some(problem) = tried.map_err(|why| ApiError::field("filesystem.cryptconfig.passphrase", why))? {
+        if let Some(problem) = tried? {
             asked::warn(format!("filesystem: {problem}"));
         }
         Ok(())
@@ -132,9 +150,9 @@ impl Service {
             let (state, filesystems) = (self.local_state(), self.filesystems()?);
             let anew =
                 |secret: &Arc<SealedSecret>| Ok((secret.name.clone(), secret.revision, filesystems.reseal(secret)?));
-            let secrets: Result<Vec<_>, String> =
+            let secrets: Result<Vec<_>, FilesystemError> =
                 batch.iter().filter_map(|name| state.secret(name)).map(anew).collect();
-            let secrets = secrets.map_err(|why| ApiError::new(Code::Internal, why))?;
+            let secrets = secrets?;
             if !secrets.is_empty() {
                 self.change(caller, None, Command::ResealSecrets(ResealSecrets { secrets })).await?;
             }

@@ -56,6 +56,6 @@ fn cluster_id(state: &State) -> &str {
     state.settings().map_or("", |settings| &settings.cluster_id)
 }
 
-fn plan_anew(why: String) -> ApiError {
+fn plan_anew(why: impl std::fmt::Display) -> ApiError {
     ApiError::new(Code::Conflict, format!("{why}: make a new plan"))
 }

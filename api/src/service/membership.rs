@@ -220,10 +220,9 @@ impl Service {
 
     async fn rotate_cluster_key(&self, caller: &Caller) -> Result<(), ApiError> {
         let vault = self.vault()?;
-        let internal = |why: String| ApiError::new(Code::Internal, why);
         let mut last = None;
         for _ in 0..RESEAL_TRIES {
-            let command = vault.rotate_cluster_key().await.map_err(internal)?;
+            let command = vault.rotate_cluster_key().await?;
             let resealed = async {
                 self.change(caller, None, command).await?;
                 self.reseal_filesystems(caller).await
@@ -233,13 +232,13 @@ impl Service {
                 other => return other,
             }
         }
-        Err(last.unwrap_or_else(|| internal("secrets keep changing".to_owned())))
+        Err(last.unwrap_or_else(|| ApiError::new(Code::Internal, "secrets keep changing".to_owned())))
     }
 
     pub async fn list_host_keys(&self, caller: &Caller) -> Result<(u64, Vec<HostKeyView>), ApiError> {
         caller.may(Verb::ListHostKeys)?;
         let state = self.state(false).await?;
-        let keys = self.vault()?.host_keys().map_err(|why| ApiError::new(Code::Internal, why))?;
+        let keys = self.vault()?.host_keys()?;
         Ok((state.applied_index(), keys))
     }
 
@@ -255,12 +254,10 @@ impl Service {
         if brought.as_ref().is_some_and(|brought| brought.allow_rsa) {
             self.all_know(IMPORTS, "an RSA host key")?;
         }
-        let internal = |why| ApiError::new(Code::Internal, why);
-        let failed = |why| if brought.is_some() { ApiError::invalid(why) } else { internal(why) };
-        let (command, made) = self.vault()?.new_host_keys(brought.as_ref()).map_err(failed)?;
+        let (command, made) = self.vault()?.new_host_keys(brought.as_ref())?;
         let changed = self.change(caller, id, command).await?;
         // A retry returns the keys in use, not the ones that it just generated.
-        let shown = || self.vault()?.host_keys().map_err(internal);
+        let shown = || self.vault()?.host_keys().map_err(ApiError::from);
         let keys = if changed.is_repeated { shown().map_err(|error| changed.behind(error))? } else { made };
         Ok((changed, keys))
     }

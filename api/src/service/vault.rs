@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use flotilla_auth::Secret;
 use flotilla_model::{Command, PasswordMark};
 
+use crate::error::{ApiError, Code};
+
 /// A public SSH host key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostKeyView {
@@ -32,19 +34,39 @@ pub trait Vault: Send + Sync + 'static {
     fn ca_fingerprint(&self) -> [u8; 32];
 
     /// Returns the public host keys in this node's applied state.
-    fn host_keys(&self) -> Result<Vec<HostKeyView>, String>;
+    fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError>;
 
     /// Seals the imported host keys, or newly generated ones, and returns the command that installs them.
-    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String>;
+    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
 
     /// Seals a key for password marks under `name` with the current cluster key. It reuses the key in `before`, or
     /// generates one.
-    fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, String>;
+    fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError>;
 
-    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, String>;
+    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, VaultError>;
 
     /// Generates a cluster key, distributes it, and returns the command that stores the secrets sealed with it.
     ///
     /// A majority of the members must have the key first, because losing it loses the secrets.
-    async fn rotate_cluster_key(&self) -> Result<Command, String>;
+    async fn rotate_cluster_key(&self) -> Result<Command, VaultError>;
+}
+
+/// Why an operation on the cluster's keys failed.
+#[derive(Debug, thiserror::Error)]
+pub enum VaultError {
+    /// The host keys in the request cannot be used.
+    #[error("{0}")]
+    InvalidKeys(String),
+    /// The node could not read, seal or distribute a key.
+    #[error("{0}")]
+    Internal(String),
+}
+
+impl From<VaultError> for ApiError {
+    fn from(error: VaultError) -> Self {
+        match error {
+            VaultError::InvalidKeys(reason) => ApiError::invalid(reason),
+            VaultError::Internal(reason) => ApiError::new(Code::Internal, reason),
+        }
+    }
 }

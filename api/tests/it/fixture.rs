@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vault};
+use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vault, VaultError};
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::{CloseSession, OpenSession, PutSecret, PutToken, ResealSecrets};
 use flotilla_model::level::FEATURE_LEVEL;
@@ -39,20 +39,20 @@ impl Vault for Keys {
     fn ca_fingerprint(&self) -> [u8; 32] {
         [7; 32]
     }
-    fn host_keys(&self) -> Result<Vec<HostKeyView>, String> {
+    fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError> {
         Ok(Vec::new())
     }
-    fn sealed_key(&self, name: &str, _: Option<&[u8]>) -> Result<Vec<u8>, String> {
+    fn sealed_key(&self, name: &str, _: Option<&[u8]>) -> Result<Vec<u8>, VaultError> {
         Ok(name.into())
     }
-    fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::Marker, String> {
-        Err("words mark nothing".into())
+    fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::Marker, VaultError> {
+        Err(VaultError::Internal("words mark nothing".into()))
     }
-    fn new_host_keys(&self, _: Option<&flotilla_api::BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), String> {
+    fn new_host_keys(&self, _: Option<&flotilla_api::BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
         let put = PutSecret { name: "host-keys".into(), expected_revision: None, sealed: vec![1] };
         Ok((Command::PutSecret(put), Vec::new()))
     }
-    async fn rotate_cluster_key(&self) -> Result<Command, String> {
+    async fn rotate_cluster_key(&self) -> Result<Command, VaultError> {
         Ok(Command::ResealSecrets(ResealSecrets { secrets: Vec::new() }))
     }
 }

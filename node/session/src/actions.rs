@@ -35,7 +35,21 @@ pub struct Call<'a> {
 #[async_trait]
 pub trait Hook: Send + Sync + std::fmt::Debug {
     /// Runs the hook, and returns in bounded time. The text of an error is logged.
-    async fn run(&self, call: &Call<'_>) -> Result<(), String>;
+    async fn run(&self, call: &Call<'_>) -> Result<(), HookError>;
+}
+
+/// Why a hook call failed.
+#[derive(Debug, thiserror::Error)]
+pub enum HookError {
+    /// The hook did not take the call, so a retry cannot run it twice.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The hook did not finish in time. It may have had its effect.
+    #[error("the hook took over {0:?}")]
+    TimedOut(Duration),
+    /// The hook reported a failure, or its connection broke.
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// The configured hook and the actions that trigger it.
@@ -66,7 +80,7 @@ impl Actions {
 
     /// Calls the hook, and returns whether it succeeded.
     pub(crate) async fn call(&self, call: Call<'_>) -> bool {
-        record(call.action, call.event, self.hook.run(&call).await)
+        record(call.action, call.event, self.hook.run(&call).await.map_err(|error| error.to_string()))
     }
 
     pub(crate) async fn run_owed(self: Arc<Self>, cluster: Arc<dyn Cluster>) {

@@ -33,7 +33,7 @@ pub use door::{Cause, Door, Why};
 pub use files::*;
 pub use gate::{EndReason, Gate};
 pub use login::{Admitted, AuthOutcome, Credential};
-pub use own_storages::{Opener, Vouched};
+pub use own_storages::{LoginUnavailable, Opener, Vouched};
 pub use path::VPath;
 pub use services::{CoreConfig, StoragePaths};
 pub use session::{Bandwidth, ChannelRefused, Session, Via};

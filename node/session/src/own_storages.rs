@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Username};
-use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
+use flotilla_vfs::{Storage, VfsResult, sample};
 use tokio::time::Instant;
 
 /// The idle time before eviction. It exceeds a scan's wait for Swift's listings, because the scan needs the keys after
@@ -17,12 +17,23 @@ const KEPT: Duration = Duration::from_secs(30 * 60);
 #[async_trait]
 pub trait Opener: Send + Sync + std::fmt::Debug {
     /// Opens the storage that a user's sealed secret describes. It sends no request yet.
-    fn open(&self, filesystem: &SealedSecret) -> Result<Arc<dyn Storage>, String>;
+    fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>>;
     /// Returns whether a store's service verifies the password of the user with this home. `None` stands for a user
     /// without a record.
     fn checks_password(&self, home: Option<&Root>) -> bool;
     /// Logs in to the store's service. Returns `None` if it rejects the password, and an error if it does not answer.
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, String>;
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, LoginUnavailable>;
+}
+
+/// An external login could not be decided. The password may be right, so this is not a refusal.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct LoginUnavailable(String);
+
+impl From<String> for LoginUnavailable {
+    fn from(reason: String) -> Self {
+        LoginUnavailable(reason)
+    }
 }
 
 /// A user whom a store's own service has authenticated.
@@ -69,7 +80,7 @@ impl OwnStorages {
         let revision = secret.map(|secret| secret.revision);
         let is_open = self.open().get(&user.username).is_some_and(|opened| opened.revision == revision);
         if let Some((opener, secret)) = self.opener.as_ref().zip(secret).filter(|_| !is_open) {
-            self.keep(&user.username, opener.open(secret).map_err(VfsError::StorageRefused)?, revision);
+            self.keep(&user.username, opener.open(secret)?, revision);
         }
         let mut open = self.open();
         let opened = open.get_mut(&user.username).filter(|opened| opened.storage.name() == user.home.storage.as_str());

@@ -133,7 +133,7 @@ impl Storages {
         name: &StorageName,
     ) -> Result<Arc<StorageState>, VfsError> {
         let Some((opener, secret)) = self.own.opener.as_ref().zip(secret) else { return self.usable(name).await };
-        Ok(StorageState::new(opener.open(secret).map_err(VfsError::StorageRefused)?, name.clone(), None))
+        Ok(StorageState::new(opener.open(secret)?, name.clone(), None))
     }
 
     /// Returns a configured storage, after verifying that it belongs to this cluster.

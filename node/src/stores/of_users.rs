@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flotilla_api::{Described, Filesystems};
+use flotilla_api::{Described, FilesystemError, Filesystems};
 use flotilla_model::{Root, SealedSecret, UserSpec};
-use flotilla_session::{Opener, Vouched};
+use flotilla_session::{LoginUnavailable, Opener, Vouched};
 use flotilla_stores::{Swift, SwiftSettings};
-use flotilla_vfs::{Storage, VfsError, sample};
+use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
 use serde_json::{Value, json};
 
 use super::filesystem::{Filesystem, Provider, root_at};
@@ -61,23 +61,34 @@ impl UsersStores {
 
 #[async_trait]
 impl Filesystems for UsersStores {
-    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>) -> Result<Described<Root>, String> {
+    fn seal(
+        &self,
+        name: &str,
+        said: &Value,
+        before: Option<&SealedSecret>,
+    ) -> Result<Described<Root>, FilesystemError> {
         let before = before.and_then(|secret| self.unsealed(secret).ok());
-        let now = Filesystem::read(said, before.as_ref())?;
-        let sealed = (before.as_ref() != Some(&now)).then(|| self.sealed(name, &now)).transpose()?;
-        let home = now.open(&self.stores)?.0;
-        before.map_or(Ok(()), |before| now.check_passphrase(&before, &self.stores))?;
+        let now = Filesystem::read(said, before.as_ref()).map_err(invalid_field)?;
+        let sealed =
+            (before.as_ref() != Some(&now)).then(|| self.sealed(name, &now)).transpose().map_err(invalid_field)?;
+        let home = now.open(&self.stores).map_err(invalid_field)?.0;
+        before.map_or(Ok(()), |before| now.check_passphrase(&before, &self.stores)).map_err(invalid_field)?;
         Ok(Described { record: home, sealed })
     }
 
-    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, String> {
-        let (home, storage) = self.unsealed(secret)?.open(&self.stores)?;
+    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError> {
+        let (home, storage) =
+            self.unsealed(secret).map_err(FilesystemError::Secret)?.open(&self.stores).map_err(invalid_field)?;
         let read = async {
             Ok(storage.is_root_used(home.path()).await?
                 && sample::check_passphrase(&*storage.open_root(home.path(), 0).await?).await?)
         };
         Ok(match read.await {
-            Err(VfsError::Undecryptable(why)) => return Err(format!("it does not fit the files in this store: {why}")),
+            Err(VfsError::Undecryptable(why)) => {
+                return Err(invalid_field(format!(
+                    "cryptconfig.passphrase: it does not fit the files in this store: {why}"
+                )));
+            }
             Err(VfsError::Denied) => Some("the keys may not list this key_prefix: on S3, allow s3:ListBucket".into()),
             Err(VfsError::NotFound) => {
                 Some("the server does not know this place: check the endpoint's port and path".into())
@@ -93,19 +104,22 @@ impl Filesystems for UsersStores {
         })
     }
 
-    fn show(&self, secret: &SealedSecret) -> Result<Value, String> {
-        Ok(self.unsealed(secret)?.shown())
+    fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError> {
+        Ok(self.unsealed(secret).map_err(FilesystemError::Secret)?.shown())
     }
 
-    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, String> {
-        self.sealed(secret.sealed_as(), &self.unsealed(secret)?)
+    fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError> {
+        self.unsealed(secret)
+            .and_then(|settings| self.sealed(secret.sealed_as(), &settings))
+            .map_err(FilesystemError::Secret)
     }
 }
 
 #[async_trait]
 impl Opener for UsersStores {
-    fn open(&self, filesystem: &SealedSecret) -> Result<Arc<dyn Storage>, String> {
-        Ok(self.unsealed(filesystem)?.open(&self.stores)?.1)
+    fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>> {
+        let opened = self.unsealed(filesystem).and_then(|settings| settings.open(&self.stores));
+        opened.map(|(_, storage)| storage).map_err(VfsError::StorageRefused)
     }
 
     fn checks_password(&self, home: Option<&Root>) -> bool {
@@ -113,7 +127,7 @@ impl Opener for UsersStores {
         self.stores.section.pass_through.is_some() && home.is_none_or(is_passed)
     }
 
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, String> {
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, LoginUnavailable> {
         let Some(through) = &self.stores.section.pass_through else { return Ok(None) };
         let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
         let swift = Swift::new(settings, password, self.stores.clients()?.anywhere.clone())?;
@@ -133,4 +147,10 @@ impl Opener for UsersStores {
         };
         Ok(Some(Vouched { username, spec, storage }))
     }
+}
+
+/// Converts a message of the form `field: reason`. Any other message is attributed to `provider`.
+fn invalid_field(message: String) -> FilesystemError {
+    let (field, reason) = message.split_once(": ").unwrap_or(("provider", &message));
+    FilesystemError::InvalidField { field: field.into(), reason: reason.into() }
 }

@@ -73,7 +73,7 @@ pub enum JoinAnswer {
 pub trait Desk: Send + Sync + 'static {
     async fn join(&self, request: JoinRequest) -> JoinAnswer;
     /// Stores a cluster key that another member has generated.
-    fn keep_key(&self, key: &str) -> Result<(), String>;
+    fn keep_key(&self, key: &str) -> std::io::Result<()>;
     /// Returns all of this node's cluster keys, one per line.
     fn keys(&self) -> String;
 }

@@ -24,7 +24,7 @@ impl Desk for KeyDesk {
         JoinAnswer::Refused { why: "not here".to_owned(), again: false }
     }
 
-    fn keep_key(&self, _key: &str) -> Result<(), String> {
+    fn keep_key(&self, _key: &str) -> std::io::Result<()> {
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use flotilla_model::command::ImportedUser;
 use flotilla_model::{Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, Username, WallTime};
 
 use super::{PlanBase, cluster_id, plan_anew};
-use crate::error::{ApiError, Code};
+use crate::error::ApiError;
 use crate::service::vault::Marker;
 use crate::service::{Service, wall_ms};
 
@@ -28,7 +28,7 @@ impl Service {
         Ok(PlanBase {
             cluster_id: cluster_id(state).to_owned(),
             follows: last.map_or(0, |last| last.standing_run()),
-            sealed_key: sealed_key.map_err(|why| ApiError::new(Code::Internal, why))?,
+            sealed_key: sealed_key?,
             source,
         })
     }

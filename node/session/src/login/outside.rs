@@ -25,7 +25,7 @@ impl Login<'_> {
         match opener.log_in(self.username, str::from_utf8(password.expose()).unwrap_or_default()).await {
             Ok(Some(vouched)) => self.take_in(vouched).await.unwrap_or_else(Judged::Unavailable),
             Ok(None) => Judged::Wrong(Cause::WrongCredential.because("the store's service has refused the login")),
-            Err(why) => Judged::Unavailable(why),
+            Err(error) => Judged::Unavailable(error.to_string()),
         }
     }
 
