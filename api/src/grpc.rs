@@ -32,12 +32,11 @@ use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 
 use self::aside::Aside;
-use crate::access::{self, Verb};
+use crate::access::{self};
+use crate::authorize::ApiCall;
 use crate::error::{ApiError, Code};
 use crate::readiness::Readiness;
-use crate::requests;
-use crate::service::identity::Origin;
-use crate::service::{Caller, Service, asked};
+use crate::service::Service;
 
 /// The maximum size of a request, in bytes.
 const MAX_MESSAGE: usize = 1 << 20;
@@ -101,23 +100,16 @@ fn reflection_v1alpha()
 
 /// Authenticates and authorizes a call. A call missing from [`access::CALLS`] is always refused.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
-    let (call, patience) = (request.uri().path().to_owned(), patience(request.headers()));
-    asked::serve(&[call.as_bytes()], patience, answered(&service, request, next)).await
-}
-
-async fn answered(service: &Service, mut request: Request, next: Next) -> Response {
-    let origin = Origin::of(request.extensions());
-    let answer = match caller(service, request.headers(), &origin, request.uri().path()).await {
-        Ok((caller, verb)) => {
-            let aside = Aside::of(request.uri().path());
-            request.extensions_mut().insert::<Aside>(aside);
-            request.extensions_mut().insert::<Caller>(caller.clone());
-            let answer = next.run(request).await;
-            service.still(&caller, verb).map(|()| answer)
-        }
-        Err(error) => Err(error),
+    let path = request.uri().path().to_owned();
+    let verb = access::call(&path);
+    let call = ApiCall { verb, head: &[path.as_bytes()], timeout: patience(request.headers()) };
+    let handler = async |mut request: Request| {
+        verb.ok_or_else(|| ApiError::new(Code::Unsupported, format!("no such call: {path}")))?;
+        request.extensions_mut().insert::<Aside>(Aside::of(&path));
+        Ok(next.run(request).await)
     };
-    answer.unwrap_or_else(|error| tonic::Status::from(error).into_http::<tonic::body::Body>().into_response())
+    let response = service.serve(call, request, handler).await;
+    response.unwrap_or_else(|error| tonic::Status::from(error).into_http::<tonic::body::Body>().into_response())
 }
 
 /// Parses the `grpc-timeout` header, which has at most eight digits and a unit.
@@ -134,18 +126,4 @@ fn patience(headers: &HeaderMap) -> Option<Duration> {
         "n" => Duration::from_nanos(1) * number,
         _ => return None,
     })
-}
-
-async fn caller(
-    service: &Service,
-    headers: &HeaderMap,
-    origin: &Origin,
-    path: &str,
-) -> Result<(Caller, Verb), ApiError> {
-    let verb = access::call(path);
-    let caller = service.identify(headers, origin, verb).await?;
-    requests::comes_from(&caller.name);
-    let verb = verb.ok_or_else(|| ApiError::new(Code::Unsupported, format!("no such call: {path}")))?;
-    caller.may(verb)?;
-    Ok((caller, verb))
 }

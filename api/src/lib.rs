@@ -1,6 +1,7 @@
 //! The admin API: a service layer with gRPC and REST adapters. One listener serves both, plus health and metrics.
 
 pub mod access;
+mod authorize;
 pub mod error;
 pub mod grpc;
 pub mod human;

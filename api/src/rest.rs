@@ -20,7 +20,7 @@ use std::sync::{Arc, LazyLock};
 
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderMap, header};
+use axum::http::header;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -29,10 +29,9 @@ use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, RecordKind, RoleSpec};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{Act, Verb};
+use crate::authorize::ApiCall;
 use crate::error::{ApiError, Code};
-use crate::requests;
-use crate::service::identity::Origin;
-use crate::service::{Caller, Service, asked};
+use crate::service::Service;
 use document::{Method, Routes};
 pub(crate) use reply::{Changing, Failed, Once, Reading};
 use shape::Shape;
@@ -145,24 +144,10 @@ const BASE: &str = "/api/v2";
 /// Authenticates the caller and checks the permission of the route's verb.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let (method, target) = (request.method().to_string(), request.uri().to_string());
-    asked::serve(&[method.as_bytes(), target.as_bytes()], None, answered(&service, request, next)).await
-}
-
-async fn answered(service: &Service, mut request: Request, next: Next) -> Response {
-    let verb = verb(&request);
-    let origin = Origin::of(request.extensions());
-    let mut response = match caller(service, request.headers(), &origin, verb).await {
-        Ok(caller) => {
-            request.extensions_mut().insert::<Caller>(caller.clone());
-            let response = next.run(request).await;
-            match verb.map_or(Ok(()), |verb| service.still(&caller, verb)) {
-                Ok(()) => response,
-                Err(error) => Failed(error).into_response(),
-            }
-        }
-        Err(error) => Failed(error).into_response(),
-    };
-    // A response without a log index of its own gets this node's applied index.
+    let call = ApiCall { verb: verb(&request), head: &[method.as_bytes(), target.as_bytes()], timeout: None };
+    let served = service.serve(call, request, async |request| Ok(next.run(request).await)).await;
+    let mut response = served.unwrap_or_else(|error| Failed(error).into_response());
+    // A response that did not come from the log reflects this node's applied index.
     let index = service.applied_index().into();
     response.headers_mut().entry("flotilla-log-index").or_insert(index);
     response
@@ -176,25 +161,6 @@ fn verb(request: &Request) -> Option<Verb> {
 pub fn verb_of(method: &str, path: &str) -> Option<Verb> {
     let method = if method == "HEAD" { "GET" } else { method };
     ROUTES.iter().find(|(known, route, _)| *known == method && route == path).map(|(_, _, verb)| *verb)
-}
-
-async fn caller(
-    service: &Service,
-    headers: &HeaderMap,
-    origin: &Origin,
-    verb: Option<Verb>,
-) -> Result<Caller, ApiError> {
-    let caller = service.identify(headers, origin, verb).await?;
-    requests::comes_from(&caller.name);
-    if let Some(verb) = verb {
-        caller.may(verb)?;
-    }
-    Ok(caller)
-}
-
-/// Authenticates and authorizes a request for a route outside `/api/v2`.
-pub(crate) async fn admit(service: &Service, headers: &HeaderMap, origin: &Origin, verb: Verb) -> Result<(), Failed> {
-    caller(service, headers, origin, Some(verb)).await.map(|_| ()).map_err(Failed)
 }
 
 #[cfg(test)]

@@ -183,8 +183,10 @@ async fn readyz(State(health): State<Health>) -> Response {
 async fn render(State(health): State<Health>, peer: ConnectInfo<SocketAddr>, request: Request) -> Response {
     let Some((metrics, service)) = health.metrics else { return StatusCode::NOT_FOUND.into_response() };
     if !peer.ip().is_loopback()
-        && let Err(error) =
-            rest::admit(&service, request.headers(), &Origin::of(request.extensions()), Verb::GetStatus).await
+        && let Err(error) = service
+            .authorize(request.headers(), &Origin::of(request.extensions()), Some(Verb::GetStatus))
+            .await
+            .map_err(rest::Failed)
     {
         return error.into_response();
     }

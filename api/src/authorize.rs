@@ -1,0 +1,59 @@
+//! The wrapper around every authenticated request, whatever its protocol.
+
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::http::HeaderMap;
+
+use crate::access::Verb;
+use crate::error::ApiError;
+use crate::requests;
+use crate::service::identity::Origin;
+use crate::service::{Caller, Service, asked};
+
+/// An adapter's description of one request.
+pub(crate) struct ApiCall<'a> {
+    /// The operation to authorize. `None` means that the route is unknown, and the handler must refuse it.
+    pub verb: Option<Verb>,
+    /// The method and target. They enter the digest that detects a reused request id.
+    pub head: &'a [&'a [u8]],
+    /// How long the client waits, if it has sent a deadline.
+    pub timeout: Option<Duration>,
+}
+
+impl Service {
+    /// Authorizes a request and runs its handler, which finds the [`Caller`] in the request's extensions.
+    ///
+    /// The caller is checked again after the handler, because the node may have applied a revocation meanwhile.
+    pub(crate) async fn serve<R, F: Future<Output = Result<R, ApiError>>>(
+        &self,
+        ApiCall { verb, head, timeout }: ApiCall<'_>,
+        mut request: Request,
+        handler: impl FnOnce(Request) -> F,
+    ) -> Result<R, ApiError> {
+        let served = async move {
+            let origin = Origin::of(request.extensions());
+            let caller = self.authorize(request.headers(), &origin, verb).await?;
+            request.extensions_mut().insert::<Caller>(caller.clone());
+            let response = handler(request).await?;
+            verb.map_or(Ok(()), |verb| self.still(&caller, verb))?;
+            Ok(response)
+        };
+        asked::serve(head, timeout, served).await
+    }
+
+    /// Authenticates the caller and checks its permission for `verb`.
+    pub(crate) async fn authorize(
+        &self,
+        headers: &HeaderMap,
+        origin: &Origin,
+        verb: Option<Verb>,
+    ) -> Result<Caller, ApiError> {
+        let caller = self.identify(headers, origin, verb).await?;
+        requests::comes_from(&caller.name);
+        if let Some(verb) = verb {
+            caller.may(verb)?;
+        }
+        Ok(caller)
+    }
+}
