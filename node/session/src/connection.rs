@@ -26,12 +26,38 @@ pub enum Life {
     Doubtful,
 }
 
+/// The protocol over which a client has connected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// SFTP, SCP and SSH commands.
+    Ssh,
+    Ftp,
+}
+
+impl Protocol {
+    /// Returns the name that logs, events and session records show.
+    pub fn name(self) -> &'static str {
+        match self {
+            Protocol::Ssh => "SFTP",
+            Protocol::Ftp => "FTP",
+        }
+    }
+
+    /// Returns the name in a user's `denied_protocols`, as SFTPGo spells it.
+    pub fn filter_name(self) -> &'static str {
+        match self {
+            Protocol::Ssh => "SSH",
+            Protocol::Ftp => "FTP",
+        }
+    }
+}
+
 /// The state of one accepted connection, shared by the front end and the session.
 pub struct Connection {
     gate: Arc<Gate>,
     remote: SocketAddr,
     local: SocketAddr,
-    protocol: &'static str,
+    protocol: Protocol,
     started: Instant,
     /// The time of the last received bytes, in milliseconds after `started`.
     received_at: AtomicU64,
@@ -47,10 +73,10 @@ pub struct Connection {
 
 impl Connection {
     pub fn new(remote: SocketAddr, local: SocketAddr) -> Arc<Self> {
-        Self::with_protocol(remote, local, "SFTP")
+        Self::with_protocol(remote, local, Protocol::Ssh)
     }
 
-    pub fn with_protocol(remote: SocketAddr, local: SocketAddr, protocol: &'static str) -> Arc<Self> {
+    pub fn with_protocol(remote: SocketAddr, local: SocketAddr, protocol: Protocol) -> Arc<Self> {
         Arc::new(Connection {
             gate: Gate::new(),
             remote,
@@ -77,7 +103,7 @@ impl Connection {
     pub fn local(&self) -> SocketAddr {
         self.local
     }
-    pub fn protocol(&self) -> &'static str {
+    pub fn protocol(&self) -> Protocol {
         self.protocol
     }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use flotilla_auth::Cidr;
 use flotilla_model::{Filters, Status, User};
 
+use crate::connection::Protocol;
 use crate::door::{Cause, Why};
 use crate::text::utc;
 
@@ -21,8 +22,8 @@ pub enum LoginForbidden {
     Address(IpAddr),
     #[error("user may not use {0}")]
     Method(&'static str),
-    #[error("user may not use {PROTOCOL}")]
-    Protocol,
+    #[error("user may not use {}", .0.filter_name())]
+    Protocol(Protocol),
 }
 
 impl LoginForbidden {
@@ -32,7 +33,7 @@ impl LoginForbidden {
             LoginForbidden::Expired(_) => Cause::Expired,
             LoginForbidden::Address(_) => Cause::Address,
             LoginForbidden::Method(_) => Cause::Method,
-            LoginForbidden::Protocol => Cause::Protocol,
+            LoginForbidden::Protocol(_) => Cause::Protocol,
         };
         cause.because(self.to_string())
     }
@@ -42,13 +43,11 @@ impl LoginForbidden {
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt {
     pub address: IpAddr,
+    pub protocol: Protocol,
     pub method: &'static str,
     /// Milliseconds since the Unix epoch. Expiry dates are set by people, so they use the wall clock.
     pub wall_ms: u64,
 }
-
-/// SFTP and SCP are both `SSH` to the filters.
-const PROTOCOL: &str = "SSH";
 
 pub fn judge(user: &User, attempt: Attempt) -> Result<(), LoginForbidden> {
     if user.status == Status::Disabled {
@@ -63,8 +62,8 @@ pub fn judge(user: &User, attempt: Attempt) -> Result<(), LoginForbidden> {
     if user.filters.denied_login_methods.iter().any(|denied| denied == attempt.method) {
         return Err(LoginForbidden::Method(attempt.method));
     }
-    if user.filters.denied_protocols.iter().any(|denied| denied == PROTOCOL) {
-        return Err(LoginForbidden::Protocol);
+    if user.filters.denied_protocols.iter().any(|denied| denied == attempt.protocol.filter_name()) {
+        return Err(LoginForbidden::Protocol(attempt.protocol));
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ mod storages;
 mod text;
 mod verb;
 
-pub use connection::Connection;
+pub use connection::{Connection, Protocol};
 pub use core::Core;
 pub use door::{Cause, Door, Why};
 pub use files::*;

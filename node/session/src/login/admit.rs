@@ -124,7 +124,7 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: login.connection.remote().to_string(),
-        protocol: login.connection.protocol().into(),
+        protocol: login.connection.protocol().name().into(),
         method: method(login, user),
         ahead: login.core.services.ledger.wanted_at_open(user),
     };

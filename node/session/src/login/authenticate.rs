@@ -129,7 +129,7 @@ fn refused(login: &Login<'_>, why: &Why) {
         is_user: login.record().is_some(),
         guessed_nothing: false,
     };
-    login.core.services.door.refused(&visitor, connection.protocol(), why);
+    login.core.services.door.refused(&visitor, connection.protocol().name(), why);
 }
 
 fn log_success(login: &Login<'_>, admitted: &Admitted) {
@@ -138,7 +138,7 @@ fn log_success(login: &Login<'_>, admitted: &Admitted) {
         ip = %login.connection.remote().ip(),
         username = login.username,
         method = login.credential.method(),
-        protocol = login.connection.protocol(),
+        protocol = login.connection.protocol().name(),
         connection_id = %admitted.session().id(),
         "login"
     );

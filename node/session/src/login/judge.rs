@@ -39,6 +39,7 @@ impl Login<'_> {
         let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         Attempt {
             address: self.connection.remote().ip(),
+            protocol: self.connection.protocol(),
             method: self.credential.method(),
             wall_ms: since_epoch.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX)),
         }

@@ -41,7 +41,7 @@ impl Core {
             is_user: offer.is_user,
             guessed_nothing: true,
         };
-        self.services.door.refused(&visitor, connection.protocol(), &why);
+        self.services.door.refused(&visitor, connection.protocol().name(), &why);
     }
 }
 

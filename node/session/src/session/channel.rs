@@ -139,7 +139,7 @@ impl Session {
             guessed_nothing: false,
         };
         let why = Cause::SessionLimit.because(format!("a further channel of a connection: {text}"));
-        self.services.door.refused(&visitor, self.connection.protocol(), &why);
+        self.services.door.refused(&visitor, self.connection.protocol().name(), &why);
     }
 
     async fn add_slot(&self) -> Result<(), NoSlot> {

@@ -55,7 +55,7 @@ impl Session {
             sender = "session_end",
             username = %self.username,
             connection_id = %self.id,
-            protocol = self.connection.protocol(),
+            protocol = self.connection.protocol().name(),
             remote_addr = %self.connection.remote(),
             elapsed_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             bytes_uploaded,

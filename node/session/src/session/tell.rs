@@ -38,7 +38,7 @@ impl Via {
 impl Session {
     pub(super) fn protocol(&self, via: Via) -> &'static str {
         match via {
-            Via::Sftp => self.connection.protocol(),
+            Via::Sftp => self.connection.protocol().name(),
             Via::Scp => "SCP",
             Via::Command => "SSH",
         }

@@ -342,3 +342,16 @@ async fn a_storage_that_comes_late_or_is_mounted_anew_serves_without_a_restart()
     let refused = put(first.session(), "/g", b"nowhere").await.unwrap_err().to_string();
     assert!(refused.contains("log in again"), "{refused}");
 }
+
+#[tokio::test]
+async fn a_denied_protocol_refuses_only_connections_of_that_protocol() {
+    let house = House::build().await;
+    let address = house.connection().remote();
+    for (name, denied) in [("SSH", Protocol::Ssh), ("FTP", Protocol::Ftp)] {
+        house.create(name, |user| user.filters.denied_protocols = vec![name.into()]);
+        for protocol in [Protocol::Ssh, Protocol::Ftp] {
+            let outcome = house.login_on(&Connection::with_protocol(address, address, protocol), name, PASSWORD).await;
+            assert_eq!(matches!(outcome, AuthOutcome::Accepted(_)), protocol != denied, "{name} over {protocol:?}");
+        }
+    }
+}
