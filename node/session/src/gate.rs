@@ -51,6 +51,10 @@ fn cut_text(reason: CutReason) -> &'static str {
 
 type AbortHook = Box<dyn Fn() + Send + Sync>;
 
+/// Identifies a hook that [`Gate::add_abort`] has registered. It is valid until the hook is removed.
+#[derive(Clone, Copy)]
+pub struct AbortId(usize);
+
 /// Whether socket writes are blocked, and the time at which they last progressed or began to block.
 #[derive(Clone, Copy)]
 struct Sending {
@@ -66,7 +70,8 @@ pub struct Gate {
     ended: OnceLock<EndReason>,
     /// Held during each write's system call, and by a cut while it resets the connection.
     sending: Mutex<Sending>,
-    abort: OnceLock<AbortHook>,
+    /// The hooks that reset the connection's sockets. They are changed and run only while `sending` is locked.
+    aborts: Mutex<Vec<Option<AbortHook>>>,
     wakers: Mutex<Vec<Waker>>,
     changed: tokio::sync::Notify,
 }
@@ -82,7 +87,7 @@ impl Default for Gate {
             lease: OnceLock::new(),
             ended: OnceLock::new(),
             sending: Mutex::new(Sending { progressed: Instant::now(), blocked: false }),
-            abort: OnceLock::new(),
+            aborts: Mutex::default(),
             wakers: Mutex::new(Vec::new()),
             changed: tokio::sync::Notify::new(),
         }
@@ -94,15 +99,27 @@ impl Gate {
         Arc::new(Gate::default())
     }
 
-    /// Sets the function that resets the connection, with `connect(AF_UNSPEC)` and `SO_LINGER` 0.
+    /// Registers a hook that resets one socket at a cut. If the gate is already cut, the hook runs at once.
     ///
-    /// A cut calls it once, under the write lock. It runs immediately if the gate is already cut. A second hook is
-    /// ignored.
-    pub fn set_abort(&self, hook: AbortHook) {
-        let _ = self.abort.set(hook);
+    /// The hook runs under the gate's lock, so it must not block or call the gate.
+    pub fn add_abort(&self, hook: AbortHook) -> AbortId {
+        let _no_write_runs = lock(&self.sending);
         if self.ended.get().is_some() {
-            self.abort_now();
+            hook();
         }
+        let mut aborts = lock(&self.aborts);
+        let index = aborts.iter().position(Option::is_none).unwrap_or_else(|| {
+            aborts.push(None);
+            aborts.len() - 1
+        });
+        aborts[index] = Some(hook);
+        AbortId(index)
+    }
+
+    /// Removes a hook, after any cut in progress has run it.
+    pub fn remove_abort(&self, AbortId(index): AbortId) {
+        let _no_cut_runs = lock(&self.sending);
+        lock(&self.aborts)[index] = None;
     }
 
     /// Sets the lease under which the session was admitted. All later checks include it.
@@ -178,26 +195,12 @@ impl Gate {
             if self.ended.set(reason).is_err() {
                 return;
             }
-            if let Some(abort) = self.abort.get() {
-                abort();
-            }
+            lock(&self.aborts).iter().flatten().for_each(|abort| abort());
         }
         for waker in lock(&self.wakers).drain(..) {
             waker.wake();
         }
         self.changed.notify_waiters();
-    }
-
-    /// Waits until a cut in progress has reset the connection. Call it before closing the descriptor.
-    pub fn settle(&self) {
-        drop(lock(&self.sending));
-    }
-
-    fn abort_now(&self) {
-        let _no_write_runs = lock(&self.sending);
-        if let Some(abort) = self.abort.get() {
-            abort();
-        }
     }
 
     /// Registers a waker for the cut. A socket's `poll_*` methods call this before they return `Pending`.

@@ -1,13 +1,14 @@
 //! The front end's configuration: listeners, host keys and limits.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use flotilla_auth::Cidr;
+use flotilla_net::listener::Listen;
+use flotilla_net::penalties::PenaltyRules;
+use flotilla_net::startups::StartupLimits;
 
 use crate::command::Program;
 use crate::host_keys::HostKeys;
-use crate::penalties::PenaltyRules;
 
 /// The settings of the `[sftp]` section.
 pub struct Config {
@@ -52,25 +53,6 @@ impl Reloadable {
     }
 }
 
-/// One address to listen on.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2022\" }")]
-pub struct Listen {
-    pub address: SocketAddr,
-    #[serde(default)]
-    pub proxy_protocol: ProxyProtocol,
-}
-
-/// Whether connections begin with a PROXY header. It cannot be optional, because waiting for it would delay the
-/// server's identification string.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum ProxyProtocol {
-    #[default]
-    Off,
-    Required,
-}
-
 /// The limits and timeouts of the front end. The defaults suit a node with a few thousand users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -112,13 +94,25 @@ pub struct Limits {
     pub drain: Duration,
 }
 
+impl Limits {
+    pub(crate) fn startups(&self) -> StartupLimits {
+        StartupLimits {
+            begin: self.startups_begin,
+            percent: self.startups_percent,
+            full: self.startups_full,
+            per_source: self.startups_per_source,
+        }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
+        let startups = StartupLimits::default();
         Limits {
-            startups_begin: 128,
-            startups_percent: 30,
-            startups_full: 512,
-            startups_per_source: 256,
+            startups_begin: startups.begin,
+            startups_percent: startups.percent,
+            startups_full: startups.full,
+            startups_per_source: startups.per_source,
             penalties: PenaltyRules::default(),
             connections: 10_000,
             login_grace: Duration::from_secs(30),

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use flotilla_net::listener::ProxyProtocol;
+use flotilla_net::penalties::Offence;
+use flotilla_net::proxy::{self, ProxyError, Said};
+use flotilla_net::startups::{Dropped, Place};
 use flotilla_session::{Connection, EndReason, Gate};
 use russh::Disconnect;
 use russh::server::RunningSession;
@@ -13,14 +17,10 @@ use tokio::time::Instant;
 use tracing::Instrument;
 use tracing::field::Empty;
 
-use crate::config::ProxyProtocol;
 use crate::handler::{Ended, Handler, Peer, Tried};
-use crate::penalties::Offence;
-use crate::proxy::{self, ProxyError, Said};
 use crate::pulse;
 use crate::shared::{DRAINED, Shared};
 use crate::sock::{Sock, Wire};
-use crate::startups::{Dropped, Place};
 use crate::turned_away;
 
 /// The time that russh gets to finish after the stream has died. A callback that waits for storage can delay it.

@@ -7,18 +7,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use flotilla_net::throttle::Throttle;
 use flotilla_session::{Files, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
-
-use crate::throttle::Throttle;
 
 /// Serves SFTP until the client leaves, is cut, or has been idle for `idle`. Zero disables the idle timeout.
 pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla_sftp::Config, idle: Duration) {
     if session.open_channel().await.is_err() {
         return;
     }
-    let half = || Half { session, socket, throttle: Throttle::new() };
+    let half = || Half { session, socket, throttle: Throttle::default() };
     let ends = async {
         tokio::select! {
             _ = session.connection().gate().closed() => {}

@@ -4,56 +4,22 @@
 //! proves nothing. The check probes the client's machine by TCP instead. The machine acknowledges as long as the
 //! program has the connection open. If a load balancer is in between, the balancer acknowledges instead.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use flotilla_session::EndReason;
-use flotilla_session::connection::{PROBE_ANSWER, SEND_STALL, SILENCE};
 use tokio::time::Instant;
 
 use crate::handler::Peer;
-use crate::sock::{Look, Wire};
+use crate::sock::Wire;
 
-/// The interval between probes, which are repeated in case a packet is lost. Machines answer two probes a second.
-const ASK_AGAIN: Duration = Duration::from_millis(600);
-const LISTEN: Duration = Duration::from_millis(30);
+/// The shortest pause between two checks.
+const MIN_PAUSE: Duration = Duration::from_millis(30);
+
 /// The maximum number of keepalives that a client may leave unread. That is an hour's worth. At up to 100 bytes each,
 /// they fit into any receive buffer. A full buffer would close the client's window, which ends the connection.
 const MOST_UNREAD: u32 = 240;
 /// The number of bytes between two checks above which a session counts as active. Keepalives and rekeying need fewer.
 const CHATTER: u64 = 4_096;
-
-/// Probes the client's machine for as long as a login waits for the result. Notifies the session as soon as it answers.
-pub(crate) async fn ask(wire: Weak<Wire>) {
-    let begun = Instant::now();
-    let mut asked: Option<Instant> = None;
-    while begun.elapsed() < PROBE_ANSWER {
-        let Some(wire) = wire.upgrade() else { return };
-        let Some(look) = wire.look() else { return };
-        if answers(look, begun.elapsed()) {
-            wire.note_answer();
-            break;
-        }
-        if asked.is_none_or(|at| at.elapsed() >= ASK_AGAIN) {
-            asked = Some(Instant::now());
-            wire.ask();
-        }
-        drop(wire);
-        tokio::time::sleep(LISTEN).await;
-    }
-    if let Some(wire) = wire.upgrade().filter(|_| asked.is_some()) {
-        wire.ask_no_more();
-    }
-}
-
-/// Returns whether the client's machine has sent anything recently, or since probing began. A machine whose receive
-/// window is closed counts as alive until the send queue has stalled for [`SEND_STALL`].
-fn answers(look: Look, asked: Duration) -> bool {
-    match look.stalled {
-        Some(stalled) => stalled < SEND_STALL,
-        None => look.silence < SILENCE.max(asked),
-    }
-}
 
 /// A snapshot of a session's request and byte counters.
 #[derive(Clone, Copy)]
@@ -82,7 +48,7 @@ pub(crate) async fn stops(peer: &Peer) -> EndReason {
     let mut watch = Watch { peer, seen: Seen::now(&peer.wire), active: Instant::now(), unread: 0 };
     let limits = &peer.shared.config.limits;
     loop {
-        let look = peer.wire.look();
+        let look = peer.wire.socket.tcp_info();
         if look.is_some_and(|look| look.asked && look.silence >= limits.lost) {
             return EndReason::Lost;
         }
@@ -94,7 +60,7 @@ pub(crate) async fn stops(peer: &Peer) -> EndReason {
         // Wake at whole intervals after the client's last segment, so that a dead machine is detected on time.
         let since = look.map_or(Duration::ZERO, |look| look.silence).as_micros() % limits.keepalive.as_micros().max(1);
         let pause = limits.keepalive.saturating_sub(Duration::from_micros(u64::try_from(since).unwrap_or(0)));
-        tokio::time::sleep(left.map_or(pause, |left| left.min(pause)).max(LISTEN)).await;
+        tokio::time::sleep(left.map_or(pause, |left| left.min(pause)).max(MIN_PAUSE)).await;
     }
 }
 
@@ -119,24 +85,5 @@ impl Watch<'_> {
             self.unread += 1;
             self.peer.greet();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn look(silence: u64, stalled: Option<u64>) -> Look {
-        let stalled = stalled.map(Duration::from_secs);
-        Look { silence: Duration::from_secs(silence), asked: false, stalled }
-    }
-
-    #[test]
-    fn a_machine_answers_that_spoke_lately_and_one_that_takes_no_data_only_for_a_while() {
-        let second = Duration::from_secs(1);
-        assert!(answers(look(1, None), Duration::ZERO));
-        assert!(!answers(look(2, None), second));
-        assert!(answers(look(30, Some(7)), second));
-        assert!(!answers(look(1, Some(8)), second));
     }
 }

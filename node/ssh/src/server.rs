@@ -6,21 +6,22 @@ use std::sync::{Arc, RwLock};
 
 use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
+use flotilla_net::accept;
+use flotilla_net::listener::{self, ProxyProtocol};
+use flotilla_net::penalties::Penalties;
+use flotilla_net::startups::Startups;
 use flotilla_session::Core;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::accept;
-use crate::config::{Config, ProxyProtocol, Reloadable};
+use crate::config::{Config, Reloadable};
+use crate::connection;
 use crate::error::Error;
 use crate::host_keys::HostKeys;
-use crate::listener;
-use crate::penalties::Penalties;
 use crate::policy;
 use crate::shared::Shared;
-use crate::startups::Startups;
 
 /// The SSH front end, bound and not yet accepting.
 pub struct SshServer {
@@ -68,16 +69,16 @@ impl SshServer {
         let mut listeners = Vec::new();
         let mut addresses = Vec::new();
         for listen in &config.listen {
-            let listener = listener::bind(listen.address)?;
-            let bound = listener.local_addr().map_err(|source| Error::Bind { address: listen.address, source })?;
-            addresses.push(bound);
+            let failed = |source| Error::Bind { address: listen.address, source };
+            let listener = listener::bind(listen.address).map_err(failed)?;
+            addresses.push(listener.local_addr().map_err(failed)?);
             listeners.push((listener, listen.proxy_protocol));
         }
         let penalties = Penalties::new(config.limits.penalties.clone());
         core.door().add(Arc::clone(&penalties) as _);
         let shared = Arc::new(Shared {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
-            startups: Startups::new(&config.limits),
+            startups: Startups::new(&config.limits.startups()),
             now: ArcSwap::from_pointee(Reloadable::of(config.trusted_proxies.clone(), &config.limits)),
             penalties,
             config,
@@ -109,7 +110,9 @@ impl SshServer {
     pub async fn run(self, drain: CancellationToken) {
         let mut loops = JoinSet::new();
         for (listener, proxy) in self.listeners {
-            loops.spawn(accept::run(Arc::clone(&self.shared), listener, proxy, drain.clone()));
+            let shared = Arc::clone(&self.shared);
+            let serve = move |tcp, peer| connection::spawn(&shared, tcp, peer, proxy);
+            loops.spawn(accept::run(listener, drain.clone(), serve));
         }
         while let Some(ended) = loops.join_next().await {
             if ended.is_err() {

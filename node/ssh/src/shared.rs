@@ -5,13 +5,13 @@ use std::sync::{Arc, RwLock};
 
 use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
+use flotilla_net::penalties::Penalties;
+use flotilla_net::startups::Startups;
 use flotilla_session::{Core, EndReason};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::{Config, Reloadable};
-use crate::penalties::Penalties;
-use crate::startups::Startups;
 
 /// Why a connection is cut at the end of a drain.
 pub(crate) const DRAINED: EndReason = EndReason::Drained;

@@ -4,7 +4,6 @@
 //! cut has returned.
 
 mod greeting;
-mod kernel;
 mod read;
 mod wire;
 mod write;
@@ -15,11 +14,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use flotilla_net::throttle::Throttle;
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
-use crate::throttle::Throttle;
-pub(crate) use kernel::Look;
 pub(crate) use wire::Wire;
 
 /// The size of the read buffer, which is freed while the connection is idle.
@@ -52,8 +50,8 @@ impl Sock {
             taken: 0,
             handshake_left: handshake_bytes,
             has_greeted: false,
-            up: Throttle::new(),
-            down: Throttle::new(),
+            up: Throttle::default(),
+            down: Throttle::default(),
             goodbye: None,
             shut: false,
         }

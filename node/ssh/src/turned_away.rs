@@ -1,14 +1,14 @@
 //! Explains to operators why a connection ended before its login, and which setting to fix. Scanners, health checks and
 //! clients that just leave need no fix, and get no explanation.
 
+use flotilla_net::proxy::ProxyError;
+use flotilla_net::startups::Dropped;
 use flotilla_session::{Cause, Why};
 use russh::{AlgorithmKind, Error};
 
 use crate::config::Algorithms;
 use crate::connection::Closed;
 use crate::handler::Ended;
-use crate::proxy::ProxyError;
-use crate::startups::Dropped;
 
 /// The maximum number of characters shown of the client's algorithm list, so that our own list fits too.
 const THEIRS_CHARS: usize = 500;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 16] = [
+const ORDER: [&str; 17] = [
     "flotilla-model",
     "flotilla-book",
     "flotilla-proto",
@@ -13,6 +13,7 @@ const ORDER: [&str; 16] = [
     "flotilla-auth",
     "flotilla-vfs",
     "flotilla-session",
+    "flotilla-net",
     "flotilla-sftp",
     "flotilla-ssh",
     "flotilla-api",
@@ -24,7 +25,7 @@ const ORDER: [&str; 16] = [
 ];
 
 /// The forbidden dependencies of each crate.
-const ABSENT: [(&str, &[&str]); 13] = [
+const ABSENT: [(&str, &[&str]); 14] = [
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
     ("flotilla-book", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
@@ -33,6 +34,7 @@ const ABSENT: [(&str, &[&str]); 13] = [
     ("flotilla-auth", &["russh", "flotilla-vfs"]),
     ("flotilla-vfs", &["flotilla-model", "flotilla-cluster"]),
     ("flotilla-session", &["russh", "russh-sftp", "openraft"]),
+    ("flotilla-net", &["russh", "flotilla-raft"]),
     ("flotilla-sftp", &["russh"]),
     ("flotilla-ssh", &["openraft", "flotilla-raft"]),
     ("flotilla-api", &["openraft", "flotilla-raft", "flotilla-vfs", "russh"]),

@@ -50,7 +50,7 @@ async fn commands_that_take_something_away_have_ended_the_session_when_they_are_
         let session = admitted.session();
         let aborted = Arc::new(AtomicU32::new(0));
         let count = Arc::clone(&aborted);
-        session.connection().gate().set_abort(Box::new(move || _ = count.fetch_add(1, Ordering::SeqCst)));
+        session.connection().gate().add_abort(Box::new(move || _ = count.fetch_add(1, Ordering::SeqCst)));
         let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
         change(&house, &user);
         assert!(is_over(session).await, "change {at}");
@@ -165,7 +165,7 @@ async fn the_end_of_the_lease_resets_connections_by_itself() {
     let admitted = house.session("demo").await;
     let aborted = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&aborted);
-    admitted.session().connection().gate().set_abort(Box::new(move || flag.store(true, Ordering::SeqCst)));
+    admitted.session().connection().gate().add_abort(Box::new(move || flag.store(true, Ordering::SeqCst)));
     house.clock.pass(Duration::from_secs(6));
     let reason = tokio::time::timeout(Duration::from_secs(5), admitted.session().connection().gate().closed()).await;
     assert_eq!(reason, Ok(EndReason::LeaseLost));
@@ -207,7 +207,7 @@ fn a_hook_that_is_set_after_the_cut_is_called_at_once() {
     gate.cut(EndReason::Drained);
     let called = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&called);
-    gate.set_abort(Box::new(move || flag.store(true, Ordering::SeqCst)));
+    gate.add_abort(Box::new(move || flag.store(true, Ordering::SeqCst)));
     assert!(called.load(Ordering::SeqCst));
 }
 

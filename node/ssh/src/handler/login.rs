@@ -151,7 +151,7 @@ impl Handler {
         let deadline = peer.wire.login_deadline().min(Instant::now() + peer.shared.config.limits.authentication);
         let outcome = tokio::select! {
             outcome = peer.shared.core.authenticate(&peer.connection, user, credential, deadline) => outcome,
-            () = peer.wire.client_left() => return Err(Ended::ClientLeft),
+            () = peer.wire.socket.client_left() => return Err(Ended::ClientLeft),
             reason = peer.connection.gate().closed() => return Err(Ended::Cut(reason.to_string())),
             () = tokio::time::sleep_until(deadline + OVERTIME) => {
                 return Err(Ended::Unavailable("login took too long".into()));

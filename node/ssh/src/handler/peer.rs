@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use flotilla_net::startups::Place;
 use flotilla_session::{Connection, EndReason, Session};
 use russh::Disconnect;
 use russh::server::Handle;
@@ -11,7 +12,6 @@ use tracing::{Instrument, Span};
 
 use crate::shared::Shared;
 use crate::sock::Wire;
-use crate::startups::Place;
 
 /// The maximum wait for russh's handle. `run_stream` returns it as soon as the client has sent its identification, well
 /// before any callback.

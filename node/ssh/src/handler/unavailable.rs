@@ -23,7 +23,7 @@ impl Peer {
                 Ok(Ok(_)) => None,
                 _ => Some("this node has no quorum: try again later, or another node".into()),
             },
-            () = self.wire.client_left() => None,
+            () = self.wire.socket.client_left() => None,
             _ = self.connection.gate().closed() => None,
         }
     }

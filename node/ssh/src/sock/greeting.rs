@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::proxy;
+use flotilla_net::proxy;
 
 /// The maximum length of a version string (RFC 4253 section 4.2). A PROXY signature is much shorter.
 const LONGEST: usize = 255;

@@ -26,9 +26,9 @@ async fn pair(grace: Duration, handshake_bytes: usize) -> (Arc<Connection>, Arc<
 async fn a_client_that_leaves_is_noticed_behind_what_it_sent_and_one_that_stays_is_not() {
     let (_connection, wire, _sock, mut client) = pair(PATIENCE, 1000).await;
     client.write_all(b"nobody reads this").await.expect("it is open");
-    assert!(timeout(Duration::from_millis(300), wire.client_left()).await.is_err());
+    assert!(timeout(Duration::from_millis(300), wire.socket.client_left()).await.is_err());
     drop(client);
-    timeout(PATIENCE, wire.client_left()).await.expect("it is noticed");
+    timeout(PATIENCE, wire.socket.client_left()).await.expect("it is noticed");
 }
 
 /// The client closes with replies unread, which resets the connection.

@@ -4,17 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use flotilla_net::GatedSocket;
 use flotilla_session::{Bandwidth, Connection, Gate, Session};
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::SetOnce;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::Instrument;
 
 use super::greeting::Greeting;
-use super::kernel::{self, Look};
-use crate::pulse;
 
 /// The bytes per KB in a user's bandwidth limit.
 const KB: u64 = 1000;
@@ -26,8 +23,7 @@ const MOST_UNANSWERED: usize = 8_192;
 const UNANSWERED_TIME: Duration = Duration::from_secs(3_600);
 
 pub(crate) struct Wire {
-    tcp: Arc<TcpStream>,
-    connection: Arc<Connection>,
+    pub(crate) socket: Arc<GatedSocket>,
     login_deadline: Instant,
     greeting: Greeting,
     session: SetOnce<Arc<Session>>,
@@ -49,16 +45,10 @@ impl Wire {
     /// A cut resets the connection, even if the descriptor has other holders. The client can be probed from now on, so
     /// a competing login does not mistake a slow login for a dead session.
     pub(crate) fn new(tcp: TcpStream, connection: Arc<Connection>, login_deadline: Instant) -> Arc<Self> {
-        let tcp = Arc::new(tcp);
-        let weak = Arc::downgrade(&tcp);
-        connection.gate().set_abort(Box::new(move || {
-            if let Some(tcp) = weak.upgrade() {
-                reset(&tcp);
-            }
-        }));
-        let wire = Arc::new(Wire {
-            tcp,
-            connection,
+        let socket = GatedSocket::new(tcp, connection);
+        socket.use_for_liveness();
+        Arc::new(Wire {
+            socket,
             login_deadline,
             greeting: Greeting::default(),
             session: SetOnce::new(),
@@ -69,17 +59,14 @@ impl Wire {
             unanswered: AtomicUsize::new(0),
             requests: AtomicU64::new(0),
             forgiven: Mutex::default(),
-        });
-        let asked = Arc::downgrade(&wire);
-        wire.connection.set_probe(Box::new(move || _ = tokio::spawn(pulse::ask(asked.clone()).in_current_span())));
-        wire
+        })
     }
 
     pub(super) fn tcp(&self) -> &TcpStream {
-        &self.tcp
+        self.socket.tcp()
     }
     pub(crate) fn gate(&self) -> &Arc<Gate> {
-        self.connection.gate()
+        self.socket.connection().gate()
     }
     pub(crate) fn login_deadline(&self) -> Instant {
         self.login_deadline
@@ -89,7 +76,7 @@ impl Wire {
     pub(super) fn hear(&self, bytes: &[u8]) -> bool {
         let version = self.greeting.hear(bytes);
         let is_over = version.is_some();
-        version.into_iter().for_each(|version| self.connection.name_client(version));
+        version.into_iter().for_each(|version| self.socket.connection().name_client(version));
         is_over
     }
 
@@ -111,25 +98,6 @@ impl Wire {
         self.session.wait().await;
     }
 
-    /// Returns the TCP state, or `None` if the connection has ended.
-    pub(crate) fn look(&self) -> Option<Look> {
-        kernel::look(&self.tcp)
-    }
-
-    /// Sends a TCP keepalive probe to the client's machine.
-    pub(crate) fn ask(&self) {
-        kernel::ask(&self.tcp);
-    }
-
-    pub(crate) fn ask_no_more(&self) {
-        kernel::ask_no_more(&self.tcp);
-    }
-
-    /// Records that the client's machine has answered.
-    pub(crate) fn note_answer(&self) {
-        self.connection.note_answer();
-    }
-
     pub(crate) fn session(&self) -> Option<&Arc<Session>> {
         self.session.get()
     }
@@ -143,7 +111,7 @@ impl Wire {
 
     pub(super) fn note_received(&self, bytes: usize) {
         self.received.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.connection.note_received();
+        self.socket.connection().note_received();
     }
 
     pub(super) fn note_sent(&self, bytes: usize) {
@@ -195,33 +163,5 @@ impl Wire {
     /// Returns when the stream is dead: shut down or dropped.
     pub(crate) async fn dead(&self) {
         self.dead.cancelled().await;
-    }
-
-    /// Waits until the client has closed its side. Callbacks use this while the socket is not being read, so that a
-    /// client that has left does not take a slot.
-    pub(crate) async fn client_left(&self) {
-        // Readiness for priority data covers a closed reading side too, without being satisfied by ordinary data.
-        loop {
-            match self.tcp.ready(Interest::PRIORITY).await {
-                Ok(ready) if !ready.is_read_closed() => tokio::time::sleep(std::time::Duration::from_millis(100)).await,
-                _ => return,
-            }
-        }
-    }
-}
-
-impl Drop for Wire {
-    /// Waits for a cut in progress, which must reset the connection before the descriptor is closed.
-    fn drop(&mut self) {
-        self.gate().settle();
-    }
-}
-
-/// Discards the kernel's buffered data and sends RST, both now and when the socket is dropped.
-fn reset(tcp: &TcpStream) {
-    let lingering = tcp.set_zero_linger();
-    let reset = rustix::net::connect_unspec(tcp);
-    if let Err(error) = reset {
-        tracing::warn!(%error, lingering = lingering.is_err(), "connection could not be reset");
     }
 }

@@ -25,7 +25,7 @@ impl AsyncWrite for Sock {
             if this.tcp().poll_write_ready(cx)?.is_pending() {
                 return this.pend(cx);
             }
-            match this.wire.gate().write(|| this.tcp().try_write(&bytes[..allowed])) {
+            match this.wire.socket.try_write(&bytes[..allowed]) {
                 Ok(written) => {
                     this.wire.note_sent(written);
                     this.down.spend(rate, written);

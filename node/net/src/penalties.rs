@@ -56,7 +56,7 @@ impl Default for PenaltyRules {
 
 /// Why a connection that never logged in ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Offence {
+pub enum Offence {
     AuthFailed,
     NoAuth,
     Grace,
@@ -108,13 +108,13 @@ impl Table {
 }
 
 /// The penalties of a node.
-pub(crate) struct Penalties {
+pub struct Penalties {
     rules: PenaltyRules,
     table: Mutex<Table>,
 }
 
 impl Penalties {
-    pub(crate) fn new(rules: PenaltyRules) -> Arc<Self> {
+    pub fn new(rules: PenaltyRules) -> Arc<Self> {
         Arc::new(Penalties { rules, table: Mutex::default() })
     }
 
@@ -127,13 +127,13 @@ impl Penalties {
     }
 
     /// Returns whether this source is banned now.
-    pub(crate) fn refuses(&self, address: IpAddr) -> bool {
+    pub fn refuses(&self, address: IpAddr) -> bool {
         let now = Instant::now();
         let table = self.table();
         table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.runs_off)
     }
 
-    pub(crate) fn note(&self, address: IpAddr, offence: Offence) {
+    pub fn note(&self, address: IpAddr, offence: Offence) {
         let cost = match offence {
             Offence::AuthFailed => self.rules.auth_failed,
             Offence::NoAuth => self.rules.no_auth,

@@ -1,4 +1,4 @@
-//! Limits the number of unauthenticated connections, in total and per source.
+//! StartupLimits the number of unauthenticated connections, in total and per source.
 //!
 //! Under load, random drops affect only sources with many such connections, so a flood from one source does not harm
 //! others. A balancer without PROXY protocol counts as one source. It has one source's limit, and its clients are
@@ -8,13 +8,28 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::config::Limits;
-
 /// The number of unfinished logins that a source may have before random drops apply to it.
 const FEW: usize = 8;
 
+/// The limits on connections that have not logged in yet, like OpenSSH's `MaxStartups`.
+pub struct StartupLimits {
+    /// The number of connections at which random drops begin.
+    pub begin: usize,
+    /// The chance of a drop at `begin`.
+    pub percent: u32,
+    /// The number of connections at which every new one is dropped.
+    pub full: usize,
+    pub per_source: usize,
+}
+
+impl Default for StartupLimits {
+    fn default() -> Self {
+        StartupLimits { begin: 128, percent: 30, full: 512, per_source: 256 }
+    }
+}
+
 /// Counts a node's unauthenticated connections.
-pub(crate) struct Startups {
+pub struct Startups {
     begin: usize,
     percent: u32,
     full: usize,
@@ -29,14 +44,14 @@ struct Counts {
 }
 
 /// A permit for one unauthenticated connection. It is dropped when the login or the connection ends.
-pub(crate) struct Place {
+pub struct Place {
     startups: Arc<Startups>,
     source: Option<IpAddr>,
 }
 
 /// Why a connection is closed before key exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Dropped {
+pub enum Dropped {
     #[error("too many connections are logging in")]
     Crowded,
     #[error("too many connections from this source are logging in")]
@@ -54,12 +69,12 @@ pub(crate) fn source_of(address: IpAddr) -> IpAddr {
 }
 
 impl Startups {
-    pub(crate) fn new(limits: &Limits) -> Arc<Self> {
+    pub fn new(limits: &StartupLimits) -> Arc<Self> {
         Arc::new(Startups {
-            begin: limits.startups_begin,
-            percent: limits.startups_percent.min(100),
-            full: limits.startups_full.max(limits.startups_begin + 1),
-            per_source: limits.startups_per_source,
+            begin: limits.begin,
+            percent: limits.percent.min(100),
+            full: limits.full.max(limits.begin + 1),
+            per_source: limits.per_source,
             counts: Mutex::default(),
         })
     }
@@ -83,7 +98,7 @@ impl Startups {
     }
 
     /// Takes a permit for a new connection, whose client address may not be known yet.
-    pub(crate) fn enter(self: &Arc<Self>) -> Result<Place, Dropped> {
+    pub fn enter(self: &Arc<Self>) -> Result<Place, Dropped> {
         let mut counts = self.counts();
         if counts.all >= self.full {
             return Err(Dropped::Crowded);
@@ -95,7 +110,7 @@ impl Startups {
 
 impl Place {
     /// Applies the per-source limits once the client's address is known. `dice` is a random number below 100.
-    pub(crate) fn name_source(&mut self, address: IpAddr, dice: u32) -> Result<(), Dropped> {
+    pub fn name_source(&mut self, address: IpAddr, dice: u32) -> Result<(), Dropped> {
         let source = source_of(address);
         let mut counts = self.startups.counts();
         let held = counts.by_source.get(&source).copied().unwrap_or(0);
@@ -131,13 +146,7 @@ mod tests {
     use super::*;
 
     fn startups(begin: usize, full: usize, per_source: usize) -> Arc<Startups> {
-        Startups::new(&Limits {
-            startups_begin: begin,
-            startups_percent: 30,
-            startups_full: full,
-            startups_per_source: per_source,
-            ..Limits::default()
-        })
+        Startups::new(&StartupLimits { begin, percent: 30, full: full, per_source: per_source })
     }
 
     const DICE: u32 = 99;
@@ -178,7 +187,7 @@ mod tests {
     /// Uses the default limits.
     #[test]
     fn sources_that_hold_as_many_unfinished_logins_as_they_can_cost_others_none() {
-        let startups = Startups::new(&Limits::default());
+        let startups = Startups::new(&StartupLimits::default());
         let floods = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
         let held: Vec<Place> = (0..2_000).filter_map(|n| enter(&startups, floods[n % 3], DICE).ok()).collect();
         assert!(held.len() > startups.begin, "{} are held", held.len());

@@ -6,8 +6,6 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::error::Error;
-
 /// The number of connections that the kernel queues until we accept them.
 pub(crate) const BACKLOG: i32 = 1024;
 pub(crate) const KEEPALIVE_TIME: Duration = Duration::from_secs(15);
@@ -16,19 +14,36 @@ const KEEPALIVE_RETRIES: u32 = 3;
 /// The value of `TCP_USER_TIMEOUT`. It also disconnects a live client that reads nothing for this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// One address to listen on.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2022\" }")]
+pub struct Listen {
+    pub address: SocketAddr,
+    #[serde(default)]
+    pub proxy_protocol: ProxyProtocol,
+}
+
+/// Whether connections begin with a PROXY header. It cannot be optional, because waiting for it would delay the
+/// server's identification string.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ProxyProtocol {
+    #[default]
+    Off,
+    Required,
+}
+
 /// Listens on one address. Fails with the address in the error.
-pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Error> {
-    let failed = |source| Error::Bind { address, source };
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), Some(Protocol::TCP));
-    let socket = socket.map_err(failed)?;
-    socket.set_reuse_address(true).map_err(failed)?;
+pub fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), Some(Protocol::TCP))?;
+    socket.set_reuse_address(true)?;
     if address.is_ipv6() {
         // Listen on IPv6 only, so that `0.0.0.0` and `[::]` can be configured together.
-        socket.set_only_v6(true).map_err(failed)?;
+        socket.set_only_v6(true)?;
     }
-    socket.bind(&address.into()).map_err(failed)?;
-    socket.listen(BACKLOG).map_err(failed)?;
-    TcpListener::from_std(socket.into()).map_err(failed)
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    TcpListener::from_std(socket.into())
 }
 
 /// Sets the socket options of an accepted connection (protocol rule 2.5). A failure is only logged, because such a

@@ -16,7 +16,7 @@ const CHUNK: usize = 512;
 
 /// A parsed PROXY header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Said {
+pub enum Said {
     /// The client's address, and the address that it connected to.
     Proxied { source: SocketAddr, destination: SocketAddr },
     /// The proxy's own connection, or an unknown address family. The socket's addresses apply.
@@ -25,7 +25,7 @@ pub(crate) enum Said {
 
 /// The reason why no valid header was read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ProxyError {
+pub enum ProxyError {
     #[error("not a PROXY header")]
     NotAHeader,
     #[error("PROXY header is damaged: {0}")]
@@ -42,7 +42,7 @@ pub(crate) enum ProxyError {
 }
 
 /// Returns whether `bytes` begin with a PROXY signature.
-pub(crate) fn is_header(bytes: &[u8]) -> bool {
+pub fn is_header(bytes: &[u8]) -> bool {
     bytes.starts_with(v1::SIGNATURE) || bytes.starts_with(v2::SIGNATURE)
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
 }
 
 /// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.
-pub(crate) async fn read(tcp: &mut TcpStream) -> Result<(Said, Vec<u8>), ProxyError> {
+pub async fn read(tcp: &mut TcpStream) -> Result<(Said, Vec<u8>), ProxyError> {
     let mut bytes = Vec::with_capacity(CHUNK);
     loop {
         if let Some((said, used)) = parse(&bytes)? {

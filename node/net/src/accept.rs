@@ -1,17 +1,14 @@
 //! The accept loop of one listener. It survives a lack of file descriptors and stops when a drain begins.
 
 use std::io;
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::ProxyProtocol;
-use crate::connection;
 use crate::listener::{BACKLOG, tune};
-use crate::shared::Shared;
 
 /// The pause after the system runs out of file descriptors or memory. Connections wait in the backlog meanwhile.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
@@ -21,18 +18,20 @@ const TELL_AGAIN: Duration = Duration::from_secs(10);
 
 /// Accepts connections until the drain begins, and then those in the backlog. It then closes the listener, so that new
 /// connections are refused at once.
-pub(crate) async fn run(shared: Arc<Shared>, listener: TcpListener, proxy: ProxyProtocol, drain: CancellationToken) {
+///
+/// `serve` receives each connection, and must not block.
+pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn(TcpStream, SocketAddr)) {
     let mut told: Option<Instant> = None;
     loop {
         let accepted = tokio::select! {
             biased;
-            () = drain.cancelled() => return take_the_rest(&shared, listener, proxy),
+            () = drain.cancelled() => return take_the_rest(listener, serve),
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((tcp, peer)) => {
                 tune(&tcp);
-                connection::spawn(&shared, tcp, peer, proxy);
+                serve(tcp, peer);
             }
             Err(error) if is_the_clients(&error) => {}
             Err(error) => {
@@ -48,7 +47,7 @@ pub(crate) async fn run(shared: Arc<Shared>, listener: TcpListener, proxy: Proxy
 }
 
 /// Accepts the connections in the backlog. Closing the listener would reset them without an answer.
-fn take_the_rest(shared: &Arc<Shared>, listener: TcpListener, proxy: ProxyProtocol) {
+fn take_the_rest(listener: TcpListener, serve: impl Fn(TcpStream, SocketAddr)) {
     let Ok(listener) = listener.into_std() else { return };
     for _ in 0..BACKLOG {
         let (tcp, peer) = match listener.accept() {
@@ -58,7 +57,7 @@ fn take_the_rest(shared: &Arc<Shared>, listener: TcpListener, proxy: ProxyProtoc
         };
         if let Ok(tcp) = tcp.set_nonblocking(true).and_then(|()| TcpStream::from_std(tcp)) {
             tune(&tcp);
-            connection::spawn(shared, tcp, peer, proxy);
+            serve(tcp, peer);
         }
     }
 }

@@ -13,20 +13,22 @@ const BURST_PER_SECOND: u64 = 4;
 const MIN_BURST: u64 = 32 * 1024;
 
 /// A token bucket that counts bytes. A rate of 0 means no limit.
-pub(crate) struct Throttle {
+pub struct Throttle {
     tokens: u64,
     filled: Instant,
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
-impl Throttle {
-    pub(crate) fn new() -> Self {
+impl Default for Throttle {
+    fn default() -> Self {
         Throttle { tokens: MIN_BURST, filled: Instant::now(), sleep: None }
     }
+}
 
+impl Throttle {
     /// Returns how many of the `wanted` bytes may be transferred now, at `rate` bytes per second. Only [`Self::spend`]
     /// consumes the tokens.
-    pub(crate) fn poll_allowed(&mut self, cx: &mut Context<'_>, rate: u64, wanted: usize) -> Poll<usize> {
+    pub fn poll_allowed(&mut self, cx: &mut Context<'_>, rate: u64, wanted: usize) -> Poll<usize> {
         if rate == 0 || wanted == 0 {
             self.sleep = None;
             return Poll::Ready(wanted);
@@ -43,7 +45,7 @@ impl Throttle {
         }
     }
 
-    pub(crate) fn spend(&mut self, rate: u64, moved: usize) {
+    pub fn spend(&mut self, rate: u64, moved: usize) {
         if rate > 0 {
             self.tokens = self.tokens.saturating_sub(moved as u64);
         }
@@ -72,7 +74,7 @@ mod tests {
 
     /// Returns the seconds that transferring `bytes` takes on the paused clock.
     async fn seconds(rate: u64, bytes: usize) -> f64 {
-        let mut throttle = Throttle::new();
+        let mut throttle = Throttle::default();
         let (start, mut left) = (Instant::now(), bytes);
         while left > 0 {
             let step = std::future::poll_fn(|cx| throttle.poll_allowed(cx, rate, left)).await;

@@ -43,13 +43,13 @@ sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Info);
 
 /// A snapshot of a connection's TCP state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Look {
+pub struct Look {
     /// The time since data or an acknowledgement last arrived.
-    pub(crate) silence: Duration,
+    pub silence: Duration,
     /// Whether the kernel is waiting for an acknowledgement.
-    pub(crate) asked: bool,
+    pub asked: bool,
     /// The time since data was last sent, if the client's window is closed and more data waits.
-    pub(crate) stalled: Option<Duration>,
+    pub stalled: Option<Duration>,
 }
 
 /// Returns the TCP state, or `None` if the connection has ended.

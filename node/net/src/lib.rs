@@ -1,0 +1,17 @@
+//! The network code that does not depend on a file transfer protocol.
+//!
+//! A front end binds a [`listener`] and runs the [`accept`] loop on it. It reads the [`proxy`] header of a new
+//! connection, and checks [`penalties`] and [`startups`]. It then writes only through a [`GatedSocket`].
+
+pub mod accept;
+pub mod listener;
+mod liveness;
+pub mod penalties;
+pub mod proxy;
+mod socket;
+pub mod startups;
+mod tcp_info;
+pub mod throttle;
+
+pub use socket::GatedSocket;
+pub use tcp_info::Look;
