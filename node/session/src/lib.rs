@@ -14,6 +14,7 @@ mod journal;
 mod lease_watch;
 pub mod ledger;
 pub mod login;
+mod mount;
 mod moves;
 mod open_inodes;
 mod own_storages;

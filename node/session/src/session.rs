@@ -1,17 +1,10 @@
-//! An admitted session, with its connection, account, root and open files.
+//! An admitted session, with its connection, mounts and open files.
 
-mod change;
 mod channel;
-mod command_log;
 mod end;
-mod kept;
 mod lifecycle;
 mod log;
-mod notes;
-mod room;
-mod series;
 mod tell;
-mod uploads;
 mod work;
 
 use std::collections::HashMap;
@@ -19,27 +12,22 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};
 
 use flotilla_cluster::Lease;
-use flotilla_model::{AccountId, LogIndex, SessionId, User, Username};
-use flotilla_vfs::{GuardRef, Owner, Root};
+use flotilla_model::{LogIndex, SessionId, User, Username};
+use flotilla_vfs::GuardRef;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-pub(crate) use change::{Change, ReadOnly};
 pub use channel::ChannelRefused;
-pub(crate) use kept::Resume;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use log::named;
-pub(crate) use notes::target_of;
-pub(crate) use room::settle;
 pub use tell::Via;
 pub(crate) use work::Work;
 
 use crate::connection::Connection;
-use crate::file::Upload;
 use crate::files::OpenFile;
-use crate::ledger::{AccountHandle, Entering, Progress};
+use crate::ledger::{Entering, Progress};
+use crate::mount::MountState;
 use crate::services::Services;
-use crate::storages::StorageState;
 
 /// A user's bandwidth limits in KB/s (1000 bytes). Zero means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,31 +44,22 @@ const MEASURED_AT_ONCE: usize = 64;
 pub struct Session {
     me: Weak<Session>,
     pub(crate) services: Arc<Services>,
-    connection: Arc<Connection>,
+    pub(crate) connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
     lease: Arc<Lease>,
-    id: SessionId,
-    username: Username,
-    incarnation: LogIndex,
-    account_id: AccountId,
-    home: flotilla_model::Root,
-    /// `None` once the session has left its account.
-    account: Mutex<Option<Arc<AccountHandle>>>,
-    progress: Arc<Progress>,
-    storage: Arc<StorageState>,
-    pub(crate) root: ReadOnly<dyn Root>,
+    pub(crate) id: SessionId,
+    pub(crate) username: Username,
+    pub(crate) incarnation: LogIndex,
+    pub(crate) home: Arc<MountState>,
+    pub(crate) progress: Arc<Progress>,
     guard: GuardRef,
     started: Instant,
     jobs: Arc<Semaphore>,
     handles: Arc<Semaphore>,
-    measuring: Arc<Semaphore>,
+    pub(crate) measuring: Arc<Semaphore>,
     channels: channel::Channels,
     /// The open files, which are abandoned when the session ends.
     open_files: Mutex<HashMap<u64, Arc<dyn OpenFile>>>,
-    /// The session's unpublished uploads, which are looked up by parent inode and name.
-    uploads: Mutex<Vec<Arc<Upload>>>,
-    series: Mutex<series::Series>,
-    shown: kept::Shown,
     /// Each CLOSE of an upload holds a read lock, so that the session's end can wait for them.
     pub(crate) publishing: tokio::sync::RwLock<()>,
     next_handle: AtomicU64,
@@ -103,14 +82,7 @@ impl Session {
         gate.set_lease(Arc::clone(&lease));
         // Use the account from the open. If the home has changed since, the session is cut anyway.
         let account_id = services.cluster.state().session(id).map_or(user.account, |row| row.account);
-        let storage =
-            services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
-        let own = |id: u32| (id != 0).then_some(id);
-        let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
-        let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
-        let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-        let checked = services.storages.own.check_passphrase(&user.username, &storage.storage, &*root).await;
-        checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
+
         let progress = Progress::new(services.config.jobs_per_session, Some(Arc::clone(gate)));
         let entering = Entering {
             session: id,
@@ -119,7 +91,7 @@ impl Session {
             incarnation: user.incarnation,
             progress: Arc::clone(&progress),
         };
-        let account = services.ledger.enter(entering, Arc::clone(&lease)).await.map_err(|error| error.to_string())?;
+        let home = Arc::new(MountState::open_home(services, user, entering, &lease).await?);
         gate.check().map_err(|reason| reason.to_string())?;
         let session = Arc::new_cyclic(|me| Session {
             me: me.clone(),
@@ -130,12 +102,8 @@ impl Session {
             id,
             username: user.username.clone(),
             incarnation: user.incarnation,
-            account_id,
-            home: user.home.clone(),
-            account: Mutex::new(Some(Arc::new(account))),
+            home,
             progress,
-            storage,
-            root: ReadOnly::new(root),
             guard: Arc::clone(gate) as GuardRef,
             started: Instant::now(),
             jobs: Arc::new(Semaphore::new(services.config.jobs_per_session)),
@@ -143,9 +111,7 @@ impl Session {
             measuring: Arc::new(Semaphore::new(MEASURED_AT_ONCE)),
             channels: channel::Channels::default(),
             open_files: Mutex::default(),
-            uploads: Mutex::default(),
-            series: Mutex::default(),
-            shown: kept::Shown::default(),
+
             publishing: Default::default(),
             next_handle: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),
@@ -168,7 +134,7 @@ impl Session {
 
     /// Returns the user's current bandwidth limits.
     pub fn bandwidth(&self) -> Bandwidth {
-        self.user().map_or(Bandwidth::default(), |user| Bandwidth {
+        self.user_record().map_or(Bandwidth::default(), |user| Bandwidth {
             upload: user.upload_bandwidth,
             download: user.download_bandwidth,
         })
@@ -180,9 +146,5 @@ impl Session {
 
     pub(crate) fn epoch(&self) -> u64 {
         self.lease.epoch().0
-    }
-
-    pub(crate) fn account_id(&self) -> AccountId {
-        self.account_id
     }
 }

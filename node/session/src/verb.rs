@@ -55,7 +55,7 @@ impl Files for Session {
         hard_link::run(self, from, to).await
     }
     fn reads_ahead(&self) -> bool {
-        self.root.has_objects()
+        self.home.root.has_objects()
     }
 
     fn owner(&self) -> &str {

@@ -1,18 +1,17 @@
 //! An open directory of a session.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use flotilla_vfs::{Dir, DirEntry};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::files::{Failure, OpenDir};
+use crate::mount::Mount;
 use crate::path::VPath;
-use crate::session::Session;
 
 pub(crate) struct OpenDirectory {
-    pub session: Arc<Session>,
+    pub mount: Mount,
     pub path: VPath,
     pub dir: Box<dyn Dir>,
     /// The user's interrupted uploads, which are listed first.
@@ -25,16 +24,16 @@ pub(crate) struct OpenDirectory {
 #[async_trait]
 impl OpenDir for OpenDirectory {
     async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, Failure> {
-        let work = self.session.begin().await?;
+        let work = self.mount.begin().await?;
         if !self.kept.is_empty() {
             return Ok(self.kept.drain(..max.min(self.kept.len())).collect());
         }
         loop {
-            let mut entries = self.dir.next(max, &work.guard).await.map_err(|error| self.session.failure(error))?;
+            let mut entries = self.dir.next(max, &work.guard).await.map_err(|error| self.mount.failure(error))?;
             let is_end = entries.is_empty();
             entries.retain(|entry| !self.hidden.contains(&entry.name));
             if is_end || !entries.is_empty() {
-                self.session.note_listed(&self.path, &entries);
+                self.mount.note_listed(&self.path, &entries);
                 return Ok(entries);
             }
         }

@@ -18,8 +18,9 @@ pub(super) use growth::Growth;
 use super::Transfer;
 use super::upload_state::UploadState;
 use crate::files::{Failure, OpenFile};
+use crate::mount::{Change, Mount, ReadOnly};
 use crate::open_inodes::{OpenHere, OpenInode};
-use crate::session::{Change, ReadOnly, Session, Work};
+use crate::session::Work;
 
 /// The write state of an in-place handle.
 struct Writer {
@@ -31,18 +32,18 @@ impl Writer {
     /// Charges the growth that a write will cause. Call it before the write.
     async fn charge(
         &self,
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         file: &dyn File,
         offset: u64,
         len: u64,
     ) -> Result<Option<Growth<'_>>, Failure> {
         if self.append {
-            return Growth::of_append(session, work, file, &self.inode, len).await.map(Some);
+            return Growth::of_append(mount, work, file, &self.inode, len).await.map(Some);
         }
         let end = end_of(offset, len)?;
-        session.check_size(end)?;
-        Growth::of_write(session, work, file, &self.inode, end).await
+        mount.check_size(end)?;
+        Growth::of_write(mount, work, file, &self.inode, end).await
     }
 }
 
@@ -53,7 +54,7 @@ pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, Failure> {
 
 /// A handle on a file that is accessed in place.
 pub(crate) struct InPlace {
-    session: Arc<Session>,
+    mount: Mount,
     file: ReadOnly<dyn File>,
     number: u64,
     read: bool,
@@ -73,7 +74,7 @@ pub(crate) struct InPlace {
 impl InPlace {
     /// Creates a handle and registers it with the session. `append` is `None` for a read-only handle.
     pub fn open(
-        session: Arc<Session>,
+        mount: Mount,
         (file, here): (ReadOnly<dyn File>, OpenHere),
         transfer: Transfer,
         read: bool,
@@ -81,9 +82,9 @@ impl InPlace {
         handle: OwnedSemaphorePermit,
     ) -> Arc<dyn OpenFile> {
         let writer = append.map(|append| Writer { inode: Arc::clone(here.inode()), append });
-        let number = session.next_handle();
+        let number = mount.session.next_handle();
         let open: Arc<dyn OpenFile> = Arc::new(InPlace {
-            session: Arc::clone(&session),
+            mount: mount.clone(),
             file,
             number,
             read,
@@ -96,7 +97,7 @@ impl InPlace {
             transfer,
             _handle: handle,
         });
-        session.note_open(number, Arc::clone(&open));
+        mount.session.note_open(number, Arc::clone(&open));
         open
     }
 
@@ -106,11 +107,11 @@ impl InPlace {
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         let writer = self.writer()?;
-        let work = self.session.begin().await?;
-        let change = self.session.begin_change(&work).await?;
+        let work = self.mount.begin().await?;
+        let change = self.mount.begin_change(&work).await?;
         let len = data.len();
         let writing = change.account.writing_in_place();
-        let growth = writer.charge(&self.session, &work, self.file.writable(&change), offset, len as u64).await?;
+        let growth = writer.charge(&self.mount, &work, self.file.writable(&change), offset, len as u64).await?;
         self.changed.store(true, Ordering::Release);
         let written = self.file.writable(&change).write(offset, data, &work.guard).await;
         if let Some(growth) = growth {
@@ -120,53 +121,53 @@ impl InPlace {
         if written.is_err() {
             change.account.mark();
         }
-        written.map_err(|error| self.session.failure(error))?;
-        self.transfer.note_written(&self.session, len);
+        written.map_err(|error| self.mount.failure(error))?;
+        self.transfer.note_written(&self.mount, len);
         Ok(())
     }
 
     async fn resize(&self, work: &Work, size: u64) -> Result<(), Failure> {
         let writer = self.writer()?;
-        self.session.check_size(size)?;
-        let change = self.session.begin_change(work).await?;
+        self.mount.check_size(size)?;
+        let change = self.mount.begin_change(work).await?;
         self.changed.store(true, Ordering::Release);
-        resize(&self.session, &change, self.file.writable(&change), &writer.inode, size).await
+        resize(&self.mount, &change, self.file.writable(&change), &writer.inode, size).await
     }
 
     async fn finish(&self) -> Result<(), Failure> {
         self.state.check()?;
-        self.session.check()?;
+        self.mount.session.check()?;
         if self.writer.is_none() {
             return Ok(());
         }
-        let work = self.session.begin().await?;
-        let durability = self.session.services.config.durability;
-        self.file.flush(durability, &work.guard).await.map_err(|error| self.session.failure(error))?;
-        self.session.before_answer(&work).await
+        let work = self.mount.begin().await?;
+        let durability = self.mount.config().durability;
+        self.file.flush(durability, &work.guard).await.map_err(|error| self.mount.failure(error))?;
+        self.mount.before_answer(&work).await
     }
 
     async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(here) = here {
-            let removed = leave(&self.session, &self.file, here, self.changed.load(Ordering::Acquire)).await;
+            let removed = leave(&self.mount, &self.file, here, self.changed.load(Ordering::Acquire)).await;
             self.removed.store(removed, Ordering::Release);
         }
-        self.session.note_closed(self.number);
+        self.mount.session.note_closed(self.number);
         let written = self.writer.as_ref().map(|_| (&self.file, self.transfer.path()));
-        self.transfer.end(&self.session, written, self.state.status(&outcome), outcome).await
+        self.transfer.end(&self.mount, written, self.state.status(&outcome), outcome).await
     }
 }
 
 /// Resizes a file in place. Growth is charged first. Shrinking earns no credit and marks the account for a scan.
 pub(crate) async fn resize(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     file: &dyn File,
     inode: &OpenInode,
     size: u64,
 ) -> Result<(), Failure> {
     let _writing = change.account.writing_in_place();
-    let growth = Growth::up_to(session, change, file, inode, size).await?;
+    let growth = Growth::up_to(mount, change, file, inode, size).await?;
     let _moving = if growth.may_shrink() { change.account.shrinking() } else { change.account.moving() };
     let wanted = SetStat { size: Some(size), ..SetStat::default() };
     let done = file.set_stat(wanted, &change.guard).await;
@@ -174,24 +175,19 @@ pub(crate) async fn resize(
     if done.is_err() {
         change.account.mark();
     }
-    done.map_err(|error| session.failure(error))
+    done.map_err(|error| mount.failure(error))
 }
 
 /// Releases an open inode, and returns whether this node removed the file while it was open.
 ///
 /// If the file was `changed` and another node removed it, the account is marked for a scan. That node's credit does not
 /// cover growth after the removal.
-pub(crate) async fn leave(
-    session: &Session,
-    file: &ReadOnly<impl File + ?Sized>,
-    here: OpenHere,
-    changed: bool,
-) -> bool {
+pub(crate) async fn leave(mount: &Mount, file: &ReadOnly<impl File + ?Sized>, here: OpenHere, changed: bool) -> bool {
     if changed && !here.is_removed() {
         // No guard, because this must also run after a cut. On NFS, stat fails for a removed file.
         let links = file.fstat(&NoGuard::shared()).await.map_or(0, |stat| stat.links);
         if links == 0
-            && let Ok(account) = session.account()
+            && let Ok(account) = mount.account()
         {
             account.mark();
         }
@@ -202,35 +198,35 @@ pub(crate) async fn leave(
 #[async_trait]
 impl OpenFile for InPlace {
     fn active(&self) -> Option<ActiveTransfer> {
-        Some(self.transfer.active(&self.session, self.writer.is_some()))
+        Some(self.transfer.active(&self.mount, self.writer.is_some()))
     }
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>> {
         if !self.read {
             return Some(Err(Failure::Invalid("file is not open for reading".into())));
         }
-        if let Err(over) = self.session.check() {
+        if let Err(over) = self.mount.session.check() {
             return Some(Err(over));
         }
         let read = self.file.read_now(offset, len, out)?;
-        Some(read.map_err(|error| self.transfer.read_failed(self.session.failure(error))))
+        Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
 
     fn note_read(&self, bytes: usize) {
-        self.transfer.note_read(&self.session, bytes);
+        self.transfer.note_read(&self.mount, bytes);
     }
 
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure> {
         if !self.read {
             return Err(Failure::Invalid("file is not open for reading".into()));
         }
-        let work = self.session.begin().await?;
+        let work = self.mount.begin().await?;
         let data = self
             .file
             .read(offset, len, &work.guard)
             .await
-            .map_err(|error| self.transfer.read_failed(self.session.failure(error)))?;
-        self.transfer.note_read(&self.session, data.len());
+            .map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
+        self.transfer.note_read(&self.mount, data.len());
         Ok(data)
     }
 
@@ -239,34 +235,34 @@ impl OpenFile for InPlace {
     }
 
     async fn stat(&self) -> Result<FileStat, Failure> {
-        let work = self.session.begin().await?;
-        self.file.fstat(&work.guard).await.map_err(|error| self.session.failure(error))
+        let work = self.mount.begin().await?;
+        self.file.fstat(&work.guard).await.map_err(|error| self.mount.failure(error))
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
-        let wanted = self.session.heeded(wanted);
-        let work = self.session.begin().await?;
-        self.session.authorize_attributes(&self.transfer, &wanted)?;
+        let wanted = self.mount.session.heeded(wanted);
+        let work = self.mount.begin().await?;
+        self.mount.authorize_attributes(&self.transfer, &wanted)?;
         if let Some(size) = wanted.size {
             self.resize(&work, size).await?;
         }
         let others = SetStat { size: None, ..wanted };
         if others != SetStat::default() {
-            let change = self.session.begin_change(&work).await?;
+            let change = self.mount.begin_change(&work).await?;
             let done = self.file.writable(&change).set_stat(others, &work.guard).await;
-            done.map_err(|error| self.session.failure(error))?;
+            done.map_err(|error| self.mount.failure(error))?;
         }
-        self.session.log_attributes(self.transfer.path(), wanted);
+        self.mount.log_attributes(self.transfer.path(), wanted);
         Ok(())
     }
 
     async fn sync(&self) -> Result<(), Failure> {
-        let work = self.session.begin().await?;
-        self.state.note(self.file.sync(&work.guard).await.map_err(|error| self.session.failure(error)))
+        let work = self.mount.begin().await?;
+        self.state.note(self.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))
     }
 
     async fn close(&self) -> Result<(), Failure> {
-        let _job = self.session.connection().job();
+        let _job = self.mount.session.connection().job();
         if self.closed.swap(true, Ordering::AcqRel) {
             return Err(Failure::Invalid("file is closed already".into()));
         }
@@ -279,7 +275,7 @@ impl OpenFile for InPlace {
     }
 
     async fn abandon(&self) {
-        let _job = self.session.connection().job();
+        let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
         }

@@ -10,8 +10,9 @@ use flotilla_vfs::{File, NoGuard};
 use tokio::time::Instant;
 
 use crate::files::Failure;
+use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
-use crate::session::{ReadOnly, Session, Via};
+use crate::session::Via;
 
 /// The statistics of one file handle.
 pub(crate) struct Transfer {
@@ -49,10 +50,10 @@ impl Transfer {
         Transfer { is_edit, ..self }
     }
 
-    pub fn note_read(&self, session: &Session, bytes: usize) {
+    pub fn note_read(&self, mount: &Mount, bytes: usize) {
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
         if self.via != Via::Command {
-            session.note_downloaded(bytes as u64);
+            mount.session.note_downloaded(bytes as u64);
         }
     }
 
@@ -66,9 +67,9 @@ impl Transfer {
         self.skips_hook.store(true, Ordering::Relaxed);
     }
 
-    pub fn note_written(&self, session: &Session, bytes: usize) {
+    pub fn note_written(&self, mount: &Mount, bytes: usize) {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
-        session.note_uploaded(bytes as u64);
+        mount.session.note_uploaded(bytes as u64);
     }
 
     pub fn path(&self) -> &VPath {
@@ -80,11 +81,11 @@ impl Transfer {
     }
 
     /// Returns the current progress, for the list of active transfers.
-    pub fn active(&self, session: &Session, for_writing: bool) -> ActiveTransfer {
+    pub fn active(&self, mount: &Mount, for_writing: bool) -> ActiveTransfer {
         let started = SystemTime::now().checked_sub(self.started.elapsed()).unwrap_or(UNIX_EPOCH);
         let moved = if for_writing { &self.written } else { &self.read };
         ActiveTransfer {
-            session: session.id(),
+            session: mount.session.id(),
             upload: for_writing,
             started_at: started.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
             size: moved.load(Ordering::Relaxed),
@@ -96,7 +97,7 @@ impl Transfer {
     /// upload, and `None` for a download.
     pub async fn end(
         &self,
-        session: &Session,
+        mount: &Mount,
         written: Option<(&ReadOnly<impl File + ?Sized>, &VPath)>,
         status: FileStatus,
         outcome: Result<(), Failure>,
@@ -105,8 +106,8 @@ impl Transfer {
             return outcome;
         }
         let mut event = match written {
-            Some((_, path)) => session.event(FileVerb::Upload, self.via, Some(path)),
-            None => session.event(FileVerb::Download, self.via, Some(&self.path)),
+            Some((_, path)) => mount.event(FileVerb::Upload, self.via, Some(path)),
+            None => mount.event(FileVerb::Download, self.via, Some(&self.path)),
         };
         event.size = if written.is_some() { &self.written } else { &self.read }.load(Ordering::Relaxed);
         (event.status, event.elapsed_ms) = (status, self.started.elapsed().as_millis() as u64);
@@ -118,33 +119,33 @@ impl Transfer {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
         let told = if self.skips_hook.load(Ordering::Relaxed) {
-            session.record(event);
+            mount.session.record(event);
             Ok(())
         } else {
-            session.tell(event).await
+            mount.session.tell(event).await
         };
         let error = outcome.as_ref().and(told.as_ref()).err().map(ToString::to_string);
-        self.log(session, &logged, read_error.cloned().or(error));
+        self.log(mount, &logged, read_error.cloned().or(error));
         if let (Err(Failure::RefusedByHook), Some((file, path))) = (&told, written.filter(|_| !self.is_edit)) {
             // Errors are ignored, because the hook may have moved the file away.
-            let _ = session.take_back(path, file.inode()).await;
+            let _ = mount.take_back(path, file.inode()).await;
         }
         outcome.and(told)
     }
 
     /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.
-    fn log(&self, session: &Session, event: &FileEvent, error: Option<String>) {
-        let connection = session.connection();
+    fn log(&self, mount: &Mount, event: &FileEvent, error: Option<String>) {
+        let connection = mount.session.connection();
         tracing::info!(
-            sender = session.sender(event.verb),
+            sender = mount.session.sender(event.verb),
             local_addr = %connection.local(),
             remote_addr = %connection.remote(),
             elapsed_ms = event.elapsed_ms,
             size_bytes = event.size,
-            username = %session.username(),
-            file_path = session.file_path(&self.path),
+            username = %mount.session.username(),
+            file_path = mount.file_path(&self.path),
             virtual_path = self.path.shown(),
-            connection_id = %session.id(),
+            connection_id = %mount.session.id(),
             protocol = event.protocol,
             error,
             "transfer"

@@ -23,10 +23,11 @@ use super::upload_room::{Place, UploadRoom};
 use super::upload_state::UploadState;
 use super::written::Written;
 use crate::files::Failure;
+use crate::mount::{Change, Mount, ReadOnly, target_of};
 use crate::open_inodes::{OpenHere, OpenInode};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, ReadOnly, Session, Work, target_of};
+use crate::session::Work;
 use note::Note;
 
 const AFTER_REVIEW: Failure = Failure::Unsupported("changing an upload that another handle has closed");
@@ -131,34 +132,34 @@ impl Upload {
         &self.staged
     }
 
-    pub async fn write(&self, session: &Session, offset: u64, data: Bytes, append: bool) -> Result<(), Failure> {
-        let work = self.state.note(session.begin().await)?;
+    pub async fn write(&self, mount: &Mount, offset: u64, data: Bytes, append: bool) -> Result<(), Failure> {
+        let work = self.state.note(mount.begin().await)?;
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
-            let _ = self.close(session, &work).await;
+            let _ = self.close(mount, &work).await;
         }
         let written = if append {
-            self.append(session, &work, data).await
+            self.append(mount, &work, data).await
         } else {
-            self.write_at(session, &work, offset, data).await
+            self.write_at(mount, &work, offset, data).await
         };
         match self.state.note(written) {
             Err(failure) if !matches!(failure, Failure::UploadFailed(_) | Failure::SessionOver(_)) => {
-                self.fail(session, &failure.to_string()).await;
+                self.fail(mount, &failure.to_string()).await;
                 Err(failure)
             }
             other => other,
         }
     }
 
-    pub async fn write_at(&self, session: &Session, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
+    pub async fn write_at(&self, mount: &Mount, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
         let end = end_of(offset, data.len() as u64)?;
-        session.check_size(end)?;
+        mount.check_size(end)?;
         // An empty write does not extend the file, so it must not be charged for its offset.
         if data.is_empty() {
             return self.state.check();
         }
-        let change = session.begin_change(work).await?;
+        let change = mount.begin_change(work).await?;
         let phase = loop {
             let phase = self.phase.read().await;
             if !self.holds_old_room(end) {
@@ -171,12 +172,12 @@ impl Upload {
         match &*phase {
             Phase::Discarded => self.state.check(),
             Phase::Staged => {
-                self.charge_to(session, work, end).await?;
+                self.charge_to(mount, work, end).await?;
                 self.staged
                     .writable(&change)
                     .write(offset, data, &work.guard)
                     .await
-                    .map_err(|error| session.failure(error))?;
+                    .map_err(|error| mount.failure(error))?;
                 self.size.fetch_max(end, Ordering::AcqRel);
                 self.written().add(offset, end);
                 Ok(())
@@ -185,7 +186,7 @@ impl Upload {
             Phase::Published(inode) => {
                 let _writing = change.account.writing_in_place();
                 self.changed.store(true, Ordering::Release);
-                let growth = Growth::of_write(session, work, self.staged.writable(&change), inode, end).await?;
+                let growth = Growth::of_write(mount, work, self.staged.writable(&change), inode, end).await?;
                 let written = self.staged.writable(&change).write(offset, data, &work.guard).await;
                 if let Some(growth) = growth {
                     growth.stored();
@@ -193,18 +194,18 @@ impl Upload {
                 if written.is_err() {
                     change.account.mark();
                 }
-                written.map_err(|error| session.failure(error))
+                written.map_err(|error| mount.failure(error))
             }
         }
     }
 
     /// Copies the first `length` bytes of `file` into the upload. Fails with `NotFound` if `file` is shorter.
-    pub async fn copy_from(&self, session: &Session, work: &Work, file: &dyn File, length: u64) -> Result<(), Failure> {
+    pub async fn copy_from(&self, mount: &Mount, work: &Work, file: &dyn File, length: u64) -> Result<(), Failure> {
         for offset in (0..length).step_by(COPIED_AT_ONCE as usize) {
             let wanted = (length - offset).min(COPIED_AT_ONCE) as usize;
-            let data = file.read(offset, wanted, &work.guard).await.map_err(|error| session.failure(error))?;
+            let data = file.read(offset, wanted, &work.guard).await.map_err(|error| mount.failure(error))?;
             self.write_at(
-                session,
+                mount,
                 work,
                 offset,
                 Some(data).filter(|data| data.len() == wanted).ok_or(Failure::NotFound)?,
@@ -214,10 +215,10 @@ impl Upload {
         Ok(())
     }
 
-    async fn append(&self, session: &Session, work: &Work, data: Bytes) -> Result<(), Failure> {
+    async fn append(&self, mount: &Mount, work: &Work, data: Bytes) -> Result<(), Failure> {
         let _one_at_a_time = self.appending.lock().await;
-        let end = self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))?.size;
-        self.write_at(session, work, end, data).await
+        let end = self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;
+        self.write_at(mount, work, end, data).await
     }
 
     /// Returns whether growing to `end` would use quota that was reserved under an outdated limit (protocol rule 4.4).
@@ -233,37 +234,37 @@ impl Upload {
         }
     }
 
-    async fn charge_to(&self, session: &Session, work: &Work, size: u64) -> Result<(), Failure> {
+    async fn charge_to(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), Failure> {
         self.is_written.store(true, Ordering::Release);
-        self.room.raise_to(session, work, size, Place::Staged(&self.staged)).await?;
+        self.room.raise_to(mount, work, size, Place::Staged(&self.staged)).await?;
         // After a loan, the quota cannot hold both a part and the old file.
-        if self.room.has_borrowed() { self.give_up_part(session).await } else { Ok(()) }
+        if self.room.has_borrowed() { self.give_up_part(mount).await } else { Ok(()) }
     }
 
     /// Sets attributes. A new size of a staged file is charged or refunded exactly, since no other session sees the
     /// file.
-    pub async fn set_stat(&self, session: &Session, work: &Work, wanted: SetStat) -> Result<(), Failure> {
-        let done = self.change(session, work, wanted).await;
+    pub async fn set_stat(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), Failure> {
+        let done = self.change(mount, work, wanted).await;
         if let Err(failure @ (Failure::QuotaExceeded(_) | Failure::Unavailable(_))) = &done {
             // An upload that is refused quota must release its reservation, because others may be waiting for it.
-            self.fail(session, &failure.to_string()).await;
+            self.fail(mount, &failure.to_string()).await;
         }
         done
     }
 
-    async fn change(&self, session: &Session, work: &Work, wanted: SetStat) -> Result<(), Failure> {
-        let change = session.begin_change(work).await?;
+    async fn change(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), Failure> {
+        let change = mount.begin_change(work).await?;
         let phase = self.phase.write().await;
         // Set the size in a separate call, so that an error leaves no doubt whether the size changed.
         if let Some(size) = wanted.size {
-            session.check_size(size)?;
+            mount.check_size(size)?;
             match &*phase {
                 Phase::Discarded => return self.state.check(),
-                Phase::Staged => self.resize_staged(session, &change, size).await?,
+                Phase::Staged => self.resize_staged(mount, &change, size).await?,
                 Phase::Published(_) if self.review.get().is_some() => return Err(AFTER_REVIEW),
                 Phase::Published(inode) => {
                     self.changed.store(true, Ordering::Release);
-                    resize(session, &change, self.staged.writable(&change), inode, size).await?;
+                    resize(mount, &change, self.staged.writable(&change), inode, size).await?;
                 }
             }
         }
@@ -271,17 +272,17 @@ impl Upload {
         if others == SetStat::default() {
             return Ok(());
         }
-        self.staged.writable(&change).set_stat(others, &work.guard).await.map_err(|error| session.failure(error))
+        self.staged.writable(&change).set_stat(others, &work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    async fn resize_staged(&self, session: &Session, change: &Change<'_>, size: u64) -> Result<(), Failure> {
+    async fn resize_staged(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), Failure> {
         let largest = size.max(self.size.load(Ordering::Acquire));
         if self.holds_old_room(largest) {
             self.give_back_old_room().await;
         }
-        self.charge_to(session, change, largest).await?;
+        self.charge_to(mount, change, largest).await?;
         if size < largest {
-            self.give_up_part(session).await?;
+            self.give_up_part(mount).await?;
         }
         self.least_size.fetch_min(size, Ordering::AcqRel);
         if size > self.size.load(Ordering::Acquire) {
@@ -297,50 +298,50 @@ impl Upload {
         };
         self.size.store(now, Ordering::Release);
         self.room.lower_to(now).await;
-        done.map_err(|error| session.failure(error))
+        done.map_err(|error| mount.failure(error))
     }
 
-    pub async fn stat(&self, session: &Session, work: &Work) -> Result<FileStat, Failure> {
+    pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, Failure> {
         if self.size.load(Ordering::Acquire) == 0 {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
-        self.staged.fstat(&work.guard).await.map_err(|error| session.failure(error))
+        self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    fn note_lost(&self, session: &Session, synced: VfsResult<()>) -> Result<(), Failure> {
-        self.state.note(synced.map_err(|error| session.failure(error)))
+    fn note_lost(&self, mount: &Mount, synced: VfsResult<()>) -> Result<(), Failure> {
+        self.state.note(synced.map_err(|error| mount.failure(error)))
     }
 
     /// Syncs the file at the client's request. The lock keeps a concurrent CLOSE from succeeding if the sync reports
     /// lost data.
-    pub async fn sync(&self, session: &Session, work: &Work) -> Result<(), Failure> {
+    pub async fn sync(&self, mount: &Mount, work: &Work) -> Result<(), Failure> {
         let _phase = self.phase.read().await;
-        self.note_lost(session, self.staged.sync(&work.guard).await)
+        self.note_lost(mount, self.staged.sync(&work.guard).await)
     }
 
     /// Adds a handle to an upload that was found by its path, and truncates the upload if `anew` is set.
     ///
     /// Returns `false` if the upload was published or discarded meanwhile, so that the path no longer leads to it.
-    pub async fn join(&self, session: &Session, anew: Option<&Change<'_>>) -> Result<bool, Failure> {
+    pub async fn join(&self, mount: &Mount, anew: Option<&Change<'_>>) -> Result<bool, Failure> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
         if let Some(change) = anew {
-            self.resize_staged(session, change, 0).await?;
+            self.resize_staged(mount, change, 0).await?;
         }
         self.handles.fetch_add(1, Ordering::AcqRel);
         Ok(true)
     }
 
     /// Removes a handle. The last one ends the charge, whose quota was already published or released.
-    pub async fn remove_handle(&self, session: &Session) {
+    pub async fn remove_handle(&self, mount: &Mount) {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.room.charge.publish();
             self.room.charge.give_back();
             let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(here) = here {
-                let removed = leave(session, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
+                let removed = leave(mount, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
                 self.removed.store(removed, Ordering::Release);
             }
         }
@@ -352,7 +353,7 @@ impl Upload {
     }
 
     /// Renames the unpublished upload. Returns `false` if it was published or discarded meanwhile.
-    pub async fn retarget(&self, session: &Session, rights: &Arc<Rights>, to: &VPath) -> Result<bool, Failure> {
+    pub async fn retarget(&self, mount: &Mount, rights: &Arc<Rights>, to: &VPath) -> Result<bool, Failure> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
@@ -363,8 +364,8 @@ impl Upload {
         if self.room.borrows().await {
             return Err(Failure::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
         }
-        self.give_up_part(session).await?;
-        self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| session.failure(error))?;
-        self.end_replacement(session, NoteStep::Forget).await.map(|()| true)
+        self.give_up_part(mount).await?;
+        self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| mount.failure(error))?;
+        self.end_replacement(mount, NoteStep::Forget).await.map(|()| true)
     }
 }

@@ -11,10 +11,10 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Transfer, Upload};
 use crate::files::{Failure, OpenFile, OpenFlags};
-use crate::session::Session;
+use crate::mount::Mount;
 
 pub(crate) struct UploadHandle {
-    session: Arc<Session>,
+    mount: Mount,
     upload: Arc<Upload>,
     number: u64,
     flags: OpenFlags,
@@ -26,15 +26,16 @@ pub(crate) struct UploadHandle {
 impl UploadHandle {
     /// Creates a handle on a new or joined upload, and registers it with the session.
     pub fn open(
-        session: Arc<Session>,
+        mount: Mount,
         upload: Arc<Upload>,
         transfer: Transfer,
         flags: OpenFlags,
         handle: OwnedSemaphorePermit,
     ) -> Arc<dyn OpenFile> {
-        let (number, transfer) = (session.next_handle(), transfer.editing(upload.is_version.load(Ordering::Acquire)));
+        let (number, transfer) =
+            (mount.session.next_handle(), transfer.editing(upload.is_version.load(Ordering::Acquire)));
         let open: Arc<dyn OpenFile> = Arc::new(UploadHandle {
-            session: Arc::clone(&session),
+            mount: mount.clone(),
             upload,
             number,
             flags,
@@ -42,7 +43,7 @@ impl UploadHandle {
             transfer,
             _handle: handle,
         });
-        session.note_open(number, Arc::clone(&open));
+        mount.session.note_open(number, Arc::clone(&open));
         open
     }
 
@@ -52,102 +53,102 @@ impl UploadHandle {
 
     async fn finish(&self) -> Result<(), Failure> {
         if !self.flags.write {
-            return self.session.check();
+            return self.mount.session.check();
         }
-        let work = self.session.begin().await?;
-        let _publishing = self.session.publishing.read().await;
-        self.upload.close(&self.session, &work).await?;
+        let work = self.mount.begin().await?;
+        let _publishing = self.mount.session.publishing.read().await;
+        self.upload.close(&self.mount, &work).await?;
         if self.upload.staged().is_published() {
-            self.session.store_late_attributes(&work, &self.upload).await;
+            self.mount.store_late_attributes(&work, &self.upload).await;
         }
         Ok(())
     }
 
     async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
-        self.session.note_closed(self.number);
-        self.upload.remove_handle(&self.session).await;
+        self.mount.session.note_closed(self.number);
+        self.upload.remove_handle(&self.mount).await;
         let path = crate::VPath::from_storage(self.upload.target().1);
         let written = self.flags.write.then(|| (self.upload.staged(), &path));
         // A hook that has accepted the file is called again if publishing fails.
         if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(Failure::RefusedByHook)) {
             self.transfer.skip_hook();
         }
-        self.transfer.end(&self.session, written, self.upload.state.status(&outcome), outcome).await
+        self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await
     }
 }
 
 #[async_trait]
 impl OpenFile for UploadHandle {
     fn active(&self) -> Option<ActiveTransfer> {
-        Some(self.transfer.active(&self.session, self.flags.write))
+        Some(self.transfer.active(&self.mount, self.flags.write))
     }
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>> {
-        if let Err(failure) = self.demand(self.flags.read, "reading").and_then(|()| self.session.check()) {
+        if let Err(failure) = self.demand(self.flags.read, "reading").and_then(|()| self.mount.session.check()) {
             return Some(Err(failure));
         }
         let read = self.upload.staged().read_now(offset, len, out)?;
-        Some(read.map_err(|error| self.transfer.read_failed(self.session.failure(error))))
+        Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
 
     fn note_read(&self, bytes: usize) {
-        self.transfer.note_read(&self.session, bytes);
+        self.transfer.note_read(&self.mount, bytes);
     }
 
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure> {
         self.demand(self.flags.read, "reading")?;
-        let work = self.session.begin().await?;
+        let work = self.mount.begin().await?;
         let read = self.upload.staged().read(offset, len, &work.guard).await;
-        let data = read.map_err(|error| self.transfer.read_failed(self.session.failure(error)))?;
-        self.transfer.note_read(&self.session, data.len());
+        let data = read.map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
+        self.transfer.note_read(&self.mount, data.len());
         Ok(data)
     }
 
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
-        self.upload.write(&self.session, offset, data, self.flags.append).await?;
-        self.transfer.note_written(&self.session, len);
+        self.upload.write(&self.mount, offset, data, self.flags.append).await?;
+        self.transfer.note_written(&self.mount, len);
         Ok(())
     }
 
     async fn stat(&self) -> Result<FileStat, Failure> {
-        let work = self.session.begin().await?;
-        self.upload.stat(&self.session, &work).await
+        let work = self.mount.begin().await?;
+        self.upload.stat(&self.mount, &work).await
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
-        let wanted = self.session.heeded(wanted);
+        let wanted = self.mount.session.heeded(wanted);
         self.demand(self.flags.write, "writing")?;
-        let work = self.session.begin().await?;
-        self.session.authorize_attributes(&self.transfer, &wanted)?;
-        self.upload.set_stat(&self.session, &work, wanted).await?;
+        let work = self.mount.begin().await?;
+        self.mount.authorize_attributes(&self.transfer, &wanted)?;
+        self.upload.set_stat(&self.mount, &work, wanted).await?;
         // A version that is emptied replaces its base as a whole.
         if wanted.size == Some(0)
             && self.upload.is_version.load(Ordering::Acquire)
             && !self.upload.staged().is_published()
-            && self.session.log_knows_replacements()
+            && self.mount.session.log_knows_replacements()
         {
-            self.upload.note_replacement(&self.session, 0).await?;
+            self.upload.note_replacement(&self.mount, 0).await?;
         }
-        self.session.log_attributes(self.transfer.path(), wanted);
+        self.mount.log_attributes(self.transfer.path(), wanted);
         Ok(())
     }
 
     async fn sync(&self) -> Result<(), Failure> {
-        let work = self.session.begin().await?;
-        self.upload.sync(&self.session, &work).await
+        let work = self.mount.begin().await?;
+        self.upload.sync(&self.mount, &work).await
     }
 
     async fn close(&self) -> Result<(), Failure> {
         // Start the job before the handle shows as closed, so that the session's end waits for the staged file to be
         // unlinked.
-        let _job = self.session.connection().job();
+        let _job = self.mount.session.connection().job();
         if self.closed.swap(true, Ordering::AcqRel) {
             return Err(Failure::Invalid("file is closed already".into()));
         }
         // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
-        self.end(self.upload.unless_failed(&self.session, self.finish().await).await).await
+        self.end(self.upload.unless_failed(&self.mount, self.finish().await).await).await
     }
 
     fn frees_room(&self) -> bool {
@@ -155,10 +156,10 @@ impl OpenFile for UploadHandle {
     }
 
     async fn abandon(&self) {
-        let _job = self.session.connection().job();
+        let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             if self.flags.write {
-                self.upload.abandon(&self.session).await;
+                self.upload.abandon(&self.mount).await;
             }
             let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
         }

@@ -12,8 +12,9 @@ use tokio::sync::Mutex;
 
 use crate::files::Failure;
 use crate::ledger::Charge;
+use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
-use crate::session::{ReadOnly, Session, Work, named};
+use crate::session::{Work, named};
 
 /// The maximum number of attempts to borrow. A scan or another upload to the name can invalidate a claim before its
 /// loan.
@@ -37,9 +38,9 @@ pub(crate) enum Place<'a> {
 
 impl Place<'_> {
     /// Returns the existing file and its size, if replacing it frees its quota.
-    async fn replaced(self, session: &Session, work: &Work) -> Option<(CreditedInode, u64)> {
+    async fn replaced(self, mount: &Mount, work: &Work) -> Option<(CreditedInode, u64)> {
         let found: FileStat = match self {
-            Place::Path(path) => session.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
+            Place::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
             Place::Staged(staged) => staged.in_the_way(&work.guard).await.ok()??,
         };
         (found.kind == FileKind::File && found.links == 1).then_some((named(found.inode), found.size))
@@ -71,42 +72,42 @@ impl UploadRoom {
         self.resumed().map_or((size, 1), |stored| (size.saturating_sub(stored), 0))
     }
 
-    pub async fn raise_to(&self, session: &Session, work: &Work, size: u64, place: Place<'_>) -> Result<(), Failure> {
+    pub async fn raise_to(&self, mount: &Mount, work: &Work, size: u64, place: Place<'_>) -> Result<(), Failure> {
         let (bytes, files) = self.cost(size);
         if self.charge.try_raise_to(bytes, files) {
             return Ok(());
         }
-        let _waits = session.waits_for_room();
+        let _waits = mount.waits_for_room();
         let mut loan = self.loan.lock().await;
         let is_free = async || {
-            session.services.captures.measured(session.account_id()).await;
+            mount.session.services.captures.measured(mount.account_id).await;
             self.charge.raise_if_free(bytes, files, &work.guard).await
         };
-        let may_borrow = loan.is_none() && session.log_knows_uploads();
-        if may_borrow && place.replaced(session, work).await.is_some() && !is_free().await {
-            *loan = self.borrow(session, work, place).await?;
+        let may_borrow = loan.is_none() && mount.session.log_knows_uploads();
+        if may_borrow && place.replaced(mount, work).await.is_some() && !is_free().await {
+            *loan = self.borrow(mount, work, place).await?;
         }
-        session.make_room(work, &self.charge, bytes, files).await
+        mount.make_room(work, &self.charge, bytes, files).await
     }
 
     async fn borrow(
         &self,
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         place: Place<'_>,
     ) -> Result<Option<(CreditedInode, u64)>, Failure> {
         for _ in 0..CLAIMS {
-            let Some((file, _)) = place.replaced(session, work).await else { break };
-            session.outwait_ghosts(|state| borrowers(state, session, file)).await;
-            let tell = |step| session.submit_upload(UploadCommand::Loan { file, step });
+            let Some((file, _)) = place.replaced(mount, work).await else { break };
+            mount.session.outwait_ghosts(|state| borrowers(state, mount, file)).await;
+            let tell = |step| mount.session.submit_upload(UploadCommand::Loan { file, step });
             if tell(LoanStep::Claim).await?.reply.is_err() {
                 break;
             }
-            let is_heard = session.await_answers().await;
-            if let Some((_, size)) = place.replaced(session, work).await.filter(|(now, _)| is_heard && *now == file) {
+            let is_heard = mount.await_answers().await;
+            if let Some((_, size)) = place.replaced(mount, work).await.filter(|(now, _)| is_heard && *now == file) {
                 let lent = tell(LoanStep::Borrow { size: Amount::of(size, 1), holds: self.charge.held() }).await;
                 // After an error the loan may still have been applied, so none of the held quota may be released.
-                let lent = lent.inspect_err(|_| self.write_off(session))?;
+                let lent = lent.inspect_err(|_| self.write_off(mount))?;
                 if let Ok(Done::Account(AccountDone::Granted { index, limits, amount })) = lent.reply {
                     self.has_borrowed.store(true, Ordering::Release);
                     self.charge.take_loan(limits, amount, index);
@@ -122,9 +123,9 @@ impl UploadRoom {
     }
 
     /// Returns whether the upload has no loan, or still replaces the file that it borrowed from.
-    pub async fn fits(&self, session: &Session, work: &Work, place: Place<'_>) -> bool {
+    pub async fn fits(&self, mount: &Mount, work: &Work, place: Place<'_>) -> bool {
         let Some((file, size)) = *self.loan.lock().await else { return true };
-        place.replaced(session, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
+        place.replaced(mount, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
     }
 
     /// Returns whether the upload ever took a loan. Unlike [`Self::borrows`], it does not wait for a pending quota
@@ -153,33 +154,33 @@ impl UploadRoom {
     }
 
     /// Ends the loan and counts `size` bytes as stored, for a file that replaces nothing.
-    pub async fn store(&self, session: &Session, size: u64) {
-        self.end_loan(session).await;
+    pub async fn store(&self, mount: &Mount, size: u64) {
+        self.end_loan(mount).await;
         self.publish(size);
     }
 
     /// Ends the loan and releases all quota that is still reserved.
-    pub async fn give_back(&self, session: &Session) {
-        self.end_loan(session).await;
+    pub async fn give_back(&self, mount: &Mount) {
+        self.end_loan(mount).await;
         self.charge.give_back();
     }
 
-    pub async fn end_loan(&self, session: &Session) {
+    pub async fn end_loan(&self, mount: &Mount) {
         let Some((file, _)) = self.loan.lock().await.take() else { return };
-        session.services.captures.measured(session.account_id()).await;
-        if session.submit_upload(UploadCommand::Loan { file, step: LoanStep::End }).await.is_err() {
-            self.write_off(session);
+        mount.session.services.captures.measured(mount.account_id).await;
+        if mount.session.submit_upload(UploadCommand::Loan { file, step: LoanStep::End }).await.is_err() {
+            self.write_off(mount);
         }
     }
 
     /// Counts all reserved quota as stored, and marks the account so that a scan corrects it.
-    pub fn write_off(&self, session: &Session) {
+    pub fn write_off(&self, mount: &Mount) {
         self.charge.publish();
-        session.account().iter().for_each(|account| account.mark());
+        mount.account().iter().for_each(|account| account.mark());
     }
 }
 
-fn borrowers(state: &State, session: &Session, file: CreditedInode) -> Vec<flotilla_model::SessionId> {
-    let all = state.loans(session.account_id()).iter().filter(|loan| loan.file.may_be(file)).map(|loan| loan.borrower);
+fn borrowers(state: &State, mount: &Mount, file: CreditedInode) -> Vec<flotilla_model::SessionId> {
+    let all = state.loans(mount.account_id).iter().filter(|loan| loan.file.may_be(file)).map(|loan| loan.borrower);
     all.filter(|borrower| state.epoch_alive(borrower.node, borrower.epoch)).collect()
 }

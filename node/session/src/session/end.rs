@@ -1,8 +1,8 @@
 //! Ends a session by abandoning its uploads and leaving its account. Its owner task then releases the slots (protocol
 //! rule 2.2).
 
+use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use super::Session;
 
@@ -30,17 +30,14 @@ impl Session {
         for file in open {
             file.abandon().await;
         }
-        for upload in self.all_uploads() {
-            upload.abandon(self).await;
+        let home = self.home();
+        for upload in home.all_uploads() {
+            upload.abandon(&home).await;
         }
         // Wait for captured files that are still being measured. Their credits belong to this session.
         self.connection.jobs_done().await;
         self.log_end(reason);
-        let account = self.account.lock().unwrap_or_else(PoisonError::into_inner).take();
-        // The jobs have returned, so this should be the last reference. Otherwise the handle leaves when it is dropped.
-        if let Some(account) = account.and_then(Arc::into_inner) {
-            account.leave().await;
-        }
+        home.leave_account().await;
         metrics::gauge!("flotilla_sessions").decrement(1.0);
     }
 

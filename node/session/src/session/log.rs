@@ -64,22 +64,13 @@ impl Session {
 
     /// Waits for the state to satisfy the predicate, and returns whether it does. Gives up at a cut, or after the time
     /// that a dead node's lease can last.
-    pub(super) async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
+    pub(crate) async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
         let mut applied = self.services.cluster.applied();
         let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
         tokio::select! {
             _ = timeout(GHOST_WAIT, wait) => holds(&self.state()),
             _ = self.connection.gate().closed() => false,
         }
-    }
-
-    /// Waits until every node that uses the account has answered the latest recall.
-    pub(crate) async fn await_answers(&self) -> bool {
-        // Do not use the index of the command that caused the recall. A repeated command is answered from a later
-        // entry.
-        let recall = self.state().account(self.account_id).map_or(0, |row| row.recall);
-        self.await_state(|state| state.account(self.account_id).is_some_and(|row| state.all_answered(row, recall)))
-            .await
     }
 
     /// Probes the other sessions that `hold` returns, and waits for the dead ones to end. A client that lost its

@@ -6,6 +6,7 @@ use flotilla_vfs::SetStat;
 
 use crate::file::Transfer;
 use crate::files::Failure;
+use crate::mount::Mount;
 use crate::rights;
 use crate::session::Session;
 
@@ -18,6 +19,21 @@ pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
         (wanted.times.is_some(), Permission::Chtimes),
     ];
     rights.into_iter().filter(|(asked, _)| *asked).map(|(_, right)| right).collect()
+}
+
+impl Mount {
+    /// Authorizes an attribute change on an open file, in both the named and the resolved folder.
+    pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), Failure> {
+        let (user, needed) = (self.user()?, needed(wanted));
+        rights::demand(&user, &transfer.path().parent(), &needed)?;
+        transfer.folder().map_or(Ok(()), |folder| rights::demand(&user, folder, &needed))
+    }
+
+    /// Fails if `size` exceeds the user's `max_upload_file_size`.
+    pub(crate) fn check_size(&self, size: u64) -> Result<(), Failure> {
+        let limit = self.user()?.filters.max_upload_file_size;
+        if limit != 0 && size > limit { Err(Failure::FileTooLarge { limit }) } else { Ok(()) }
+    }
 }
 
 impl Session {
@@ -33,19 +49,6 @@ impl Session {
     /// Returns whether the user may read files in every folder.
     pub fn downloads_everywhere(&self) -> bool {
         let downloads = |held: &Vec<Permission>| held.iter().any(|held| rights::covers(*held, Permission::Download));
-        self.user().is_ok_and(|user| user.permissions.values().all(downloads))
-    }
-
-    /// Authorizes an attribute change on an open file, in both the named and the resolved folder.
-    pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), Failure> {
-        let (user, needed) = (self.user()?, needed(wanted));
-        rights::demand(&user, &transfer.path().parent(), &needed)?;
-        transfer.folder().map_or(Ok(()), |folder| rights::demand(&user, folder, &needed))
-    }
-
-    /// Fails if `size` exceeds the user's `max_upload_file_size`.
-    pub(crate) fn check_size(&self, size: u64) -> Result<(), Failure> {
-        let limit = self.user()?.filters.max_upload_file_size;
-        if limit != 0 && size > limit { Err(Failure::FileTooLarge { limit }) } else { Ok(()) }
+        self.user_record().is_ok_and(|user| user.permissions.values().all(downloads))
     }
 }

@@ -7,46 +7,43 @@ use flotilla_vfs::FileKind;
 use super::mover::Mover;
 use super::open_write::end_uncertain;
 use crate::files::Failure;
-use crate::path::VPath;
+use crate::mount::{Mount, settle};
 use crate::rights;
-use crate::session::{Session, settle};
+use crate::session::Session;
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
-    let (from, to) = (VPath::parse(from)?, VPath::parse(to)?);
-    let work = session.begin().await?;
-    let needed = needed(session)?;
-    session.authorize(&work, &from.parent(), &needed)?;
-    let rights = session.authorize(&work, &to.parent(), &needed)?;
-    let found =
-        session.root.stat(from.as_bytes(), false, &rights.guard()).await.map_err(|error| session.failure(error))?;
+    let (mount, from, to) = session.resolve_pair(from, to)?;
+    let work = mount.begin().await?;
+    let needed = needed(&mount)?;
+    mount.authorize(&work, &from.parent(), &needed)?;
+    let rights = mount.authorize(&work, &to.parent(), &needed)?;
+    let found = mount.root.stat(from.as_bytes(), false, &rights.guard()).await.map_err(|error| mount.failure(error))?;
     if found.kind != FileKind::File {
         return Err(Failure::Invalid("only a regular file can be linked".into()));
     }
-    if to.is_root() || session.find_upload(&work, &to).await?.is_some() {
+    if to.is_root() || mount.find_upload(&work, &to).await?.is_some() {
         return Err(Failure::Exists);
     }
-    let change = session.begin_change(&work).await?;
-    let charge = session.charge_now(&work, found.size, 1).await?;
-    let (durability, guard) = (session.services.config.durability, Mover::guard(session, &change, &rights));
-    if let Err(error) =
-        session.root.writable(&change).hard_link(from.as_bytes(), to.as_bytes(), durability, &guard).await
-    {
-        end_uncertain(session, charge, &error)?;
-        return Err(session.failure(error));
+    let change = mount.begin_change(&work).await?;
+    let charge = mount.charge_now(&work, found.size, 1).await?;
+    let (durability, guard) = (mount.config().durability, Mover::guard(&mount, &change, &rights));
+    if let Err(error) = change.root().hard_link(from.as_bytes(), to.as_bytes(), durability, &guard).await {
+        end_uncertain(&mount, charge, &error)?;
+        return Err(mount.failure(error));
     }
     drop(guard);
     settle(Some(charge));
     change.account.mark();
-    session.end_notes_at(&work, &to).await?;
-    session.before_answer(&work).await?;
-    session.tell_command(FileVerb::Hardlink, &from, Some(&to)).await
+    mount.end_notes_at(&work, &to).await?;
+    mount.before_answer(&work).await?;
+    mount.tell_command(FileVerb::Hardlink, &from, Some(&to)).await
 }
 
 /// Returns the permissions that both folders must grant. Both names lead to one file, so these include each file
 /// permission that the user has anywhere.
-fn needed(session: &Session) -> Result<Vec<Permission>, Failure> {
+fn needed(mount: &Mount) -> Result<Vec<Permission>, Failure> {
     use Permission::*;
-    let user = session.user()?;
+    let user = mount.user()?;
     let is_held = |wanted: &Permission| user.permissions.values().flatten().any(|held| rights::covers(*held, *wanted));
     Ok([CreateSymlinks]
         .into_iter()

@@ -6,11 +6,11 @@ use flotilla_vfs::{Begin, Durability, FileKind, FileStat, GuardRef, Objects, Sta
 
 use crate::file::{Place, UploadRoom};
 use crate::files::Failure;
+use crate::mount::{Change, Mount};
 use crate::path::VPath;
-use crate::session::{Change, Session};
 
 pub(super) struct Move<'a> {
-    pub session: &'a Session,
+    pub mount: &'a Mount,
     pub change: &'a Change<'a>,
     pub objects: &'a dyn Objects,
     pub replaces: bool,
@@ -19,7 +19,7 @@ pub(super) struct Move<'a> {
 impl Move<'_> {
     pub async fn run(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
         let moved = self.walk(from, to, guard).await;
-        self.session.end_upload_series();
+        self.mount.end_upload_series();
         moved
     }
 
@@ -27,7 +27,7 @@ impl Move<'_> {
         // Each folder is visited twice, first to move its contents and later to remove it.
         let mut folders: Vec<_> =
             self.step(from, to, guard).await?.then(|| (from.clone(), Some(to.clone()))).into_iter().collect();
-        let (root, guard) = (self.session.root.writable(self.change), &self.change.guard);
+        let (root, guard) = (self.change.root(), &self.change.guard);
         while let Some((from, to)) = folders.pop() {
             let Some(to) = to else {
                 match root.remove_dir(from.as_bytes(), Durability::Close, guard).await {
@@ -50,7 +50,7 @@ impl Move<'_> {
     }
 
     fn failure(&self, error: VfsError) -> Failure {
-        self.session.failure(error)
+        self.mount.failure(error)
     }
 
     /// Moves one entry. Returns `true` for a folder whose contents must still be moved.
@@ -65,7 +65,7 @@ impl Move<'_> {
         }
         let room = UploadRoom::new(self.change.account.charge(), None);
         let moved = self.file(&room, &source, from, to, guard).await;
-        room.give_back(self.session).await;
+        room.give_back(self.mount).await;
         moved.map(|()| false)
     }
 
@@ -74,8 +74,8 @@ impl Move<'_> {
     /// Fails while the account has a live loan. An upload to a store is bound to its path, so the file that it borrows
     /// from must stay there (protocol rule 10.2).
     async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, Failure> {
-        let (_moving, state) = (self.change.account.moving(), self.session.state());
-        let mut borrowers = state.loans(self.session.account_id()).iter().map(|loan| loan.borrower);
+        let (_moving, state) = (self.change.account.moving(), self.mount.session.state());
+        let mut borrowers = state.loans(self.mount.account_id).iter().map(|loan| loan.borrower);
         if borrowers.any(|borrower| state.epoch_alive(borrower.node, borrower.epoch)) {
             return Err(Failure::QuotaExceeded("a file is being replaced, and the quota has no room for both".into()));
         }
@@ -93,14 +93,14 @@ impl Move<'_> {
         to: &VPath,
         guard: &GuardRef,
     ) -> Result<(), Failure> {
-        let Move { session, change, replaces, .. } = *self;
-        room.raise_to(session, change, of.size, Place::Path(from)).await?;
+        let Move { mount, change, replaces, .. } = *self;
+        room.raise_to(mount, change, of.size, Place::Path(from)).await?;
         let begin = Begin::Move { from: from.as_bytes(), of, replaces };
-        let copy = session.root.writable(change).stage_as(to.as_bytes(), begin, session.epoch(), guard).await;
+        let copy = change.root().stage_as(to.as_bytes(), begin, mount.session.epoch(), guard).await;
         let copy = copy.map_err(|error| self.failure(error))?;
         let moved = self.publish(&*copy, room, of.size, guard).await;
         if !copy.is_published() {
-            copy.discard().await.inspect_err(|_| room.write_off(session))?;
+            copy.discard().await.inspect_err(|_| room.write_off(mount))?;
         } else if moved.is_err() {
             change.account.mark();
         }
@@ -108,14 +108,14 @@ impl Move<'_> {
     }
 
     async fn publish(&self, copy: &dyn Staged, room: &UploadRoom, size: u64, guard: &GuardRef) -> Result<(), Failure> {
-        let (session, account) = (self.session, &self.change.account);
+        let (mount, account) = (self.mount, &self.change.account);
         let (measuring, replaced) = (account.measuring(), copy.publish(Durability::Close, guard).await);
         if copy.is_published() {
             room.publish(size);
         }
-        session.credit_taken(Arc::clone(account), measuring, replaced).await?;
+        mount.credit_taken(Arc::clone(account), measuring, replaced).await?;
         // A cut must not leave both names.
-        let (measuring, removed) = (account.measuring(), copy.remove_source(&session.lease_guard()).await);
-        session.credit_taken(Arc::clone(account), measuring, removed).await
+        let (measuring, removed) = (account.measuring(), copy.remove_source(&mount.session.lease_guard()).await);
+        mount.credit_taken(Arc::clone(account), measuring, removed).await
     }
 }

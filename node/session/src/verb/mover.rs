@@ -6,8 +6,9 @@ use flotilla_model::{AccountId, State};
 use flotilla_vfs::{Guard, GuardRef, InodeName, RealPath, Stopped, Use, VfsError, VfsResult};
 
 use crate::ledger::Moving;
+use crate::mount::{Change, Mount};
 use crate::rights::Rights;
-use crate::session::{Change, Session, named};
+use crate::session::named;
 
 pub(super) struct Mover {
     rights: Arc<Rights>,
@@ -19,9 +20,9 @@ pub(super) struct Mover {
 impl Mover {
     /// Creates the guard. It notifies the quota engine before it reads the state. So either the guard sees a claim, or
     /// the answer to that claim waits until the guard is dropped.
-    pub fn guard(session: &Session, change: &Change<'_>, rights: &Arc<Rights>) -> GuardRef {
+    pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<Rights>) -> GuardRef {
         let _moving = change.account.moving();
-        Arc::new(Mover { rights: Arc::clone(rights), account: session.account_id(), state: session.state(), _moving })
+        Arc::new(Mover { rights: Arc::clone(rights), account: mount.account_id, state: mount.session.state(), _moving })
     }
 }
 

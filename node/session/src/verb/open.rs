@@ -19,6 +19,7 @@ use flotilla_model::{FileVerb, Permission};
 
 use super::{make_dir, open_read, open_write};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
+use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::Session;
 
@@ -28,38 +29,33 @@ pub(super) async fn run(
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let path = VPath::parse(path)?;
+    let (mount, path) = session.resolve(path)?;
     let changes = flags.write || flags.append || flags.create;
     if changes {
-        session.ask_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
+        mount.ask_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
     }
     if flags.read || !(flags.write || flags.append) {
-        session.ask_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
+        mount.ask_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
     }
-    match open(session, path.clone(), flags, attributes).await {
-        Err(Failure::NotFound) if flags.create && session.services.config.create_missing_folders => {
-            make_dir::with_parents(session, path.parent()).await?;
-            open(session, path, flags, attributes).await
+    match open(&mount, path.clone(), flags, attributes).await {
+        Err(Failure::NotFound) if flags.create && mount.config().create_missing_folders => {
+            make_dir::with_parents(&mount, path.parent()).await?;
+            open(&mount, path, flags, attributes).await
         }
         opened => opened,
     }
 }
 
-async fn open(
-    session: &Session,
-    path: VPath,
-    flags: OpenFlags,
-    attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, Failure> {
-    let work = session.begin().await?;
+async fn open(mount: &Mount, path: VPath, flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, Failure> {
+    let work = mount.begin().await?;
     if flags.write || flags.append {
-        return open_write::run(session, &work, path, OpenFlags { write: true, ..flags }, attributes).await;
+        return open_write::run(mount, &work, path, OpenFlags { write: true, ..flags }, attributes).await;
     }
     if flags.truncate {
         return Err(Failure::Invalid("truncate needs write".into()));
     }
     if flags.create {
-        return open_read::run_or_make(session, &work, path, flags, attributes).await;
+        return open_read::run_or_make(mount, &work, path, flags, attributes).await;
     }
-    open_read::run(session, &work, path).await
+    open_read::run(mount, &work, path).await
 }

@@ -10,9 +10,9 @@ use super::resume;
 use super::stage::stage;
 use crate::file::{Transfer, Upload, UploadHandle};
 use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::mount::{Change, Mount, Resume};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, Resume, Session};
 
 /// The state of an upload's name at its OPEN.
 pub(super) struct Start {
@@ -23,7 +23,7 @@ pub(super) struct Start {
 
 /// Begins an upload, or resumes an interrupted one.
 pub(super) async fn begin(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<Rights>,
     path: VPath,
@@ -31,46 +31,46 @@ pub(super) async fn begin(
     attributes: SetStat,
     Start { resume, replaces }: Start,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let (handle, config) = (session.take_handle()?, &session.services.config);
-    let is_staged = !config.in_place || session.root.has_versions();
-    let replaces = replaces && session.log_knows_replacements();
+    let (handle, config) = (mount.session.take_handle()?, mount.config());
+    let is_staged = !config.in_place || mount.root.has_versions();
+    let replaces = replaces && mount.session.log_knows_replacements();
     let (upload, least_size) = match &resume {
-        Resume::Part(kept) => (resume::run(session, change, rights, &path, kept, replaces).await?, kept.length + 1),
+        Resume::Part(kept) => (resume::run(mount, change, rights, &path, kept, replaces).await?, kept.length + 1),
         // An append ignores offsets, so a missing prefix could not be detected.
         Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(Failure::CannotResume),
         other => {
             if !replaces {
-                session.end_notes_at(change, &path).await?;
+                mount.end_notes_at(change, &path).await?;
             }
             let least_size = match other {
                 Resume::OnlyWhole(old_size) => *old_size,
                 Resume::FromStart => 1,
                 _ => 0,
             };
-            (stage(session, change, rights, &path, attributes, None).await?, least_size)
+            (stage(mount, change, rights, &path, attributes, None).await?, least_size)
         }
     };
-    upload.plan_review(session, change, None, false).await;
-    upload.may_resume_blindly.store(!flags.truncate && session.root.has_versions(), Ordering::Release);
+    upload.plan_review(mount, change, None, false).await;
+    upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
     let begun = match (is_staged, replaces) {
-        (false, _) => upload.close(session, change).await,
-        (true, true) => upload.note_replacement(session, least_size).await,
+        (false, _) => upload.close(mount, change).await,
+        (true, true) => upload.note_replacement(mount, least_size).await,
         (true, false) => Ok(()),
     };
-    upload.unless_failed(session, begun).await?;
+    upload.unless_failed(mount, begun).await?;
     if is_staged {
         upload.keep_track(
-            session,
+            mount,
             if matches!(resume, Resume::Part(_)) { std::time::Duration::ZERO } else { config.keep_after },
         );
     }
-    Ok(UploadHandle::open(session.arc(), upload, Transfer::new(path, rights.reached()), flags, handle))
+    Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }
 
 /// Opens another handle on the session's own upload, and empties the upload on TRUNC. Returns `None` if it was
 /// published or discarded meanwhile.
 pub(super) async fn join(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     path: &VPath,
     flags: OpenFlags,
@@ -80,11 +80,11 @@ pub(super) async fn join(
     if flags.read {
         needed.push(Permission::Download);
     }
-    let folder = session.authorize_own(change, path, &upload, &needed).await?;
-    let handle = session.take_handle()?;
-    if !upload.join(session, flags.truncate.then_some(change)).await? {
+    let folder = mount.authorize_own(change, path, &upload, &needed).await?;
+    let handle = mount.session.take_handle()?;
+    if !upload.join(mount, flags.truncate.then_some(change)).await? {
         return Ok(None);
     }
     let transfer = Transfer::new(path.clone(), folder);
-    Ok(Some(UploadHandle::open(session.arc(), upload, transfer, flags, handle)))
+    Ok(Some(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
 }

@@ -13,12 +13,13 @@ use super::{open_upload, version};
 use crate::file::{InPlace, Transfer};
 use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
+use crate::mount::{Change, Mount, Resume, settle};
 use crate::path::VPath;
 use crate::rights::{Rights, allows};
-use crate::session::{Change, Resume, Session, Work, settle};
+use crate::session::Work;
 
 pub(super) async fn run(
-    session: &Session,
+    mount: &Mount,
     work: &Work,
     path: VPath,
     flags: OpenFlags,
@@ -27,20 +28,20 @@ pub(super) async fn run(
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    let change = session.begin_change(work).await?;
-    while let Some(upload) = session.find_upload(work, &path).await? {
+    let change = mount.begin_change(work).await?;
+    while let Some(upload) = mount.find_upload(work, &path).await? {
         if flags.create && flags.exclusive {
             return Err(Failure::Exists);
         }
-        if let Some(joined) = open_upload::join(session, &change, &path, flags, upload).await? {
+        if let Some(joined) = open_upload::join(mount, &change, &path, flags, upload).await? {
             return Ok(joined);
         }
     }
     if flags.create && flags.exclusive {
-        return exclusive(session, &change, path, flags, attributes).await;
+        return exclusive(mount, &change, path, flags, attributes).await;
     }
-    let existing = existing(session, work, &path, flags).await?;
-    let resume = if flags.truncate { Resume::No } else { session.to_resume(work, &path).await? };
+    let existing = existing(mount, work, &path, flags).await?;
+    let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path).await? };
     let is_resumed = !matches!(resume, Resume::No);
     let start = Start { resume, replaces: matches!(existing, Some(Existing::File | Existing::Link)) };
     match existing {
@@ -49,17 +50,17 @@ pub(super) async fn run(
             let mut wanted = vec![Permission::Upload];
             // Reading needs `download`, because another session wrote the kept bytes.
             wanted.extend((is_resumed && flags.read).then_some(Permission::Download));
-            let rights = session.authorize(work, &path.parent(), &wanted)?;
-            open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
+            let rights = mount.authorize(work, &path.parent(), &wanted)?;
+            open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
         }
         Some(kind) => {
-            let rights = authorize_existing(session, work, &path, flags, kind)?;
+            let rights = authorize_existing(mount, work, &path, flags, kind)?;
             if flags.truncate || is_resumed || kind == Existing::DanglingLink {
-                open_upload::begin(session, &change, &rights, path, flags, attributes, start).await
-            } else if session.root.has_versions() || session.reviews_uploads() {
-                version::open(session, &change, &rights, path, flags, None).await
+                open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
+            } else if mount.root.has_versions() || mount.reviews_uploads() {
+                version::open(mount, &change, &rights, path, flags, None).await
             } else {
-                in_place(session, &change, &rights, path, flags).await
+                in_place(mount, &change, &rights, path, flags).await
             }
         }
     }
@@ -75,19 +76,19 @@ enum Existing {
 
 /// Returns the kind of file at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal
 /// whether or not it exists.
-async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
-    let rights = Rights::to_look(&work.guard, session.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
+async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
+    let rights = Rights::to_look(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
     // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
-    let is_whole = flags.create && flags.truncate && allows(&session.user()?, &path.parent(), Permission::Upload);
-    if is_whole && session.is_known_free(path, &guard).await {
+    let is_whole = flags.create && flags.truncate && allows(&mount.user()?, &path.parent(), Permission::Upload);
+    if is_whole && mount.is_known_free(path, &guard).await {
         return Ok(None);
     }
-    let stat = |follow| session.root.stat(path.as_bytes(), follow, &guard);
+    let stat = |follow| mount.root.stat(path.as_bytes(), follow, &guard);
     let found = match stat(false).await {
         Ok(found) => found,
         Err(VfsError::NotFound) => return Ok(None),
-        Err(error) => return Err(session.failure(error)),
+        Err(error) => return Err(mount.failure(error)),
     };
     match found.kind {
         FileKind::File => Ok(Some(Existing::File)),
@@ -97,7 +98,7 @@ async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags
             Ok(target) if target.kind == FileKind::Directory => Err(VfsError::IsDirectory.into()),
             Ok(_) => Ok(Some(Existing::Link)),
             Err(VfsError::NotFound) => Ok(Some(Existing::DanglingLink)),
-            Err(error) => Err(session.failure(error)),
+            Err(error) => Err(mount.failure(error)),
         },
     }
 }
@@ -105,7 +106,7 @@ async fn existing(session: &Session, work: &Work, path: &VPath, flags: OpenFlags
 /// Authorizes writing to an existing name. A file needs `overwrite`. A symlink needs `upload` too, in its own folder
 /// and in its target's.
 fn authorize_existing(
-    session: &Session,
+    mount: &Mount,
     work: &Work,
     path: &VPath,
     flags: OpenFlags,
@@ -121,25 +122,25 @@ fn authorize_existing(
     if flags.read {
         wanted.push(Permission::Download);
     }
-    let rights = session.authorize(work, &path.parent(), &wanted)?;
+    let rights = mount.authorize(work, &path.parent(), &wanted)?;
     if existing == Existing::DanglingLink && !flags.create { Err(Failure::NotFound) } else { Ok(rights) }
 }
 
 /// Charges one file and then creates it in place, for an OPEN with EXCL (protocol rule 8.4).
 async fn exclusive(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let rights = session.authorize(change, &path.parent(), &[Permission::Upload])?;
-    if session.root.has_objects() {
-        return version::open(session, change, &rights, path, flags, None).await;
+    let rights = mount.authorize(change, &path.parent(), &[Permission::Upload])?;
+    if mount.root.has_objects() {
+        return version::open(mount, change, &rights, path, flags, None).await;
     }
-    let handle = session.take_handle()?;
-    session.end_notes_at(change, &path).await?;
-    let charge = session.charge_now(change, 0, 1).await?;
+    let handle = mount.session.take_handle()?;
+    mount.end_notes_at(change, &path).await?;
+    let charge = mount.charge_now(change, 0, 1).await?;
     let how = OpenHow {
         read: flags.read,
         write: true,
@@ -147,7 +148,7 @@ async fn exclusive(
         exclusive: true,
         mode: attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777,
     };
-    let opened = session.root.writable(change).open(path.as_bytes(), how, &rights.guard()).await;
+    let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,
         Err(VfsError::Exists) => {
@@ -155,31 +156,31 @@ async fn exclusive(
             return Err(Failure::Exists);
         }
         Err(error) => {
-            end_uncertain(session, charge, &error)?;
-            return Err(session.failure(error));
+            end_uncertain(mount, charge, &error)?;
+            return Err(mount.failure(error));
         }
     };
     settle(Some(charge));
-    let is_written_in_place = flags.write && !session.root.has_versions() && !session.reviews_uploads();
-    if !is_written_in_place && session.services.config.durability == Durability::Close {
+    let is_written_in_place = flags.write && !mount.root.has_versions() && !mount.reviews_uploads();
+    if !is_written_in_place && mount.config().durability == Durability::Close {
         // Sync now, because nothing is written to this file and its CLOSE syncs nothing.
-        file.sync(&change.guard).await.map_err(|error| session.failure(error))?;
+        file.sync(&change.guard).await.map_err(|error| mount.failure(error))?;
     }
     if flags.write && !is_written_in_place {
-        let empty = file.stat(&change.guard).await.map_err(|error| session.failure(error))?;
+        let empty = file.stat(&change.guard).await.map_err(|error| mount.failure(error))?;
         drop(handle);
-        return version::open(session, change, &rights, path, flags, Some(empty)).await;
+        return version::open(mount, change, &rights, path, flags, Some(empty)).await;
     }
-    let file = session.note_inode(change, file).await?;
+    let file = mount.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached());
-    Ok(InPlace::open(session.arc(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
+    Ok(InPlace::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
 
 /// Ends the charge of a failed creation. If the name may exist despite the error, it stays counted and the account is
 /// marked.
-pub(super) fn end_uncertain(session: &Session, charge: Charge, error: &VfsError) -> Result<(), Failure> {
+pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> Result<(), Failure> {
     if matches!(error, VfsError::Io(_) | VfsError::Made(_)) {
-        session.account()?.mark();
+        mount.account()?.mark();
         settle(Some(charge));
     } else {
         charge.give_back();
@@ -188,17 +189,17 @@ pub(super) fn end_uncertain(session: &Session, charge: Charge, error: &VfsError)
 }
 
 async fn in_place(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<Rights>,
     path: VPath,
     flags: OpenFlags,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let handle = session.take_handle()?;
+    let handle = mount.session.take_handle()?;
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
-    let opened = session.root.writable(change).open(path.as_bytes(), how, &rights.guard()).await;
-    let file = opened.map_err(|error| session.failure(error))?;
-    let file = session.note_inode(change, file).await?;
+    let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
+    let file = opened.map_err(|error| mount.failure(error))?;
+    let file = mount.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached()).editing(true);
-    Ok(InPlace::open(session.arc(), file, transfer, flags.read, Some(flags.append), handle))
+    Ok(InPlace::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

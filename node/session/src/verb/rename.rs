@@ -8,62 +8,58 @@ use flotilla_vfs::VfsError;
 use super::move_objects::Move;
 use super::mover::Mover;
 use crate::files::Failure;
+use crate::mount::Mount;
 use crate::path::VPath;
 use crate::rights::Rights;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
-    let (from, to) = (VPath::parse(from)?, VPath::parse(to)?);
-    let work = session.begin().await?;
+    let (mount, from, to) = session.resolve_pair(from, to)?;
+    let work = mount.begin().await?;
     if from.is_root() || to.is_root() {
         return Err(Failure::Denied);
     }
-    while let Some(upload) = session.find_upload(&work, &from).await? {
-        let rights = authorize_upload(session, &work, &from, &to)?;
-        session.authorize_led_to(&work, &from.parent(), &[Permission::RenameFiles]).await?;
-        let taken = session.find_upload(&work, &to).await?.is_some() || exists(session, &rights, &to).await?;
+    while let Some(upload) = mount.find_upload(&work, &from).await? {
+        let rights = authorize_upload(&mount, &work, &from, &to)?;
+        mount.authorize_led_to(&work, &from.parent(), &[Permission::RenameFiles]).await?;
+        let taken = mount.find_upload(&work, &to).await?.is_some() || exists(&mount, &rights, &to).await?;
         if taken {
             return Err(Failure::Exists);
         }
-        if upload.retarget(session, &rights, &to).await? {
+        if upload.retarget(&mount, &rights, &to).await? {
             return Ok(());
         }
     }
-    let rights = Rights::to_move(&work.guard, session.user()?, from.clone(), to.clone())?;
-    if session.find_upload(&work, &to).await?.is_some() {
+    let rights = Rights::to_move(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    if mount.find_upload(&work, &to).await?.is_some() {
         return Err(Failure::Exists);
     }
-    let change = session.begin_change(&work).await?;
-    let root = session.root.writable(&change);
+    let change = mount.begin_change(&work).await?;
+    let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        Move { session, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
+        Move { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
     } else {
-        let (durability, guard) = (session.services.config.durability, Mover::guard(session, &change, &rights));
-        root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| session.failure(error))
+        let (durability, guard) = (mount.config().durability, Mover::guard(&mount, &change, &rights));
+        root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
-        return Err(session.explain(&work, &from, failure).await);
+        return Err(mount.explain(&work, &from, failure).await);
     }
-    session.end_notes_at(&work, &to).await?;
-    session.before_answer(&work).await?;
-    session.tell_command(FileVerb::Rename, &from, Some(&to)).await
+    mount.end_notes_at(&work, &to).await?;
+    mount.before_answer(&work).await?;
+    mount.tell_command(FileVerb::Rename, &from, Some(&to)).await
 }
 
-async fn exists(session: &Session, rights: &Arc<Rights>, path: &VPath) -> Result<bool, Failure> {
-    match session.root.stat(path.as_bytes(), false, &rights.guard()).await {
+async fn exists(mount: &Mount, rights: &Arc<Rights>, path: &VPath) -> Result<bool, Failure> {
+    match mount.root.stat(path.as_bytes(), false, &rights.guard()).await {
         Ok(_) => Ok(true),
         Err(VfsError::NotFound) => Ok(false),
-        Err(error) => Err(session.failure(error)),
+        Err(error) => Err(mount.failure(error)),
     }
 }
 
 /// Authorizes renaming the session's own upload. An upload is always a file, so both folders must grant `rename_files`.
-pub(super) fn authorize_upload(
-    session: &Session,
-    work: &Work,
-    from: &VPath,
-    to: &VPath,
-) -> Result<Arc<Rights>, Failure> {
-    session.authorize(work, &from.parent(), &[Permission::RenameFiles])?;
-    session.authorize(work, &to.parent(), &[Permission::RenameFiles])
+pub(super) fn authorize_upload(mount: &Mount, work: &Work, from: &VPath, to: &VPath) -> Result<Arc<Rights>, Failure> {
+    mount.authorize(work, &from.parent(), &[Permission::RenameFiles])?;
+    mount.authorize(work, &to.parent(), &[Permission::RenameFiles])
 }

@@ -5,15 +5,14 @@ use flotilla_vfs::Space;
 
 use crate::files::{Failure, SpaceLeft};
 use crate::ledger::RoomLeft;
-use crate::path::VPath;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<SpaceLeft, Failure> {
-    let path = VPath::parse(path)?;
-    let work = session.begin().await?;
-    session.authorize_led_to(&work, &path, &[Permission::List]).await?;
-    let space = session.root.space(&work.guard).await.map_err(|error| session.failure(error))?;
-    let room = session.account()?.room_left();
+    let (mount, path) = session.resolve(path)?;
+    let work = mount.begin().await?;
+    mount.authorize_led_to(&work, &path, &[Permission::List]).await?;
+    let space = mount.root.space(&work.guard).await.map_err(|error| mount.failure(error))?;
+    let room = mount.account()?.room_left();
     Ok(SpaceLeft { space: fold(space, room), read_only: false })
 }
 

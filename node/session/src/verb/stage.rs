@@ -6,16 +6,16 @@ use flotilla_vfs::{Begin, SetStat};
 
 use crate::file::{Place, Upload, UploadRoom};
 use crate::files::Failure;
+use crate::mount::{Change, Mount, ReadOnly};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, ReadOnly, Session};
 
 /// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
 /// Charges a new upload, and then creates its staged file.
 pub(super) async fn stage(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<Rights>,
     path: &VPath,
@@ -24,27 +24,27 @@ pub(super) async fn stage(
 ) -> Result<Arc<Upload>, Failure> {
     // A client may announce the size at OPEN, so that a lack of quota shows at once.
     let announced = attributes.size.unwrap_or(0);
-    session.check_size(announced)?;
+    mount.check_size(announced)?;
     let room = UploadRoom::new(change.account.charge(), None);
     let staged = async {
-        room.raise_to(session, change, announced, Place::Path(path)).await?;
+        room.raise_to(mount, change, announced, Place::Path(path)).await?;
         let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
-        let (root, guard) = (session.root.writable(change), &rights.guard());
+        let (root, guard) = (change.root(), &rights.guard());
         let staged = match begin {
-            Some(begin) => root.stage_as(path.as_bytes(), begin, session.epoch(), guard).await,
-            None => root.stage(path.as_bytes(), mode, session.epoch(), guard).await,
+            Some(begin) => root.stage_as(path.as_bytes(), begin, mount.session.epoch(), guard).await,
+            None => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
         };
-        let staged = ReadOnly::new(staged.map_err(|error| session.failure(error))?);
-        if room.fits(session, change, Place::Staged(&staged)).await {
+        let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
+        if room.fits(mount, change, Place::Staged(&staged)).await {
             return Ok(staged);
         }
-        staged.discard().await.inspect_err(|_| room.write_off(session))?;
+        staged.discard().await.inspect_err(|_| room.write_off(mount))?;
         Err(Failure::QuotaExceeded("quota exceeded: the file that this upload replaces has just changed".into()))
     };
     match staged.await {
-        Ok(staged) => Ok(session.add_upload(Upload::new(staged, room, announced))),
+        Ok(staged) => Ok(mount.add_upload(Upload::new(staged, room, announced))),
         Err(failure) => {
-            room.give_back(session).await;
+            room.give_back(mount).await;
             Err(failure)
         }
     }

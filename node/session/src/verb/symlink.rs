@@ -5,37 +5,38 @@ use flotilla_model::{FileVerb, Permission};
 
 use super::open_write::end_uncertain;
 use crate::files::Failure;
+use crate::mount::settle;
 use crate::path::VPath;
-use crate::session::{Session, settle};
+use crate::session::Session;
 
 pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result<(), Failure> {
-    let path = VPath::parse(link)?;
+    let (mount, path) = session.resolve(link)?;
     let leads_to = VPath::parse_from(&path.parent(), target)?;
-    let work = session.begin().await?;
-    let rights = session.authorize(&work, &path.parent(), &[Permission::CreateSymlinks])?;
-    session.authorize_led_to(&work, &leads_to.parent(), &[Permission::CreateSymlinks]).await.or_else(|failure| {
+    let work = mount.begin().await?;
+    let rights = mount.authorize(&work, &path.parent(), &[Permission::CreateSymlinks])?;
+    mount.authorize_led_to(&work, &leads_to.parent(), &[Permission::CreateSymlinks]).await.or_else(|failure| {
         match failure {
             // A missing folder has no contents for the link to expose.
             Failure::NotFound => Ok(()),
             other => Err(other),
         }
     })?;
-    if session.find_upload(&work, &path).await?.is_some() {
+    if mount.find_upload(&work, &path).await?.is_some() {
         return Err(Failure::Exists);
     }
-    let change = session.begin_change(&work).await?;
-    let charge = session.charge_now(&work, 0, 1).await?;
-    let durability = session.services.config.durability;
-    match session.root.writable(&change).symlink(path.as_bytes(), target, durability, &rights.guard()).await {
+    let change = mount.begin_change(&work).await?;
+    let charge = mount.charge_now(&work, 0, 1).await?;
+    let durability = mount.config().durability;
+    match change.root().symlink(path.as_bytes(), target, durability, &rights.guard()).await {
         Ok(()) => {
             settle(Some(charge));
-            session.end_notes_at(&work, &path).await?;
-            session.before_answer(&work).await?;
-            session.tell_command(FileVerb::Symlink, &path, Some(&leads_to)).await
+            mount.end_notes_at(&work, &path).await?;
+            mount.before_answer(&work).await?;
+            mount.tell_command(FileVerb::Symlink, &path, Some(&leads_to)).await
         }
         Err(error) => {
-            end_uncertain(session, charge, &error)?;
-            Err(session.failure(error))
+            end_uncertain(&mount, charge, &error)?;
+            Err(mount.failure(error))
         }
     }
 }

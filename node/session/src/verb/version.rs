@@ -11,13 +11,14 @@ use flotilla_vfs::{Begin, FileKind, FileStat, SetStat};
 use super::stage::stage;
 use crate::file::{InPlace, Transfer, Upload, UploadHandle};
 use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::mount::{Change, Mount};
 use crate::path::VPath;
 use crate::rights::Rights;
-use crate::session::{Change, Session, Work};
+use crate::session::Work;
 
 /// A path, with the guard that authorizes its change.
 struct Target<'a> {
-    session: &'a Session,
+    mount: &'a Mount,
     change: &'a Change<'a>,
     rights: &'a Arc<Rights>,
     path: &'a VPath,
@@ -26,46 +27,46 @@ struct Target<'a> {
 /// Handles an OPEN without TRUNC. EXCL first stores an empty file, which is visible at once (protocol rule 8.4). On a
 /// file system the caller creates that file and passes it as `made`.
 pub(super) async fn open(
-    session: &Session,
+    mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<Rights>,
     path: VPath,
     flags: OpenFlags,
     made: Option<FileStat>,
 ) -> Result<Arc<dyn OpenFile>, Failure> {
-    let (target, handle) = (Target { session, change, rights, path: &path }, session.take_handle()?);
+    let (target, handle) = (Target { mount, change, rights, path: &path }, mount.session.take_handle()?);
     let base = if let Some(empty) = made {
         empty
     } else if flags.create && flags.exclusive {
-        let empty = stage(session, change, rights, &path, SetStat::default(), Some(Begin::Exclusive)).await?;
+        let empty = stage(mount, change, rights, &path, SetStat::default(), Some(Begin::Exclusive)).await?;
         target.publish(&empty, SetStat::default()).await?;
-        empty.stat(session, change).await?
+        empty.stat(mount, change).await?
     } else {
         target.stored().await?
     };
     let transfer = Transfer::new(path.clone(), rights.reached());
     if flags.write {
         let upload = target.version(&base).await?;
-        upload.plan_review(session, change, Some(base), flags.create && flags.exclusive).await;
-        return Ok(UploadHandle::open(session.arc(), upload, transfer, flags, handle));
+        upload.plan_review(mount, change, Some(base), flags.create && flags.exclusive).await;
+        return Ok(UploadHandle::open(mount.clone(), upload, transfer, flags, handle));
     }
-    let file = session.root.open(path.as_bytes(), &change.guard).await.map_err(|error| session.failure(error))?;
-    Ok(InPlace::open(session.arc(), session.note_inode(change, file).await?, transfer, true, None, handle))
+    let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;
+    Ok(InPlace::open(mount.clone(), mount.note_inode(change, file).await?, transfer, true, None, handle))
 }
 
 pub(super) async fn set_stat(
-    session: &Session,
+    mount: &Mount,
     work: &Work,
     rights: &Arc<Rights>,
     path: &VPath,
     wanted: SetStat,
 ) -> Result<(), Failure> {
-    let change = &session.begin_change(work).await?;
-    let keeps_any = session.root.writable(change).objects().is_some_and(|objects| objects.keeps(&wanted));
+    let change = &mount.begin_change(work).await?;
+    let keeps_any = change.root().objects().is_some_and(|objects| objects.keeps(&wanted));
     if wanted.size.is_some() {
-        session.authorize(work, &path.parent(), &[Permission::Overwrite])?;
+        mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
     }
-    let target = Target { session, change, rights, path };
+    let target = Target { mount, change, rights, path };
     let base = target.stored().await?;
     // Attributes that a store does not support are ignored, because clients treat an error here as a failed upload.
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
@@ -74,14 +75,14 @@ pub(super) async fn set_stat(
     target.publish(&*target.version(&base).await?, wanted).await
 }
 
-impl Session {
+impl Mount {
     /// Stores attributes that arrived too late, as a new version. A store needs them before a file's first part, but
     /// clients send them after its last.
     pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
         let Some(wanted) = upload.staged().unstored().await else { return };
         let stored = async {
             let (change, rights) = (&self.begin_change(work).await?, &Rights::new(&work.guard, self.user()?, &[]));
-            let target = Target { session: self, change, rights, path: &VPath::from_storage(upload.target().1) };
+            let target = Target { mount: self, change, rights, path: &VPath::from_storage(upload.target().1) };
             target.publish(&*target.version(&upload.stat(self, work).await?).await?, wanted).await
         };
         if let Err(error) = stored.await {
@@ -92,16 +93,16 @@ impl Session {
 
 impl Target<'_> {
     async fn stored(&self) -> Result<FileStat, Failure> {
-        let found = self.session.root.stat(self.path.as_bytes(), true, &self.rights.guard()).await;
-        found.map_err(|error| self.session.failure(error))
+        let found = self.mount.root.stat(self.path.as_bytes(), true, &self.rights.guard()).await;
+        found.map_err(|error| self.mount.failure(error))
     }
 
     async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, Failure> {
         let sized = SetStat { size: Some(base.size), ..SetStat::default() };
-        let (session, begin) = (self.session, self.session.root.has_versions().then_some(Begin::Version(base)));
-        let upload = stage(session, self.change, self.rights, self.path, sized, begin).await?;
+        let (mount, begin) = (self.mount, self.mount.root.has_versions().then_some(Begin::Version(base)));
+        let upload = stage(mount, self.change, self.rights, self.path, sized, begin).await?;
         if begin.is_none() && base.size > 0 {
-            upload.unless_failed(session, self.copy_base(&upload, base).await).await?;
+            upload.unless_failed(mount, self.copy_base(&upload, base).await).await?;
         }
         upload.inherit(base.size);
         Ok(upload)
@@ -109,19 +110,19 @@ impl Target<'_> {
 
     /// Copies the base file into the upload, because a plain file system has no versions.
     async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), Failure> {
-        let opened = self.session.root.open(self.path.as_bytes(), &self.rights.guard()).await;
-        let file = Some(opened.map_err(|error| self.session.failure(error))?).filter(|file| file.inode() == base.inode);
-        upload.copy_from(self.session, self.change, &*file.ok_or(Failure::NotFound)?, base.size).await
+        let opened = self.mount.root.open(self.path.as_bytes(), &self.rights.guard()).await;
+        let file = Some(opened.map_err(|error| self.mount.failure(error))?).filter(|file| file.inode() == base.inode);
+        upload.copy_from(self.mount, self.change, &*file.ok_or(Failure::NotFound)?, base.size).await
     }
 
     /// Sets attributes on an upload that has no client handle, and publishes it.
     async fn publish(&self, upload: &Upload, wanted: SetStat) -> Result<(), Failure> {
-        let done = match upload.set_stat(self.session, self.change, wanted).await {
-            Ok(()) => upload.close(self.session, self.change).await,
+        let done = match upload.set_stat(self.mount, self.change, wanted).await {
+            Ok(()) => upload.close(self.mount, self.change).await,
             failed => failed,
         };
-        let done = upload.unless_failed(self.session, done).await;
-        upload.remove_handle(self.session).await;
+        let done = upload.unless_failed(self.mount, done).await;
+        upload.remove_handle(self.mount).await;
         done
     }
 }

@@ -10,8 +10,9 @@ use flotilla_vfs::File;
 
 use crate::files::Failure;
 use crate::ledger::Charge;
+use crate::mount::{Mount, settle};
 use crate::open_inodes::{Growing, OpenInode};
-use crate::session::{Session, Work, settle};
+use crate::session::Work;
 
 /// The lock and the charge for one extension of a file in place.
 pub(in crate::file) struct Growth<'a> {
@@ -25,37 +26,37 @@ pub(in crate::file) struct Growth<'a> {
 impl<'a> Growth<'a> {
     /// Charges a write that ends at offset `end`. Returns `None` if the file is already charged for that size.
     pub async fn of_write(
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         file: &dyn File,
         inode: &'a OpenInode,
         end: u64,
     ) -> Result<Option<Self>, Failure> {
-        if end <= inode.charged() && !inode.is_stale(session.account()?.last_scan()) {
+        if end <= inode.charged() && !inode.is_stale(mount.account()?.last_scan()) {
             return Ok(None);
         }
-        Growth::up_to(session, work, file, inode, end).await.map(Some)
+        Growth::up_to(mount, work, file, inode, end).await.map(Some)
     }
 
     /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::writing_in_place` from before
     /// this call until the growth is stored.
     pub async fn up_to(
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         file: &dyn File,
         inode: &'a OpenInode,
         size: u64,
     ) -> Result<Self, Failure> {
         let mut growth = Growth { growing: inode.lock().await, charge: None, size, is_shared: false };
-        growth.look(session, work, file).await?;
+        growth.look(mount, work, file).await?;
         let more = growth.missing();
         if more == 0 {
             return Ok(growth);
         }
-        let account = session.account()?;
+        let account = mount.account()?;
         let charge = account.charge();
         if !charge.try_raise(more, 0) {
-            growth.wait_for_room(session, work, file, &charge).await?;
+            growth.wait_for_room(mount, work, file, &charge).await?;
         }
         growth.charge = Some(charge);
         if growth.is_shared && !growth.growing.is_own() {
@@ -66,17 +67,17 @@ impl<'a> Growth<'a> {
 
     /// Charges the full length of an append. It extends the file wherever its end is, so no other writer pays for it.
     pub async fn of_append(
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         file: &dyn File,
         inode: &'a OpenInode,
         len: u64,
     ) -> Result<Self, Failure> {
         let mut growth = Growth { growing: inode.lock().await, charge: None, size: 0, is_shared: false };
-        growth.look(session, work, file).await?;
+        growth.look(mount, work, file).await?;
         growth.size = growth.growing.charged().saturating_add(len);
-        session.check_size(growth.size)?;
-        growth.charge = Some(session.charge_now(work, len, 0).await?);
+        mount.check_size(growth.size)?;
+        growth.charge = Some(mount.charge_now(work, len, 0).await?);
         Ok(growth)
     }
 
@@ -87,14 +88,14 @@ impl<'a> Growth<'a> {
     /// Waits for quota, and then releases the part that another node has written and paid for meanwhile.
     async fn wait_for_room(
         &mut self,
-        session: &Session,
+        mount: &Mount,
         work: &Work,
         file: &dyn File,
         charge: &Charge,
     ) -> Result<(), Failure> {
-        let raised = session.raise(work, charge, self.missing(), 0).await;
+        let raised = mount.raise(work, charge, self.missing(), 0).await;
         let looked = match raised {
-            Ok(()) => self.look(session, work, file).await,
+            Ok(()) => self.look(mount, work, file).await,
             Err(failure) => Err(failure),
         };
         match looked {
@@ -105,15 +106,15 @@ impl<'a> Growth<'a> {
     }
 
     /// Updates the charged size from a stat. Skips the stat if no other node and no scan can have outdated that size.
-    async fn look(&mut self, session: &Session, work: &Work, file: &dyn File) -> Result<(), Failure> {
-        let account = session.account()?;
+    async fn look(&mut self, mount: &Mount, work: &Work, file: &dyn File) -> Result<(), Failure> {
+        let account = mount.account()?;
         let (scan, alone_since) = (account.last_scan(), account.alone_since());
         self.is_shared |= alone_since.is_none();
         let is_stale = self.growing.is_stale(scan);
         if !self.growing.may_be_longer(alone_since) && !is_stale {
             return Ok(());
         }
-        let stat = file.stat(&work.guard).await.map_err(|error| session.failure(error))?;
+        let stat = file.stat(&work.guard).await.map_err(|error| mount.failure(error))?;
         self.growing.looked(alone_since);
         if is_stale {
             self.growing.set_anew(stat.size, scan);

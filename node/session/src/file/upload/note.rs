@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::Upload;
 use crate::files::Failure;
+use crate::mount::Mount;
 use crate::session::Session;
 
 /// The upper bound of the interval between checkpoints, which doubles each time.
@@ -33,17 +34,17 @@ pub(super) enum Note {
 impl Upload {
     /// Spawns a task that notes the upload once it has lasted for `after`, and then logs its length periodically.
     /// Shorter uploads cost no log entry.
-    pub fn keep_track(self: &Arc<Self>, session: &Session, after: Duration) {
-        if !session.log_knows_uploads() {
+    pub fn keep_track(self: &Arc<Self>, mount: &Mount, after: Duration) {
+        if !mount.session.log_knows_uploads() {
             return;
         }
-        let (upload, session) = (Arc::clone(self), session.arc());
+        let (upload, mount) = (Arc::clone(self), mount.clone());
         tokio::spawn(async move {
             let (mut pause, mut noted) = (after, 0);
             while upload.unstaged.run_until_cancelled(sleep(pause)).await.is_some() {
-                match upload.checkpoint(&session, noted).await {
+                match upload.checkpoint(&mount, noted).await {
                     Ok(Some(length)) => noted = length,
-                    Ok(None) => return upload.renew_note(&session).await,
+                    Ok(None) => return upload.renew_note(&mount).await,
                     Err(_) => return,
                 }
                 pause = (pause * 2).clamp(Duration::from_millis(100), LONGEST_PAUSE);
@@ -51,19 +52,19 @@ impl Upload {
         });
     }
 
-    async fn renew_note(&self, session: &Session) {
+    async fn renew_note(&self, mount: &Mount) {
         while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
             && self.replaces.load(Ordering::Acquire)
         {
-            let _ = session.note_length(self.staged.name(), 0, false).await;
+            let _ = mount.session.note_length(self.staged.name(), 0, false).await;
         }
     }
 
     /// Syncs the file and logs its length. Returns the length now in the log, or `None` if the upload will not be kept.
-    async fn checkpoint(&self, session: &Session, noted: u64) -> Result<Option<u64>, Failure> {
-        match self.begin_note(session).await? {
+    async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, Failure> {
+        match self.begin_note(mount).await? {
             Note::Never => return Ok(None),
-            Note::Unconfirmed if !session.connection().ask().await => return Ok(Some(noted)),
+            Note::Unconfirmed if !mount.session.connection().ask().await => return Ok(Some(noted)),
             _ => {}
         }
         match &mut *self.note.lock().await {
@@ -74,23 +75,22 @@ impl Upload {
         if length == noted {
             return Ok(Some(noted));
         }
-        self.sync(session, &session.begin().await?).await?;
+        self.sync(mount, &mount.begin().await?).await?;
         let note = self.note.lock().await;
         let stands = *note == Note::Confirmed && self.state.check().is_ok();
-        Ok((stands && session.note_length(self.staged.name(), length, false).await?).then_some(length))
+        Ok((stands && mount.session.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
     /// Creates the note on the first call, if the upload can be kept. A replacement already has a note from its OPEN.
-    async fn begin_note(&self, session: &Session) -> Result<Note, Failure> {
+    async fn begin_note(&self, mount: &Mount) -> Result<Note, Failure> {
         let mut note = self.note.lock().await;
         if *note == Note::NotYet {
             *note = Note::Never;
-            let can_keep =
-                session.parts().is_ok() && !session.services.config.keep.is_zero() && !self.room.has_borrowed();
+            let can_keep = mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed();
             if can_keep && self.replaces.load(Ordering::Acquire) {
                 *note = Note::Confirmed;
-            } else if can_keep && self.is_name_free(session).await {
-                let begun = session.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
+            } else if can_keep && self.is_name_free(mount).await {
+                let begun = mount.session.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
                 *note = if begun { Note::Unconfirmed } else { Note::Never };
             }
         }
@@ -104,54 +104,54 @@ impl Upload {
         if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
     }
 
-    async fn is_name_free(&self, session: &Session) -> bool {
-        matches!(self.staged.in_the_way(&session.lease_guard()).await, Ok(None))
+    async fn is_name_free(&self, mount: &Mount) -> bool {
+        matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(None))
     }
 
     /// Withdraws the length from the log before the file is published, renamed, shortened or unlinked. If this fails, a
     /// fence may still keep the file.
-    pub(super) async fn give_up_part(&self, session: &Session) -> Result<(), Failure> {
+    pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), Failure> {
         let mut note = self.note.lock().await;
         if matches!(*note, Note::Unconfirmed | Note::Confirmed) {
             match self.replaces.load(Ordering::Acquire) {
-                true => session.note_length(self.staged.name(), 0, false).await?,
-                false => session.note(self.staged.name(), NoteStep::Forget).await?,
+                true => mount.session.note_length(self.staged.name(), 0, false).await?,
+                false => mount.session.note(self.staged.name(), NoteStep::Forget).await?,
             };
         }
         *note = Note::Never;
         Ok(())
     }
 
-    pub(super) async fn may_be_kept(&self, session: &Session) -> bool {
+    pub(super) async fn may_be_kept(&self, mount: &Mount) -> bool {
         let is_noted = *self.note.lock().await == Note::Confirmed;
-        let is_wanted = !session.services.config.keep.is_zero() && self.length_to_keep() > 0;
+        let is_wanted = !mount.config().keep.is_zero() && self.length_to_keep() > 0;
         is_noted
             && is_wanted
             && self.state.check().is_ok()
             && !self.room.has_borrowed()
-            && (self.replaces.load(Ordering::Acquire) || self.is_name_free(session).await)
+            && (self.replaces.load(Ordering::Acquire) || self.is_name_free(mount).await)
     }
 
-    pub(super) async fn keep(&self, session: &Session) -> Result<(), Failure> {
+    pub(super) async fn keep(&self, mount: &Mount) -> Result<(), Failure> {
         *self.note.lock().await = Note::Never;
         let length = self.length_to_keep();
-        self.make_part(session, length).await?;
-        if !session.note_length(self.staged.name(), length, true).await? {
+        self.make_part(mount, length).await?;
+        if !mount.session.note_length(self.staged.name(), length, true).await? {
             // The user has stored another file at the name meanwhile.
-            return session.delete_part(self.staged.name()).await;
+            return mount.delete_part(self.staged.name()).await;
         }
-        session.evict(Amount::ZERO).await
+        mount.evict(Amount::ZERO).await
     }
 
     /// Turns the first `length` bytes into a part, which counts as stored but has no name in the home.
-    pub(super) async fn make_part(&self, session: &Session, length: u64) -> Result<(), Failure> {
-        let guard = session.lease_guard();
+    pub(super) async fn make_part(&self, mount: &Mount, length: u64) -> Result<(), Failure> {
+        let guard = mount.session.lease_guard();
         // Never truncate a reviewed file, because the hook may have moved another link of it away.
         if !self.is_reviewed() {
             self.staged.cut(length, &guard).await?;
         }
-        session.parts()?.set_aside(self.staged.name(), session.epoch(), &guard).await?;
-        self.room.store(session, length).await;
+        mount.parts()?.set_aside(self.staged.name(), mount.session.epoch(), &guard).await?;
+        self.room.store(mount, length).await;
         // The file has moved, so this only closes its descriptor.
         Ok(self.staged.discard().await?)
     }

@@ -3,7 +3,7 @@
 use flotilla_vfs::{Guard, GuardRef, RealPath, Stopped, Use, VfsResult};
 
 use crate::ledger::AccountHandle;
-use crate::session::settle;
+use crate::mount::settle;
 
 pub(super) struct PublishGuard {
     pub rights: GuardRef,

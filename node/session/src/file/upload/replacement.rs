@@ -6,18 +6,19 @@ use std::sync::atomic::Ordering;
 use flotilla_model::command::NoteStep;
 
 use super::Upload;
-use crate::{Failure, Session};
+use crate::Failure;
+use crate::mount::Mount;
 
 impl Upload {
     /// Logs the replacement before its client is answered, and then ends the user's earlier notes of the name.
-    pub async fn note_replacement(&self, session: &Session, least_size: u64) -> Result<(), Failure> {
+    pub async fn note_replacement(&self, mount: &Mount, least_size: u64) -> Result<(), Failure> {
         self.least_size.store(least_size, Ordering::Release);
         let (file, target) = (self.staged.name(), self.noted_target());
-        let step = NoteStep::Replace { target: target.clone(), keep_ms: session.note_lifetime_ms() };
-        if !self.replaces.swap(true, Ordering::AcqRel) && !session.note(file, step).await? {
+        let step = NoteStep::Replace { target: target.clone(), keep_ms: mount.session.note_lifetime_ms() };
+        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.session.note(file, step).await? {
             return Err(Failure::Invalid("too many files are being replaced in this home: try again".into()));
         }
-        session.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
+        mount.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
     }
 
     /// Refuses an upload whose client skipped a prefix that was not kept (protocol rule 11.9).
@@ -29,9 +30,9 @@ impl Upload {
     }
 
     /// Logs the end of a replacement. Other uploads have no note by now.
-    pub(super) async fn end_replacement(&self, session: &Session, step: NoteStep) -> Result<(), Failure> {
+    pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), Failure> {
         if self.replaces.swap(false, Ordering::AcqRel) {
-            session.note(self.staged.name(), step).await?;
+            mount.session.note(self.staged.name(), step).await?;
         }
         Ok(())
     }

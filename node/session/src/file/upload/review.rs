@@ -8,8 +8,10 @@ use flotilla_vfs::{FileStat, GuardRef};
 
 use super::Upload;
 use crate::actions::Call;
-use crate::session::{Change, Via};
-use crate::{Failure, OpenFlags, Session, VPath};
+use crate::mount::Change;
+use crate::mount::Mount;
+use crate::session::Via;
+use crate::{Failure, OpenFlags, VPath};
 
 pub(super) struct Review {
     via: Via,
@@ -23,14 +25,8 @@ pub(super) struct Review {
 
 impl Upload {
     /// Schedules a review at CLOSE, if the hook reviews uploads. Call it before the first write.
-    pub async fn plan_review(
-        &self,
-        session: &Session,
-        change: &Change<'_>,
-        base: Option<FileStat>,
-        has_made_base: bool,
-    ) {
-        if session.reviews_uploads() {
+    pub async fn plan_review(&self, mount: &Mount, change: &Change<'_>, base: Option<FileStat>, has_made_base: bool) {
+        if mount.reviews_uploads() {
             self.staged.writable(change).plan_review().await;
             self.review.get_or_init(|| Review {
                 via: Via::current(),
@@ -54,20 +50,20 @@ impl Upload {
     /// Calls the hook. Returns `false` if the hook accepted the file and moved it away, so nothing is left to publish.
     pub(super) async fn pass_review(
         &self,
-        session: &Session,
+        mount: &Mount,
         change: &Change<'_>,
         guard: &GuardRef,
     ) -> Result<bool, Failure> {
-        let Some((review, actions)) = self.review.get().zip(session.services.config.actions.as_ref()) else {
+        let Some((review, actions)) = self.review.get().zip(mount.config().actions.as_ref()) else {
             return Ok(true);
         };
         if self.is_version.load(Ordering::Acquire) && !self.is_written.load(Ordering::Acquire) {
             return Ok(true);
         }
         let (staged, path, failure) =
-            (self.staged.writable(change), VPath::from_storage(self.target().1), |error| session.failure(error));
+            (self.staged.writable(change), VPath::from_storage(self.target().1), |error| mount.failure(error));
         let place = staged.begin_review(guard).await.map_err(failure)?;
-        let mut event = session.event(FileVerb::Upload, review.via, Some(&path));
+        let mut event = mount.event(FileVerb::Upload, review.via, Some(&path));
         (event.size, event.elapsed_ms) =
             (self.size.load(Ordering::Acquire), review.started.elapsed().as_millis() as u64);
         review.is_called.store(true, Ordering::Release);
@@ -79,22 +75,22 @@ impl Upload {
             staged: Some(&place),
         };
         let is_accepted = actions.call(call).await;
-        let (is_cut, lease) = (guard.check().is_err(), session.lease_guard());
+        let (is_cut, lease) = (guard.check().is_err(), mount.session.lease_guard());
         let reviewed =
             staged.end_review(is_accepted && !is_cut, if is_cut { &lease } else { guard }).await.map_err(failure)?;
         if reviewed.is_taken || reviewed.has_added || staged.stat(&lease).await.map_err(failure)?.size != event.size {
             change.account.mark();
         }
         match &review.base {
-            Some(base) if is_accepted && !reviewed.is_taken => self.check_base(session, base, guard).await?,
-            Some(empty) if review.has_made_base => _ = session.take_back(&path, empty.inode).await,
+            Some(base) if is_accepted && !reviewed.is_taken => self.check_base(mount, base, guard).await?,
+            Some(empty) if review.has_made_base => _ = mount.take_back(&path, empty.inode).await,
             _ => {}
         }
         if is_accepted { Ok(!reviewed.is_taken) } else { Err(Failure::RefusedByHook) }
     }
 
-    async fn check_base(&self, session: &Session, base: &FileStat, guard: &GuardRef) -> Result<(), Failure> {
-        let now = self.staged.in_the_way(guard).await.map_err(|error| session.failure(error))?;
+    async fn check_base(&self, mount: &Mount, base: &FileStat, guard: &GuardRef) -> Result<(), Failure> {
+        let now = self.staged.in_the_way(guard).await.map_err(|error| mount.failure(error))?;
         let is_same = now.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
         if is_same { Ok(()) } else { Err(Failure::Invalid("the file was changed by another meanwhile".into())) }
     }

@@ -8,14 +8,23 @@ use flotilla_vfs::{
     Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, Staged, VfsResult,
 };
 
-use super::{Session, Work};
+use super::Mount;
 use crate::files::Failure;
 use crate::ledger::AccountHandle;
+use crate::session::Work;
 
 /// Proof that the account's dead epochs are fenced, so that an operation may change the storage.
 pub(crate) struct Change<'a> {
     work: &'a Work,
+    mount: &'a Mount,
     pub account: Arc<AccountHandle>,
+}
+
+impl Change<'_> {
+    /// Returns the writable root of the mount whose account was fenced for this change.
+    pub fn root(&self) -> &dyn Root {
+        &*self.mount.root.0
+    }
 }
 
 impl Deref for Change<'_> {
@@ -26,12 +35,12 @@ impl Deref for Change<'_> {
     }
 }
 
-impl Session {
-    pub(crate) async fn begin_change<'a>(&self, work: &'a Work) -> Result<Change<'a>, Failure> {
+impl Mount {
+    pub(crate) async fn begin_change<'a>(&'a self, work: &'a Work) -> Result<Change<'a>, Failure> {
         self.end_download_series();
         let account = self.account()?;
         account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
-        Ok(Change { work, account })
+        Ok(Change { work, mount: self, account })
     }
 
     /// Fences again after a change, before the reply. An epoch may have ended during a sync, and its late publish must

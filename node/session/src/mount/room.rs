@@ -6,11 +6,22 @@
 use flotilla_model::Amount;
 use flotilla_model::command::RecountCause;
 
-use super::{Session, Work};
+use super::Mount;
 use crate::files::Failure;
 use crate::ledger::{Charge, Room};
+use crate::session::Work;
 
-impl Session {
+impl Mount {
+    /// Waits until every node that uses the account has answered the latest recall.
+    pub(crate) async fn await_answers(&self) -> bool {
+        // Do not use the index of the command that caused the recall. A repeated command is answered from a later
+        // entry.
+        let recall = self.session.state().account(self.account_id).map_or(0, |row| row.recall);
+        self.session
+            .await_state(|state| state.account(self.account_id).is_some_and(|row| state.all_answered(row, recall)))
+            .await
+    }
+
     /// Raises `charge` to this total, and waits for quota if needed.
     pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
         if charge.try_raise_to(bytes, files) {
@@ -21,28 +32,28 @@ impl Session {
     }
 
     pub(crate) fn waits_for_room(&self) -> impl Drop {
-        self.progress.wait()
+        self.session.progress.wait()
     }
 
     /// Raises `charge` to this total with quota from the log. Evicts kept uploads before it refuses.
     pub(crate) async fn make_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
-        self.services.captures.measured(self.account_id).await;
+        self.session.services.captures.measured(self.account_id).await;
         // A `pre-delete` hook may have moved files out of the home.
-        let has_hook = self.services.config.actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
+        let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
         if has_hook
             && !charge.raise_if_free(bytes, files, &work.guard).await
-            && self.services.ledger.recount_now(self.account_id).await
+            && self.session.services.ledger.recount_now(self.account_id).await
         {
-            self.await_state(|state| state.account(self.account_id).is_none_or(|row| !row.asked)).await;
+            self.session.await_state(|state| state.account(self.account_id).is_none_or(|row| !row.asked)).await;
         }
         if !self.kept_at_rest().is_empty() && !charge.raise_if_free(bytes, files, &work.guard).await {
             self.await_answers().await;
-            self.check()?;
+            self.session.check()?;
             let free = self.account()?.room_left();
             let left = |room: Option<Room>| room.map_or(u64::MAX, |room| room.left);
             self.evict(Amount::of(bytes, files) - charge.held() - Amount::of(left(free.bytes), left(free.files)))
                 .await?;
-            self.services.captures.measured(self.account_id).await;
+            self.session.services.captures.measured(self.account_id).await;
         }
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
@@ -50,7 +61,7 @@ impl Session {
     /// Requests a scan to free the quota of a removed file that cannot be credited (protocol rule 7.4).
     pub(crate) fn note_uncredited(&self) {
         self.account().iter().for_each(|account| account.mark());
-        self.services.ledger.request_recount(self.account_id, RecountCause::UncreditedRemoval);
+        self.session.services.ledger.request_recount(self.account_id, RecountCause::UncreditedRemoval);
     }
 
     /// Returns a new charge for a file that is created or grows in place. End it with [`settle`]. A refusal leaves

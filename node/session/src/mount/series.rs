@@ -8,7 +8,7 @@ use std::sync::{MutexGuard, PoisonError};
 use flotilla_model::LogIndex;
 use tokio::time::Instant;
 
-use super::Session;
+use super::Mount;
 
 #[derive(Default)]
 pub(super) struct Series {
@@ -16,23 +16,23 @@ pub(super) struct Series {
     uploads: Option<uploads::Filling>,
 }
 
-impl Session {
+impl Mount {
     fn series(&self) -> MutexGuard<'_, Series> {
         self.series.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn has_series(&self) -> bool {
-        self.root.has_objects() && !self.services.config.series_gap.is_zero()
+        self.root.has_objects() && !self.config().series_gap.is_zero()
     }
 
     /// Returns whether an OPEN now continues a series whose previous OPEN was at `last`.
     fn follows(&self, last: Instant) -> bool {
-        last.elapsed() <= self.services.config.series_gap
+        last.elapsed() <= self.config().series_gap
     }
 
     /// Returns the account's activity index, which each login changes, or `None` if the account has another session.
     fn activity_if_alone(&self) -> Option<LogIndex> {
-        let state = self.services.cluster.state();
+        let state = self.session.services.cluster.state();
         let account = state.account(self.account_id)?;
         let living = account.holders.iter().filter(|((node, epoch), _)| state.epoch_alive(*node, *epoch));
         (living.map(|(_, holder)| holder.sessions).sum::<u32>() == 1).then_some(account.activity)

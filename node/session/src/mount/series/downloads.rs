@@ -7,8 +7,8 @@ use flotilla_vfs::{DirEntry, File, FileKind, GuardRef, VfsResult};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::mount::Mount;
 use crate::path::VPath;
-use crate::session::Session;
 
 /// The size limit of the names that a session retains. Later files of a longer listing are not opened ahead.
 const LISTED_BYTES: usize = 256 << 10;
@@ -53,10 +53,10 @@ impl Listed {
     }
 }
 
-impl Session {
+impl Mount {
     pub(crate) fn note_listing(&self, folder: &VPath) {
         // A `pre-download` hook may put the file in place, so it must run before the open.
-        let asks_hook = self.services.config.actions.as_ref().is_some_and(|all| all.on.contains("pre-download"));
+        let asks_hook = self.config().actions.as_ref().is_some_and(|all| all.on.contains("pre-download"));
         if self.has_series() && !asks_hook {
             self.series().downloads = Listed { folder: Some(folder.clone()), ..Listed::default() };
         }

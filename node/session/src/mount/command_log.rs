@@ -3,19 +3,20 @@
 use chrono::DateTime;
 use flotilla_vfs::SetStat;
 
-use super::{Session, Via};
+use super::Mount;
 use crate::path::VPath;
+use crate::session::Via;
 
 /// The command-specific fields of a log line. Fields that are `None` are omitted.
 #[derive(Default)]
-pub(super) struct Line<'a> {
+pub(crate) struct Line<'a> {
     pub path: Option<&'a VPath>,
     pub target: Option<&'a VPath>,
     pub attributes: SetStat,
     pub ssh_command: Option<&'a str>,
 }
 
-impl Session {
+impl Mount {
     /// Logs one line for each kind of attribute that was set.
     pub(crate) fn log_attributes(&self, path: &VPath, SetStat { size, mode, owner, times }: SetStat) {
         let none = SetStat::default();
@@ -26,18 +27,18 @@ impl Session {
             ("Chtimes", SetStat { times, ..none }),
         ];
         for (name, attributes) in kinds.into_iter().filter(|(_, attributes)| *attributes != none) {
-            let sender = [self.services.config.sender_prefix, name].concat();
+            let sender = [self.config().sender_prefix, name].concat();
             self.log_command(&sender, Via::current(), Line { path: Some(path), attributes, ..Line::default() });
         }
     }
 
-    pub(super) fn log_command(&self, sender: &str, via: Via, Line { path, target, attributes, ssh_command }: Line<'_>) {
+    pub(crate) fn log_command(&self, sender: &str, via: Via, Line { path, target, attributes, ssh_command }: Line<'_>) {
         let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
         tracing::info!(
             sender,
-            local_addr = %self.connection.local(),
-            remote_addr = %self.connection.remote(),
-            username = %self.username,
+            local_addr = %self.session.connection.local(),
+            remote_addr = %self.session.connection.remote(),
+            username = %self.session.username,
             file_path = path.map(|path| self.file_path(path)),
             target_path = target.map(|target| self.file_path(target)),
             virtual_path = path.map(VPath::shown),
@@ -49,8 +50,8 @@ impl Session {
             modification_time = attributes.times.and_then(|(_, modified)| time(modified)),
             size = attributes.size,
             ssh_command,
-            connection_id = %self.id,
-            protocol = self.protocol(via),
+            connection_id = %self.session.id,
+            protocol = self.session.protocol(via),
             "command"
         );
     }

@@ -8,7 +8,8 @@ use flotilla_model::{NotedUpload, State, UploadTarget};
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
 use tokio::time::Instant;
 
-use super::{Session, Work, named};
+use super::Mount;
+use crate::session::{Work, named};
 use crate::{Failure, VPath};
 
 /// The time for which a shown size is remembered. A client requests the size just before it resumes.
@@ -73,25 +74,28 @@ fn interrupted(length: u64) -> Failure {
     Failure::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
 }
 
-impl Session {
+impl Mount {
     /// Returns the user's unexpired notes of these targets, oldest first, after dead writers have ended.
     async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
         let notes = |state: &State| {
             self.own_notes(state, |noted| at(&noted.target) && !state.is_expired(self.account_id, noted))
         };
-        if notes(&self.state()).iter().any(|noted| noted.writer != Some(self.id)) {
+        if notes(&self.session.state()).iter().any(|noted| noted.writer != Some(self.session.id)) {
             // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
-            let _ = self.services.cluster.barrier(BARRIER_WITHIN).await;
-            self.outwait_ghosts(|state| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect())
+            let _ = self.session.services.cluster.barrier(BARRIER_WITHIN).await;
+            self.session
+                .outwait_ghosts(|state| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect())
                 .await;
         }
-        notes(&self.state())
+        notes(&self.session.state())
     }
 
     /// Returns whether the user sees this upload in the place of the `stored` file.
     fn is_offered(&self, noted: &NotedUpload, stored: Option<&FileStat>) -> bool {
-        let hides = |stored: &FileStat| stored.kind == FileKind::File && self.log_knows_replacements();
-        self.state().living_writer(noted).is_none() && !noted.has_failed() && stored.map_or(noted.length > 0, hides)
+        let hides = |stored: &FileStat| stored.kind == FileKind::File && self.session.log_knows_replacements();
+        self.session.state().living_writer(noted).is_none()
+            && !noted.has_failed()
+            && stored.map_or(noted.length > 0, hides)
     }
 
     /// Returns the stat of an interrupted upload, or `None` if the client sees the `stored` file. Records the size
@@ -104,7 +108,7 @@ impl Session {
         stored: Option<&FileStat>,
     ) -> Result<Option<FileStat>, Failure> {
         // curl asks for a download's size after its OPEN.
-        let is_read = || self.transfers().iter().any(|open| !open.upload && open.path == path.shown());
+        let is_read = || self.session.transfers().iter().any(|open| !open.upload && open.path == path.shown());
         if !self.is_offered(noted, stored) || is_read() {
             stored.inspect(|stored| self.shown.add(&noted.target, Size::OfStored(stored.size)));
             return Ok(None);
@@ -125,7 +129,7 @@ impl Session {
 
     /// Like [`Self::noted_target`], but follows a final symlink, as an upload does.
     async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
-        if self.state().noted_uploads(self.account_id).is_empty() && !self.shown.any(|_| true) {
+        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown.any(|_| true) {
             return Ok(None);
         }
         self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
@@ -167,7 +171,7 @@ impl Session {
     /// Refuses the stored file to a client that was shown another size for it. That client would cut its copy short.
     pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), Failure> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
-        if self.own_notes(&self.state(), |noted| noted.target == target).is_empty() {
+        if self.own_notes(&self.session.state(), |noted| noted.target == target).is_empty() {
             return Ok(());
         }
         match self.shown.all().iter().find(|(other, ..)| *other == target) {
@@ -178,7 +182,7 @@ impl Session {
 
     /// Returns the interrupted uploads of a folder, for its listing.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Result<Vec<DirEntry>, Failure> {
-        if self.own_notes(&self.state(), |_| true).is_empty() {
+        if self.own_notes(&self.session.state(), |_| true).is_empty() {
             return Ok(Vec::new());
         }
         let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
@@ -201,8 +205,9 @@ impl Session {
         let noted = self.current_notes(|at| at.covers(&target)).await.pop();
         let stored = self.stored_at(work, path, true).await?;
         let old_size = stored.as_ref().map(|stored| stored.size);
-        let otherwise =
-            old_size.filter(|_| noted.is_some() && self.log_knows_replacements()).map_or(Resume::No, Resume::OnlyWhole);
+        let otherwise = old_size
+            .filter(|_| noted.is_some() && self.session.log_knows_replacements())
+            .map_or(Resume::No, Resume::OnlyWhole);
         match (self.shown.take(&target), noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
             (Some(shown), Some(noted)) if shown == Size::OfPart(noted.file.clone(), noted.length) => {
                 Ok(if noted.length == 0 { Resume::FromStart } else { Resume::Part(noted) })

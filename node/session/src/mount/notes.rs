@@ -4,7 +4,8 @@ use flotilla_model::command::NoteStep;
 use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
 use flotilla_vfs::{InodeName, Parts, VfsError};
 
-use super::{Session, Work, named};
+use super::Mount;
+use crate::session::{Work, named};
 use crate::{Failure, VPath};
 
 /// The maximum number of kept uploads per account. The oldest is evicted first.
@@ -14,20 +15,24 @@ pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
     UploadTarget { folder: named(folder), name: path.name().to_vec() }
 }
 
-impl Session {
+impl Mount {
     pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, Failure> {
         self.storage.storage.parts(self.account_id.0).ok_or(Failure::Unsupported("resuming on this storage"))
     }
 
     pub(super) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
-        let is_own = |noted: &&NotedUpload| noted.incarnation == self.incarnation && noted.username == self.username;
+        let is_own = |noted: &&NotedUpload| {
+            noted.incarnation == self.session.incarnation && noted.username == self.session.username
+        };
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
 
     /// Returns the upload target at `path`. Returns `None` without a storage call if no known upload has that name.
     pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
         let is_named = |target: &UploadTarget| target.name == path.name();
-        if !self.shown.any(is_named) && self.own_notes(&self.state(), |noted| is_named(&noted.target)).is_empty() {
+        if !self.shown.any(is_named)
+            && self.own_notes(&self.session.state(), |noted| is_named(&noted.target)).is_empty()
+        {
             return Ok(None);
         }
         match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
@@ -51,10 +56,10 @@ impl Session {
         except: Option<&str>,
     ) -> Result<bool, Failure> {
         self.shown.forget(&at);
-        let state = self.state();
+        let state = self.session.state();
         let notes = self.own_notes(&state, |noted| at(&noted.target) && Some(&*noted.file) != except);
         for noted in &notes {
-            self.note(&noted.file, NoteStep::Forget).await?;
+            self.session.note(&noted.file, NoteStep::Forget).await?;
             if noted.has_file() {
                 self.delete_part(&noted.file).await?;
             }
@@ -64,7 +69,7 @@ impl Session {
 
     /// Returns the account's kept uploads that can be removed now, oldest first.
     pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
-        let state = self.state();
+        let state = self.session.state();
         let notes = state.noted_uploads(self.account_id).iter();
         notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
     }
@@ -85,9 +90,12 @@ impl Session {
 
     /// Removes a note's part. The note stays, because the upload may have been a replacement (protocol rule 11.7).
     pub(crate) async fn remove_part(&self, file: &str) -> Result<(), Failure> {
-        let step =
-            if self.log_knows_replacements() { NoteStep::DropPart { has_failed: false } } else { NoteStep::Forget };
-        if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
+        let step = if self.session.log_knows_replacements() {
+            NoteStep::DropPart { has_failed: false }
+        } else {
+            NoteStep::Forget
+        };
+        if self.session.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
     }
 
     /// Deletes and credits a part that the log no longer offers. A file still in staging is left to its writer or a
@@ -95,7 +103,7 @@ impl Session {
     pub(crate) async fn delete_part(&self, file: &str) -> Result<(), Failure> {
         let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
         let measuring = account.measuring();
-        match parts.remove(file, self.epoch(), &self.lease_guard()).await {
+        match parts.remove(file, self.session.epoch(), &self.session.lease_guard()).await {
             Ok(caught) => self.credit(account, measuring, caught).await,
             Err(VfsError::NotFound) => {}
             Err(_) => account.mark(),

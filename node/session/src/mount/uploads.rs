@@ -5,14 +5,15 @@ use std::sync::{Arc, PoisonError};
 use flotilla_model::Permission;
 use flotilla_vfs::{Caught, CreditClaim, FileKind, NoGuard, VfsError, VfsResult};
 
-use super::{Session, Work};
+use super::Mount;
 use crate::file::Upload;
 use crate::files::Failure;
 use crate::ledger::{AccountHandle, Measuring};
 use crate::path::VPath;
 use crate::rights;
+use crate::session::Work;
 
-impl Session {
+impl Mount {
     pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
         self.uploads.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&upload));
         upload
@@ -122,7 +123,7 @@ impl Session {
     ///
     /// This runs in the background, unless too many measurements are in flight.
     pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
-        if caught.is_foreign() && self.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
+        if caught.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
             return self.note_uncredited();
         }
         if !caught.is_stored() {
@@ -130,9 +131,9 @@ impl Session {
             // (protocol rule 13.3).
             return measure(account, caught).await.map_or((), |claim| measuring.credit(claim));
         }
-        let job = self.connection.job();
-        let (services, epoch) = (Arc::clone(&self.services), self.epoch());
-        let account_id = self.account_id();
+        let job = self.session.connection.job();
+        let (services, epoch) = (Arc::clone(&self.session.services), self.session.epoch());
+        let account_id = self.account_id;
         let capture = services.captures.begin(account_id);
         let measured = async move {
             // Dropped last, because the session must not leave its account before the credit.
@@ -143,7 +144,7 @@ impl Session {
             }
             drop(capture);
         };
-        match Arc::clone(&self.measuring).try_acquire_owned() {
+        match Arc::clone(&self.session.measuring).try_acquire_owned() {
             Ok(place) => {
                 tokio::spawn(async move {
                     measured.await;

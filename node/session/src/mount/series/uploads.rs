@@ -6,8 +6,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use flotilla_vfs::GuardRef;
 use tokio::time::Instant;
 
+use crate::mount::Mount;
 use crate::path::VPath;
-use crate::session::Session;
 
 /// The number of uploads at which a series lists the folder. For a shorter series the listing would cost more than it
 /// saves.
@@ -37,7 +37,7 @@ fn hash(name: &[u8]) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
-impl Session {
+impl Mount {
     /// Records the OPEN of a whole upload, and returns whether its name is known to be free. If not, the caller must
     /// stat it.
     pub(crate) async fn is_known_free(&self, path: &VPath, guard: &GuardRef) -> bool {
@@ -61,7 +61,7 @@ impl Session {
         self.activity_if_alone()?;
         let at = Instant::now();
         let filling = series.insert(before.unwrap_or_else(|| Filling {
-            number: self.next_handle(),
+            number: self.session.next_handle(),
             folder,
             uploads: 0,
             at,

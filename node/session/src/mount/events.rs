@@ -1,0 +1,111 @@
+//! Builds the events of file operations on a mount, and calls the hooks that may refuse them.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
+use flotilla_vfs::InodeName;
+
+use super::Mount;
+use super::command_log::Line;
+use crate::actions::Call;
+use crate::files::{Failure, OpenFlags};
+use crate::path::VPath;
+use crate::rights;
+use crate::session::Via;
+
+impl Mount {
+    pub(crate) fn event(&self, verb: FileVerb, via: Via, path: Option<&VPath>) -> FileEvent {
+        FileEvent {
+            verb,
+            status: FileStatus::Ok,
+            session: self.session.id,
+            username: self.session.username.clone(),
+            role: self.user().ok().and_then(|user| user.role.clone()),
+            address: self.session.connection.remote().ip().to_string(),
+            protocol: self.session.protocol(via).to_owned(),
+            home: self.location.clone(),
+            path: path.map(VPath::absolute).unwrap_or_default(),
+            target: Vec::new(),
+            command: String::new(),
+            size: 0,
+            elapsed_ms: 0,
+            at_ms: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
+        }
+    }
+
+    /// Calls the verb's `pre-` hook. Returns the file's size if the hook was called for an existing file.
+    ///
+    /// Skips the hook if the user has none of the `any` permissions, because the verb is refused anyway.
+    pub(crate) async fn ask_hook(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        any: &[Permission],
+        flags: OpenFlags,
+    ) -> Result<Option<u64>, Failure> {
+        let Some(actions) = &self.config().actions else { return Ok(None) };
+        let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(None) };
+        let (work, user) = (self.begin().await?, self.user()?);
+        if !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
+            return Ok(None);
+        }
+        let size = self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size);
+        let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, Via::current(), Some(path)) };
+        let call = Call { action, event, id: None, flags, staged: None };
+        tokio::select! {
+            agrees = actions.call(call) => agrees.then_some(size).ok_or(Failure::RefusedByHook),
+            reason = self.session.connection.gate().closed() => Err(Failure::SessionOver(reason.to_string())),
+        }
+    }
+
+    /// Returns whether the hook reviews uploads before they are published, rather than afterwards.
+    pub(crate) fn reviews_uploads(&self) -> bool {
+        let config = self.config();
+        let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
+        config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
+    }
+
+    pub(crate) async fn tell_removal(&self, path: &VPath, size: u64) -> Result<(), Failure> {
+        self.log_command(
+            &self.session.sender(FileVerb::Delete),
+            Via::current(),
+            Line { path: Some(path), ..Line::default() },
+        );
+        self.session.tell(FileEvent { size, ..self.event(FileVerb::Delete, Via::current(), Some(path)) }).await
+    }
+
+    /// Removes an upload that the hook has refused, regardless of the user's permissions. Does nothing if another file
+    /// has taken its name.
+    pub(crate) async fn take_back(&self, path: &VPath, file: InodeName) -> Result<(), Failure> {
+        // This must also run if the client left before the hook's verdict.
+        let work = self.session.begin_clearing_up().await?;
+        let (change, path) = (self.begin_change(&work).await?, self.real_path(&work, path).await?);
+        if self.root.stat(path.as_bytes(), false, &work.guard).await?.inode != file {
+            return Ok(());
+        }
+        let (measuring, durability) = (change.account.measuring(), self.config().durability);
+        let removed = change.root().remove(path.as_bytes(), self.session.epoch(), durability, &work.guard).await;
+        self.credit_taken(change.account, measuring, removed.map(Some)).await
+    }
+
+    /// Logs and reports a command that created, renamed or removed a name.
+    pub(crate) async fn tell_command(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        target: Option<&VPath>,
+    ) -> Result<(), Failure> {
+        let mut event = self.event(verb, Via::current(), Some(path));
+        event.target = target.map(VPath::absolute).unwrap_or_default();
+        self.log_command(
+            &self.session.sender(verb),
+            Via::current(),
+            Line { path: Some(path), target, ..Line::default() },
+        );
+        self.session.tell(event).await
+    }
+
+    pub(crate) fn file_path(&self, path: &VPath) -> String {
+        self.config().storage_paths.of(&self.location, path.shown().as_bytes()).display().to_string()
+    }
+}
