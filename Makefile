@@ -1,4 +1,4 @@
-# verify never writes; fix does; CI calls the same targets.
+# `verify` changes no files, and `fix` does. CI calls the same targets.
 SHELL := /bin/bash
 CARGO ?= cargo
 
@@ -7,29 +7,29 @@ CARGO ?= cargo
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
 
-# Not optimised as a release is: that takes twice as long to build.
+# Uses a debug build, because a release build takes twice as long.
 dev:             ## build, then run three nodes on loopback with a demo user (ends with Ctrl-C)
 	$(CARGO) build --locked -p flotilla
 	@$$($(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')/debug/flotilla dev $(ARGS)
 
-# What an optimised program says of itself under /version; the date is the commit's, so that the same source gives the same program.
+# The build information that a release binary reports at /version. Using the commit's date keeps builds reproducible.
 build bench jepsen soak join-million: export FLOTILLA_COMMIT = $(shell git rev-parse --short HEAD 2>/dev/null)
 build bench jepsen soak join-million: export FLOTILLA_BUILD_DATE = $(shell git log -1 --format=%cs 2>/dev/null)
 
 build:           ## the release binary
 	$(CARGO) build --release --locked -p flotilla
 
-# Licences, bans and sources are judged by `make test` as well, by the same `deny.toml`.
-verify:          ## formatting and lints, with cargo-deny also licences; writes nothing
+# `make test` also checks licences, bans and sources against the same `deny.toml`.
+verify:          ## check formatting, lints and, with cargo-deny, licences; changes no files
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked --quiet -- -D warnings
 	@if command -v cargo-deny >/dev/null; then $(CARGO) deny --log-level error check licenses bans sources; fi
 
-fix:             ## what verify would complain about, as far as tools can mend it
+fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## installs what the tests drive: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (PyPI sftpgo-client and openapi-spec-validator: by their tests, into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
+test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
 	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
@@ -38,7 +38,7 @@ test-needs:      ## installs what the tests drive: OpenSSH client and server, ss
 	else echo "what the tests need is here"; fi
 	@.ci/nextest --version >/dev/null
 
-# The models only compute, so they take the processor time that the other tests leave while they wait.
+# The model checks are CPU-bound, so they run at low priority while the other tests wait.
 NEXTEST = .ci/nextest run --workspace --locked --cargo-quiet
 test: test-needs test-programs ## the Rust tests, with real clients and real processes; ends with the list of flaky tests
 	deploy/check.sh gate
@@ -52,7 +52,7 @@ ROUNDS ?= 1
 shake: test-needs test-programs ## tests with random delays in their threads, to find races: TESTS='test(slots::)' ROUNDS=n
 	jepsen/scripts/shake.sh $(TARGET) $(NEXTEST) --retries 0 --stress-count $(ROUNDS) --filterset '$(TESTS)'
 
-deploy-check:    ## everything under deploy/, by the tools that are installed (deploy/check.sh install)
+deploy-check:    ## check everything under deploy/ with the installed tools (see deploy/check.sh install)
 	deploy/check.sh
 
 test-programs:
@@ -65,10 +65,10 @@ test-boot: test-programs ## the package under systemd on three small machines, w
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-bench-stores: build ## figures of S3, encryption and moves beside their peers (20 minutes; 30 GiB of disk)
+bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
 
-ssh-audit:       ## ssh-audit against a node: fails on anything beyond the decided findings
+ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accepted findings
 	$(CARGO) build --locked -p flotilla
 	jepsen/scripts/ssh-audit.sh
 
@@ -84,21 +84,23 @@ import-million:  ## 1,000,000 users from PostgreSQL into three nodes, and out ag
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 
-bench:           ## figures beside OpenSSH in the same run (minutes; ARGS=--quick only tries it)
+bench:           ## benchmark against OpenSSH in the same run (minutes; ARGS=--quick for a smoke test)
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/bench $(ARGS)
 	$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs
 
-# What `make jepsen` and `make soak` run: workloads, faults (one that is named twice is made twice as often), nodes, seconds, where it is kept.
+# Settings of `make jepsen` and `make soak`: workloads, faults, nodes, seconds and output folder. A fault that is listed
+# twice is injected twice as often.
 W ?= w1,w2,w3,w4,w5,w6,w10
 F ?= kill,fast-restart,kill-all,pause,pause-holder,rolling,transfer,drain,replace,resize,disk-full,power-cut,sync-error,slow-disk,flipped-bits,partition,clients-only,loss,resets,delay,corrupt,wall-clock,clock-rates,snapshots
 N ?= 3
 S ?= 120
 SEED ?= 1
 SOAK_NODES ?= 5
-# Fewer than 50 pauses of a slot holder, over all runs, decide nothing.
+# A soak with fewer than 50 pauses of a slot holder, over all runs, is inconclusive.
 SOAK_F ?= $(F),pause-holder,pause-holder,pause-holder
-# Of these each run of a soak has one, every third none: they change the storage, or how often a snapshot is made, for the whole run.
+# Soak runs use these faults in turn, and every third run uses none. Each changes the storage or the snapshot frequency
+# for a whole run.
 IN_TURN ?= behind,storage-power-cut
 SEEDS ?= 5
 STARTED := $(shell date +%Y%m%d-%H%M%S)
@@ -109,11 +111,12 @@ jepsen:          ## one fault run: W=workloads F=faults N=nodes S=seconds OUT=fo
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(S) -o $(OUT) $(ARGS)
 
-# With the features of `make test`, which has built it all. Only a run that decided nothing gets a second one.
+# Reuses the build of `make test`. Only an inconclusive run is repeated.
 jepsen-smoke: test-programs ## a fault run of some two minutes, the last part of .ci/run: three nodes, kill, pause, partition, fast restart
 	.ci/twice jepsen-smoke jepsen/scripts/smoke.sh $(TARGET)/debug/flotilla-jepsen $(OUT) --seed $(SEED) $(ARGS)
 
-# Before a release, or when sessions, quotas, storage or consensus have changed. The gate has fixed seeds; this tries new ones.
+# Run test-long before a release, or after changes to sessions, quotas, storage or consensus. It tries new seeds,
+# whereas CI uses fixed ones.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
 test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, the stores' faults, then the simulation and a run with all faults for LONG seconds each
@@ -123,7 +126,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, the stores' f
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 
-soak:            ## HOURS=n: run after run on five nodes, all faults, all workloads
+soak:            ## HOURS=n: repeated runs on five nodes, with all faults and workloads
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/flotilla-jepsen soak --hours $(HOURS) --out $(OUT) --first-seed $(SEED) $(if $(IN_TURN),--in-turn $(IN_TURN)) \
 	  --results $(OUT)/summary.md -- -w $(W) -f $(SOAK_F) -n $(SOAK_NODES) -s 300
@@ -134,7 +137,7 @@ mutants:         ## builds with planted bugs; each must be caught by its workloa
 	$(TARGET)/debug/flotilla-jepsen selftest --binary $(TARGET)/planted/debug/flotilla --seeds $(SEEDS) --out $(OUT)
 	$(CARGO) test --locked -p flotilla-session --features planted-bugs --target-dir $(TARGET)/planted --test it planted
 
-# With the whole workspace's features, what `make test` built of others' crates serves here too.
+# Uses the whole workspace's features, to reuse the dependencies that `make test` built.
 SECONDS ?= 60
 SEED ?= 1
 SIM = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked --features flotilla-raft/simulation,flotilla-raft/planted-bugs --test sim --
@@ -142,7 +145,7 @@ SIM = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked -
 sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed until one fails
 	$(SIM) soak $(SECONDS) $(SEED)
 
-sim-gate:        ## the simulation's share of .ci/run: same seed, same trace; then 300 fixed seeds
+sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 300 fixed seeds
 	$(SIM) gate
 
 sim-replay:      ## SEED=n: one run with its trace

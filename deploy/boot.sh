@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Boots the package: three small Debian machines with systemd as PID 1 and a balancer, made by the words of docs/install.md. Then storage and power
-# are cut, and all must come back by itself. Needs root, systemd-nspawn, mmdebstrap, iproute2, haproxy, openssh-client, e2fsprogs. Touches nothing
-# outside its namespaces, its folder and the cached file system of the small Debian, and takes all but the latter away when it ends.
+# Tests the package on three small Debian machines with systemd as PID 1 and a balancer, set up as in docs/install.md.
+# It then cuts storage and power, and the cluster must recover unaided.
+#
+# Needs root, systemd-nspawn, mmdebstrap, iproute2, haproxy, openssh-client and e2fsprogs. Changes only its namespaces,
+# its folder and the cached Debian file system. On exit it removes all but the cache.
 #
 #   boot.sh PACKAGE.deb|BINARY      KEEP=1 leaves the folder behind
-#                                   BOOT_IF_POSSIBLE=1 passes, and says so, where the machine lets nobody boot another
-#   boot.sh install                 installs what it needs
+#                                   BOOT_IF_POSSIBLE=1 passes with a notice if this host cannot boot machines
+#   boot.sh install                 installs the required packages
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 given=${1:?usage: boot.sh PACKAGE.deb|BINARY|install}
@@ -46,7 +48,7 @@ trap cleanup EXIT
 
 # ---- machines
 base=$cache/debian-1
-small_debian() { # Once: the packages come from where this machine gets its own.
+small_debian() { # Builds the cached Debian file system once, from this host's package sources.
   [ -d "$base" ] && return
   say "making a small Debian"
   mkdir -p "$cache"
@@ -57,11 +59,11 @@ small_debian() { # Once: the packages come from where this machine gets its own.
   [ -e "${sources[0]}" ] || sources=(/etc/apt/sources.list)
   mmdebstrap --quiet --variant=apt --include=systemd-sysv --aptopt="$work/apt.conf" --dpkgopt=force-unsafe-io \
     "$VERSION_CODENAME" "$base.new" "${sources[@]}" >"$work/debian.log" 2>&1 || { cat "$work/debian.log" >&2; exit 1; }
-  # They are on a network without a way out.
+  # The machines have no route to the internet.
   rm -f "$base.new"/etc/systemd/system/timers.target.wants/apt-daily*
   mv "$base.new" "$base"
 }
-network() { # NAME NUMBER: a bridge in a namespace of its own, seen by nobody else
+network() { # NAME NUMBER: connects a machine to the bridge, which is in a private namespace
   ip netns add "$tag-$1"
   ip -n "$tag-lan" link add "to-$1" type veth peer name eth0 netns "$tag-$1"
   ip -n "$tag-lan" link set "to-$1" master lan up
@@ -69,11 +71,11 @@ network() { # NAME NUMBER: a bridge in a namespace of its own, seen by nobody el
   ip -n "$tag-$1" link set eth0 up
   ip -n "$tag-$1" link set lo up
 }
-control_groups() { # Each machine's processes in groups of its own, by whichever versions this kernel has mounted.
+control_groups() { # Gives each machine its own control groups, in the cgroup versions that are mounted.
   local top
   for top in /sys/fs/cgroup/{systemd,unified} /sys/fs/cgroup; do [ ! -e "$top/cgroup.procs" ] || echo "$top/$tag-$1"; done
 }
-boot() { # NAMES: returns when they run
+boot() { # NAMES: boots the machines and waits until they run
   local name nspawn
   for name in "$@"; do
     mkdir -p $(control_groups "$name")
@@ -90,11 +92,11 @@ boot() { # NAMES: returns when they run
   done
   for name in "$@"; do wait_for 60 "$name has booted" on "$name" systemctl is-active --quiet basic.target; done
 }
-cut_power() { # NAMES: the first process takes all others with it
+cut_power() { # NAMES: kills each machine's PID 1, which ends all its other processes
   local name
   for name in "$@"; do kill -9 "${leader[$name]}"; done
   for name in "$@"; do
-    # It outlives the first process, and holds the machine's folder locked.
+    # systemd-nspawn outlives PID 1 and keeps the machine's folder locked.
     wait "${spawner[$name]}" || true
     unset "leader[$name]"
     find $(control_groups "$name") -depth -type d -exec rmdir {} + 2>/dev/null || true
@@ -104,7 +106,7 @@ on() { nsenter --target "${leader[$1]}" --all -- "${@:2}"; }
 at() { ip netns exec "$tag-$1" "${@:2}"; }
 mount_share() { local name; for name in "$@"; do on "$name" mount --bind /mnt/server/files /srv/flotilla; done; }
 
-# ---- questions
+# ---- checks
 wait_for() { # SECONDS WHAT COMMAND...
   local end=$(($(date +%s) + $1)) what=$2
   shift 2
@@ -117,7 +119,7 @@ is_ready() { at "$1" bash -c "exec 3<>/dev/tcp/10.0.0.${1#sftp}/8081; printf 'GE
 status() { on "$1" systemctl show --property=StatusText --value flotilla; }
 says() { status "$1" | grep -qE "$2"; }
 is_state() { [ "$(on "$1" systemctl is-active flotilla)" = "$2" ]; }
-admin() { # the operator's machine
+admin() { # Runs the CLI on the operator's machine.
   FLOTILLA_ENDPOINT=https://10.0.0.1:8080,https://10.0.0.2:8080,https://10.0.0.3:8080 FLOTILLA_CA_FILE=$work/ca.pem \
     at operator "$work/sftp1/root/usr/bin/flotilla" --token-file "$work/admin.token" "$@"
 }
@@ -128,7 +130,7 @@ sftp_batch() { # COMMANDS, through the balancer
 }
 
 small_debian
-can_boot() { # What a machine may be refused: a disk in a file, a network, control groups, a root of one's own
+can_boot() { # Checks that this host allows loop mounts, networks, control groups and a separate root.
   truncate -s 8M "$work/probe.img" && mkfs.ext4 -q "$work/probe.img" && mkdir "$work/probe" &&
     mount -o loop "$work/probe.img" "$work/probe" && umount "$work/probe" &&
     ip netns add "$tag-probe" && ip netns delete "$tag-probe" &&
@@ -165,7 +167,7 @@ boot "${machines[@]}"
 mount_share "${machines[@]}"
 
 say "install.md, step 1: the package"
-together() { # COMMAND, once with the name of each machine, side by side
+together() { # COMMAND: runs it concurrently, once with each machine's name
   local name jobs=()
   for name in "${machines[@]}"; do "$@" "$name" & jobs+=($!); done
   for job in "${jobs[@]}"; do wait "$job" || fail "$*"; done
@@ -183,7 +185,7 @@ for name in "${machines[@]}"; do
 done
 
 say "steps 3 and 4: a cluster"
-start() { # Started means that it serves.
+start() { # Starts the service and waits until it serves.
   on "$1" timeout 60 systemctl enable --quiet --now flotilla || fail "$1 does not start"
   is_ready "$1" || fail "$1 has started and is not ready"
 }

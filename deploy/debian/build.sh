@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds flotilla_VERSION_ARCH.deb from a release binary.
 #
-#   build.sh BINARY [OUTPUT-FOLDER]      PACKING=none: larger, and made at once
+#   build.sh BINARY [OUTPUT-FOLDER]      PACKING=none: skips compression, for a faster build
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$here/../..
@@ -23,7 +23,7 @@ install -D -m 644 "$here/../haproxy/haproxy.cfg" "$doc/examples/haproxy.cfg"
 install -D -m 644 "$here/../prometheus/flotilla.rules.yml" "$doc/examples/flotilla.rules.yml"
 install -D -m 644 "$here/../grafana/flotilla.json" "$doc/examples/grafana-flotilla.json"
 install -D -m 644 "$here/copyright" "$doc/copyright"
-# The pages name files by their place in the source tree: here by where the package puts them, or as what it has not.
+# Rewrite source paths in the docs to their installed paths, and mark files that are not in the package.
 for page in "$top"/docs/*.md; do
   sed -E -e 's#`docs/([a-z-]+\.md)`#`/usr/share/doc/flotilla/\1`#g' \
     -e 's#`deploy/haproxy/(haproxy\.cfg)?`#`/usr/share/doc/flotilla/examples/haproxy.cfg`#g' \
@@ -36,7 +36,7 @@ chmod 644 "$doc"/*.md
 date=$(date -R -d "@${SOURCE_DATE_EPOCH:-$(git -C "$top" log -1 --format=%ct 2>/dev/null || date +%s)}")
 printf 'flotilla (%s) stable; urgency=medium\n\n  * See /usr/share/doc/flotilla for what is new.\n\n -- The Flotilla authors <flotilla@flotilla.invalid>  %s\n' \
   "$version" "$date" | gzip -9n >"$doc/changelog.gz"
-# What the program itself can write.
+# Files that the program generates.
 if "$binary" man --help >/dev/null 2>&1; then
   install -d "$root/usr/share/man/man1"
   "$binary" man "$root/usr/share/man/man1" >/dev/null

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Makes this container a node at its first start, then serves.
+# Initializes the node on the container's first start, then serves.
 #
-#   FLOTILLA_FIRST=1                 the one node that makes the cluster
-#   FLOTILLA_JOIN_TOKEN_FILE=FILE    the others: waits up to FLOTILLA_JOIN_WAIT seconds (300) for a token to be there
+#   FLOTILLA_FIRST=1                 the one node that creates the cluster
+#   FLOTILLA_JOIN_TOKEN_FILE=FILE    the others: waits up to FLOTILLA_JOIN_WAIT seconds (300) for the token
 #
 # `serve` is the default; anything else is run as `flotilla …`. FLOTILLA_PROGRAM is for tests outside a container.
 set -eu
@@ -14,7 +14,7 @@ if [ "${1:-serve}" != serve ]; then
 	exec "$flotilla" "$@"
 fi
 
-# `init` and `join` give this folder its name when all of it is written.
+# `init` and `join` rename this folder into place only when it is complete.
 if [ ! -d "$data/identity" ]; then
 	if [ "${FLOTILLA_FIRST:-}" = 1 ]; then
 		"$flotilla" init --config "$config"

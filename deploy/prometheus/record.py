@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
-"""Records what three nodes show to Prometheus on good and bad days, as input of the rules' tests: record.py PROGRAM [DAY...]
+"""Records the metrics of three nodes as input for the alert rules' tests: record.py PROGRAM [DAY...]
 
-It starts `flotilla dev`, gives each node `[admin.tls]`, scrapes them as docs/metrics.md says, and writes the series under the test of the
-same name in flotilla.rules.test.yml; what a test expects is written by hand. Some minutes; root, for a small file system under the
-storage. Python's standard library only; all of it is on loopback, in a folder of its own that goes again."""
+A day is one scenario, healthy or faulty. The script starts `flotilla dev`, gives each node `[admin.tls]`, and scrapes
+the nodes as docs/metrics.md describes. It writes each day's series under the test of the same name in
+flotilla.rules.test.yml. It does not generate the tests' expectations.
+
+It takes some minutes, and needs root to mount a small file system for the storage. It uses only Python's standard
+library, and runs on loopback in a temporary folder.
+"""
 
 import itertools
 import json
@@ -24,7 +28,7 @@ import urllib.request
 HERE = pathlib.Path(__file__).resolve().parent
 RULES, TESTS, PAGE = HERE / "flotilla.rules.yml", HERE / "flotilla.rules.test.yml", HERE / "../../docs/metrics.md"
 STEP = 5
-# What a day ends with goes on for so many samples: three hours, for alerts that wait for one.
+# How many samples extend a day's final state. Three hours are enough for alerts that wait one hour.
 GOES_ON = 3 * 3600 // STEP
 STORAGE = 64 << 20
 QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
@@ -94,7 +98,7 @@ def begin():
 
 
 def prometheus(nodes):
-    """With the page's example, but for addresses and paths."""
+    """Starts Prometheus with the example of docs/metrics.md, changing only addresses and paths."""
     example = re.search(r"```yaml\n(scrape_configs:.*?)```", PAGE.read_text(), re.S).group(1)
     example = re.sub(r"targets: .*", "targets: " + json.dumps([node.admin for node in nodes]), example)
     example = re.sub(r"ca_file: .*", f"ca_file: {nodes[0].folder}/data/identity/ca.pem", example)
@@ -122,7 +126,7 @@ def are_up(api, count):
 
 
 def shown(name, value, begun):
-    """Short, and with times counted from the day's beginning, as the tests count them."""
+    """Formats a value compactly. Times are relative to the start of the day, as in the tests."""
     value = float(value)
     if name == "flotilla_certificate_expires_seconds":
         value = value - begun
@@ -149,7 +153,7 @@ def written(samples):
     for sample, same in itertools.groupby(samples + samples[-1:] * GOES_ON):
         count = len(list(same))
         if sample is None:
-            # Prometheus marks a series that a scrape does not have any more.
+            # Prometheus marks a series as stale when it disappears from a scrape.
             words += ["stale"] * bool(words) + [f"_x{count}"]
         else:
             words.append(f"{sample}x{count - 1}" if count > 1 else sample)
@@ -157,13 +161,13 @@ def written(samples):
 
 
 def by_role(api, nodes):
-    """The leader first: in the tests it is n1."""
+    """Returns the nodes with the leader first, because the tests call it n1."""
     leads = ask(api, "query", query="flotilla_raft_is_leader == 1")["result"][0]["metric"]["instance"]
     return sorted(nodes, key=lambda node: (node.admin != leads, node.number))
 
 
 def upload(node, size, seconds):
-    """Slow enough to be cut."""
+    """Starts an upload that is slow enough to interrupt."""
     source = work / "source"
     source.write_bytes(bytes(size))
     options = ["-q", "-l", "8000", "-P", node.sftp, "-i", str(work / "dev/demo.key"), "-oStrictHostKeyChecking=no"]
@@ -183,7 +187,7 @@ def a_node_is_lost_while_it_takes_an_upload(leader, lost, other):
     lost.stop()
     client.kill()
     client.wait()
-    # The next login finds what it has left.
+    # The next login finds the lost node's leftovers.
     time.sleep(10)
     client = upload(other, 1 << 10, 2)
     client.kill()
@@ -224,7 +228,7 @@ def the_storage_fills_up(*nodes):
 
 
 def a_certificate_ends_soon(leader, other, node):
-    """A further name makes the node renew it, for the shorter life."""
+    """Adds a name, so that the node renews its certificate with the shorter lifetime."""
     node.configure("tls.toml", '[peers]\ncertificate_hours = 2\n[admin.tls]\nnames = ["sftp.test"]\n')
     node.stop()
     node.start()
@@ -232,14 +236,14 @@ def a_certificate_ends_soon(leader, other, node):
 
 
 def record(api, nodes, day):
-    """Three samples of a calm cluster first: a rate sees no change that came before it looked."""
+    """Records a day, after three samples of a calm cluster that give rates a baseline."""
     until("all nodes are scraped", lambda: are_up(api, 3))
     until("all are ready", lambda: ask(api, "query", query="sum(flotilla_ready)")["result"][0]["value"][1] == "3")
     time.sleep(2 * STEP)
     nodes = by_role(api, nodes)
     begun = time.time()
     time.sleep(3 * STEP)
-    # A day says how long it is looked at once it has come to its point, and puts things right behind that.
+    # A day sets up its scenario, yields the number of seconds to record, and then cleans up.
     going = day(*nodes)
     time.sleep(next(going))
     lines = sorted(series(api, nodes, begun, time.time()))
@@ -248,7 +252,7 @@ def record(api, nodes, day):
 
 
 def write(name, lines):
-    """Under the test of that name, whose last key is `input_series`."""
+    """Writes the series under the named test, whose last key must be `input_series`."""
     text = TESTS.read_text()
     head, found, rest = text.partition(f"  - name: {name}\n")
     if not found:

@@ -2,7 +2,7 @@
 # Times an import of many users from PostgreSQL into three nodes on loopback, a second run, and the undo.
 # Usage: import-million.sh PROGRAM [USERS]. Needs Debian's postgresql and time.
 set -euo pipefail
-# A server of its own, which goes again; it is named in PGHOST, PGPORT, PGUSER and PGPASSWORD.
+# Start a temporary server. PGHOST, PGPORT, PGUSER and PGPASSWORD point to it.
 [ -n "${WITH_POSTGRES:-}" ] || WITH_POSTGRES=1 exec pg_virtualenv -t "$0" "$@"
 program=$(realpath "$1") users=${2:-1000000} work=$(mktemp -d)
 cd "$work"
@@ -25,7 +25,7 @@ timed plan "${plan[@]}"
 du -h old.plan
 timed apply apply old.plan
 sed -n 's/^node .* pid \([0-9]*\).*/\1/p' dev.out | while read -r pid; do grep -h 'VmRSS\|VmHWM' "/proc/$pid/status" | xargs; done
-# A sixteenth: enough for another snapshot, of all users.
+# Changing a sixteenth of the users triggers another snapshot of all users.
 psql -qXc "UPDATE accounts SET max_sessions = 3 WHERE login LIKE 'partner-0%'"
 timed "second run" "${plan[@]}" --apply
 timed undo undo old --all

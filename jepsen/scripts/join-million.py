@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""How long it takes to join a cluster with many users: `make join-million`, or join-million.py PROGRAM [USERS].
+"""Times joining a cluster with many users: `make join-million`, or join-million.py PROGRAM [USERS].
 
-One node gets its users by `loaddata`; then a second and a third machine join it, each timed from `flotilla join` to a ready node that has
-every user, and until both vote. Python's standard library only; everything is on loopback, in a folder of its own that goes again."""
+One node loads the users with `loaddata`, and two more nodes join it. Each is timed from `flotilla join` until it is
+ready and has every user, and until both are voters. The script uses only Python's standard library, and runs on
+loopback in a temporary folder.
+"""
 
 import http.client
 import json
@@ -19,7 +21,7 @@ USERS = int(sys.argv[2]) if len(sys.argv) > 2 else 1_000_000
 BATCH = 5_000
 LOADERS = 2
 OFFSET = 17_500
-# A hash of no password in particular: nothing is hashed while users are loaded.
+# A dummy hash, so that loading the users hashes no passwords.
 HASH = "$argon2id$v=19$m=19456,t=2,p=1$c29tZXNhbHRzb21lc2FsdA$" + "A" * 43
 
 work = tempfile.mkdtemp(prefix="join-million-")

@@ -1,7 +1,9 @@
 #!/bin/sh
-# Runs the tests of the storage and of quotas on real NFS: server and clients are those of Debian's kernel, in a small virtual machine, since the kernel of
-# this machine may have neither. Needs root on Debian and no KVM. What it takes from Debian's packages is unpacked under target/, not
-# installed. Usage: nfs.sh [MOUNT OPTIONS]; ACCEL=kvm where there is one.
+# Runs the storage and quota tests on real NFS. The server and clients run on Debian's kernel in a small virtual
+# machine, because the host's kernel may have neither. Needs root on Debian, but not KVM. Debian packages are unpacked
+# under target/, not installed.
+#
+# Usage: nfs.sh [MOUNT OPTIONS]. Set ACCEL=kvm if KVM is available.
 set -eu
 options=${1:-vers=4.2,hard,lookupcache=none}
 here=$(cd "$(dirname "$0")/../.." && pwd)
@@ -10,7 +12,7 @@ tools=$work/tools
 root=$work/root
 mkdir -p "$work/archives/partial"
 
-# What `make test` builds, without its debug information.
+# The programs that `make test` builds, stripped of debug information.
 built() {
     ${CARGO:-cargo} test --workspace --no-run --message-format json-render-diagnostics |
         sed -n "/#$1@/s/.*\"executable\":\"\([^\"]*\/it-[^\"]*\)\".*/\1/p"
@@ -25,7 +27,7 @@ if [ ! -d "$tools" ]; then
     apt-get install -y --download-only --no-install-recommends -o "Dir::Cache::archives=$work/archives" \
         qemu-system-x86 nfs-kernel-server busybox-static cpio kmod
     for package in "$work"/archives/*.deb; do dpkg-deb -x "$package" "$tools.part"; done
-    # Their own links lead to /bin.
+    # The package's own links point to /bin.
     for command in depmod modprobe; do ln -sf kmod "$tools.part/bin/$command"; done
     mv "$tools.part" "$tools"
 fi
@@ -34,7 +36,7 @@ export LD_LIBRARY_PATH="$tools/usr/lib/x86_64-linux-gnu:$tools/lib/x86_64-linux-
 version=$(ls "$tools/lib/modules")
 depmod -b "$tools" "$version"
 
-# A program with what it is linked to.
+# Copies a program and its shared libraries.
 take() {
     cp -L "$1" "$root/bin/"
     for library in $(ldd "$1" 2>/dev/null | grep -o '/[^ )]*'); do cp -Lu "$library" "$root/lib/"; done

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs ssh-audit (PyPI) against a node with `sftp.algorithms = "strict"` and fails on anything beyond what this file names. `make ssh-audit`.
+# Runs ssh-audit (PyPI) against a node with `sftp.algorithms = "strict"`, and fails on any finding that is not listed
+# below. Run it with `make ssh-audit`.
 set -euo pipefail
 version=3.9.0
 target=${CARGO_TARGET_DIR:-target}
@@ -21,14 +22,14 @@ for _ in $(seq 1 600); do
 done
 grep -qx ready "$work/out" || { echo "the node did not become ready"; cat "$work/err"; exit 1; }
 port=$((2022 + port_offset))
-# Its exit status says that there are warnings; what they are is judged below.
+# Any warning gives a nonzero exit status. The warnings are checked below.
 PYTHONPATH=$tool python3 -m ssh_audit.ssh_audit -j -p "$port" 127.0.0.1 >"$work/report.json" || true
 python3 - "$work/report.json" <<'PYTHON'
 import json, sys
 
 report = json.load(open(sys.argv[1]))
-# Decisions, not oversights. Clients without ML-KEM exist (OpenSSH before 9.9, WinSCP, paramiko): curve25519 stays, without protection
-# against quantum computers. The cluster's second host key is ECDSA for clients without ed25519.
+# Accepted findings. curve25519 is not quantum-safe, but stays for clients without ML-KEM (OpenSSH before 9.9, WinSCP,
+# paramiko). The cluster's second host key is ECDSA, for clients without ed25519.
 EXPECTED = {
     ("kex", "curve25519-sha256", "warn"),
     ("kex", "curve25519-sha256@libssh.org", "warn"),

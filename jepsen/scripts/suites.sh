@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The test suites of OpenSSH, paramiko and pkg/sftp against a node. `make suites` runs it in a mount namespace of its own.
+# Runs the test suites of OpenSSH, paramiko and pkg/sftp against a node. `make suites` runs this script in a private
+# mount namespace.
 # usage: suites.sh FLOTILLA [openssh] [paramiko] [pkg_sftp]
 set -euo pipefail
 flotilla=$(realpath "$1") offset=${PORT_OFFSET:-9400} work=$(mktemp -d)
@@ -13,7 +14,7 @@ timeout 60 sh -c 'until grep -qx ready out; do sleep 0.1; done'
 ssh-keygen -yf dev/demo.key >key.pub
 "$flotilla" user add reader --password-file dev/demo.password --home-dir "$work/dev/files/demo" --key-file key.pub --permission /=list,download --endpoint "unix:$(find dev/node1 -name admin.sock)"
 
-# The suites look at the server's files directly, so one folder has the same path for both sides.
+# The suites access the server's files directly, so one folder has the same path for both sides.
 mkdir -p both "dev/files/demo$work/both"
 mount --bind "dev/files/demo$work/both" both
 ssh="ssh -F none -p \${NODE_PORT:-$((2022 + offset))} -i $work/dev/demo.key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR"
@@ -25,7 +26,7 @@ exec $ssh -s \$user@127.0.0.1 sftp
 END
 chmod +x server
 
-# The other tests about SFTP and SCP judge options of sshd and sftp-server, or the client alone.
+# The other tests of SFTP and SCP cover options of sshd and sftp-server, or the client alone.
 openssh() {
   apt-get download -qq openssh-tests
   dpkg -x openssh-tests*.deb package
@@ -57,7 +58,8 @@ END
   "$work/venv/bin/pytest" -q --tb=short "$work"/paramiko-5.1.0/tests/test_sftp{,_big}.py
 }
 
-# It looks at files before it closes them, so it gets node 2. Left out: the server's real folder, setuid bits and /dev/zero.
+# This suite checks files before it closes them, so it uses node 2. Tests of the server's real folder, setuid bits and
+# /dev/zero are skipped.
 pkg_sftp() {
   go mod download github.com/pkg/sftp@v1.13.12
   cp -r "$(go env GOMODCACHE)/github.com/pkg/sftp@v1.13.12" both/go

@@ -1,4 +1,4 @@
-"""Figures of stores, encryption and moves, each beside a peer in the same run. Only `make bench-stores` runs this."""
+"""Benchmarks stores, encryption and moves against peers in the same run. Only `make bench-stores` runs this."""
 import os
 import re
 import statistics
@@ -26,7 +26,7 @@ def files(tmp_path_factory):
 
 
 def timed(work, *arguments):
-    """What an earlier step has left to write is not charged to this one."""
+    """Times `work`. Syncs first, so that pending writes of earlier steps do not count."""
     os.sync()
     began = time.monotonic()
     work(*arguments)
@@ -48,13 +48,13 @@ def bucket_of(s3):
 
 
 def in_turn(number, ours, theirs):
-    """Each goes first in every other round, since the first leaves work to the store."""
+    """Runs both, alternating the order by round, because the first leaves the store with background work."""
     order = -1 if number % 2 else 1
     return [timed(work) for work in [ours, theirs][::order]][::order]
 
 
 def beside_rclone(s3, user, what, folder, rounds, *options):
-    """Both move one file at a time."""
+    """Compares transfers with rclone. Both transfer one file at a time."""
     there, up, down = bucket_of(s3) + s3.place(), [], []
     rclone("copy", "small/0", there)  # a new SeaweedFS takes over 10 s for its first write
 
@@ -95,7 +95,7 @@ def test_memory(s3, cluster_with, aside, command, together, threads):
     cluster.sftp(user.name, "put small/0 first")
     if command.startswith("get"):
         rclone("copy", "large", bucket_of(s3) + user.place)
-    (status.parent / "clear_refs").write_text("5")  # sets the peak back
+    (status.parent / "clear_refs").write_text("5")  # resets the peak
     before = memory("VmRSS")
     for done in [aside(cluster.sftp, user.name, command.format(number)) for number in range(together)]:
         done.result()
@@ -111,7 +111,7 @@ def test_an_encrypted_folder_beside_a_plain_one(cluster, user_on):
 
 @pytest.mark.parametrize("folder", SETS)
 def test_a_move_to_s3_beside_rclone(s3, cluster, user_on, folder):
-    """rclone too reads its copies back."""
+    """Like a move, rclone reads its copies back."""
     user, there = user_on(cluster.files), bucket_of(s3) + s3.place()
     cluster.sftp(user.name, f"put -r {folder}")
 

@@ -1,4 +1,4 @@
-"""Real nodes, and a user of theirs on a store."""
+"""Test helpers: a cluster of real nodes, and a user whose home is on a store."""
 import json
 import math
 import os
@@ -19,7 +19,7 @@ MIB = 1 << 20
 PROGRAM = os.environ["FLOTILLA_BIN"]
 STORES = "[stores]\nallowed_addresses = ['127.0.0.1/32']\nlate_seconds = 1\n"
 PASSPHRASE = "the passphrase of the tests"
-# Services of credentials are stand-ins on loopback, or out of reach.
+# Credential services are either mocks on loopback or unreachable.
 NO_CLOUD = {name: "http://127.0.0.1:1" for name in ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_ENDPOINT_URL_STS"]}
 
 
@@ -41,7 +41,7 @@ class Client(paramiko.SFTPClient):
         self.sock.transport.close()
 
     def finish(self, file):
-        """paramiko's own `close` hides errors."""
+        """Closes the file and raises any error, which paramiko's own `close` would hide."""
         file.flush()
         file._closed = True
         self._request(paramiko.sftp.CMD_CLOSE, file.handle)
@@ -122,7 +122,7 @@ class Cluster(Processes):
         return run("sftp", *self.ssh_options(), *words, "-b", "-", name + "@127.0.0.1", input=script, **options)
 
     def all_written(self):
-        """Of logs and data folders."""
+        """Returns the contents of all logs and data folders."""
         return b"".join(file.read_bytes() for file in self.folder.rglob("*") if file.is_file())
 
 
@@ -135,7 +135,7 @@ class User:
         self.proxy.seen.clear()
 
     def live_on(self, store, settings={}, place=None, direct=False, encrypted=False):
-        """The fields that name a new home. From now on that is where its files are looked for."""
+        """Returns the user fields for a new home. Later checks expect the user's files there."""
         self.store, self.place, self.proxy = store, place or store.place(), Proxy(store.url)
         self.encrypted = encrypted or store is self.cluster.vault
         if isinstance(store, Folder):
@@ -155,7 +155,7 @@ class User:
         return json.loads(self.cluster.cli("quota", "show", self.name))
 
     def sizes(self):
-        """Of the content of all that is stored."""
+        """Returns the content size of each stored file."""
         def content(size):
             return size - 40 - 16 * math.ceil((size - 40) / 65552) if self.encrypted and size else size
         return {name: content(size) for name, size in self.store.sizes(self.place).items()}
@@ -171,7 +171,7 @@ class User:
         assert quota["used_files"] + quota["granted_files"] >= len(files), (quota, files)
 
     def assert_exact(self):
-        """With nobody there, the count comes to be what is stored. It is never less on the way."""
+        """Asserts that, without sessions, the counted usage converges on the stored usage and is never lower."""
         def is_exact():
             quota, files = self.quota(), self.files()
             assert (quota["used_size"], quota["used_files"], quota["scan_wanted"]) == (sum(files.values()), len(files), False), (quota, files)
@@ -181,11 +181,12 @@ class User:
         soon(is_exact, 60)
 
     def assert_holds(self, sizes):
-        """These files, and no draft or segment beside them."""
+        """Asserts that the store holds exactly these files, with no leftover draft or segment."""
         self.assert_exact()
         found = self.sizes()
         if any(name.startswith(".flotilla/probe-") for name in found):
-            # A node that has just started is still trying the store's conditions. Only what that makes may be there, and it must go.
+            # A node that has just started may still be probing the store's conditional requests. Only the probe's
+            # objects are tolerated, and they must disappear.
             found = {name: size for name, size in found.items() if not name.startswith((".flotilla/probe-", ".flotilla/upload/"))}
             soon(lambda: self.sizes() == found)
         assert found == sizes

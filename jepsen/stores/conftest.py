@@ -1,4 +1,4 @@
-"""Servers start when a test first needs them."""
+"""Shared fixtures. Each server starts when a test first needs it."""
 import contextlib
 import os
 import random

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 TOOLS = Path(os.environ["TOOLS"])
-# Below the ports that the kernel gives to connections.
+# Below the kernel's ephemeral port range.
 PORTS = itertools.count(29000)
 
 
@@ -21,7 +21,7 @@ def free_port():
 
 
 def soon(check, seconds=90):
-    """Calls it until it raises nothing and does not say False."""
+    """Retries `check` until it neither raises nor returns False."""
     end = time.monotonic() + seconds
     while True:
         try:
@@ -66,7 +66,7 @@ class Processes:
             self.kill(name)
 
     def serve(self, *arguments):
-        """As a fixture."""
+        """Runs the server for the lifetime of a pytest fixture."""
         try:
             self.start(*arguments)
             yield self

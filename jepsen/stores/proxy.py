@@ -1,4 +1,4 @@
-"""Stands between nodes and a store, and does to requests what a test says."""
+"""An HTTP proxy between the nodes and a store, with which tests intercept requests and inject faults."""
 import http.client
 import re
 import threading
@@ -46,7 +46,7 @@ def answer(status, code=""):
 
 
 class Hold:
-    """Keeps a request, or only its answer, until `release`."""
+    """Delays a request, or only its response, until `release`."""
 
     def __init__(self, only_answer=False):
         self.only_answer = only_answer
@@ -88,4 +88,4 @@ class Proxy(ThreadingHTTPServer):
             return self.usual if at is None else self.rules.pop(at)[1]
 
     def handle_error(self, *_):
-        """Nodes and stores are killed on purpose."""
+        """Ignores errors, because tests kill nodes and stores on purpose."""

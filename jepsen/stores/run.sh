@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh PROGRAM TOOLS [pytest's arguments]: real nodes on real stores. What is missing is installed below the folder TOOLS.
+# run.sh PROGRAM TOOLS [pytest's arguments]: tests real nodes on real stores. Installs missing tools under TOOLS.
 # run.sh install TOOLS: only installs.
 set -euo pipefail
 mkdir -p "$2"

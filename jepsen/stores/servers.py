@@ -1,4 +1,8 @@
-"""Real stores. Each makes places, gives the `filesystem` of one, and lists what is in it by a client of its own."""
+"""Real stores for the tests.
+
+Each creates places for homes, returns a place's `filesystem` settings, and lists its contents with an independent
+client.
+"""
 import getpass
 import json
 import uuid
@@ -91,7 +95,7 @@ class Seaweed(Processes, Bucket):
 
 
 class SwiftAsS3(Bucket):
-    """It checks fewer conditions than SeaweedFS, and the clock."""
+    """Swift's S3 API. It checks fewer request conditions than SeaweedFS, but does check the clock."""
     key, secret = "s3:tester", "testing"
 
     def __init__(self, swift):
@@ -151,12 +155,12 @@ class Swift(Processes):
 
 
 class Tahoe(Processes):
-    # No setting keeps its log port on loopback.
+    # Patches `bind`, because Tahoe has no setting that keeps its log port on loopback.
     RUN = ("import socket; bind = socket.socket.bind; socket.socket.bind = lambda self, at: bind(self, ('127.0.0.1', at[1]));"
            "from allmydata.scripts.runner import run; run()")
 
     def start(self):
-        """One node stores, and is the gateway and Tahoe's own SFTP frontend too."""
+        """Starts one Tahoe node as storage server, gateway and SFTP frontend."""
         tahoe, (web, tub, self.sftp) = [TOOLS / "allmydata/bin/python", "-c", self.RUN], [free_port() for _ in range(3)]
         self.url, node = f"http://127.0.0.1:{web}", self.folder / "node"
         run(*tahoe, "create-node", f"--port=tcp:{tub}", f"--location=tcp:127.0.0.1:{tub}", f"--webport=tcp:{web}",

@@ -1,4 +1,4 @@
-"""OpenSSH, lftp and rclone as people use them."""
+"""Tests typical use of OpenSSH, lftp and rclone."""
 import hashlib
 import os
 import subprocess

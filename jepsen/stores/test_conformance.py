@@ -1,4 +1,4 @@
-"""Each operation on each storage. The outcomes are the table of docs/object-storage.md."""
+"""Tests each operation on each storage. The outcomes form the table in docs/object-storage.md."""
 import contextlib
 import os
 from pathlib import Path
@@ -11,7 +11,8 @@ from cluster import MIB, Client
 PAGE = Path(__file__).parents[2] / "docs/object-storage.md"
 OLD, LARGE = b"0123456789" * 10, os.urandom(17 * MIB + 1)
 OPERATIONS = []
-# Each begins in a folder of its own, with OLD in the file f. One that returns False was answered, and had no effect.
+# Each operation starts in its own folder, with OLD in the file f. It returns False if the request was acknowledged but
+# had no effect.
 operation = OPERATIONS.append
 
 

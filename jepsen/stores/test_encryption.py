@@ -1,4 +1,4 @@
-"""The layer that encrypts, over a folder and over each store."""
+"""Tests the encryption layer over a folder and over each store."""
 import os
 import subprocess
 
@@ -16,7 +16,7 @@ TEXT = b"what a partner sends " * 10_000
 
 
 def decrypted(stored):
-    """By the words of docs/encryption.md."""
+    """Decrypts a stored file as docs/encryption.md specifies."""
     assert stored[:8] == b"FLOTENC1"
     cipher, starts = AESGCM(HKDF(hashes.SHA256(), 32, stored[8:40], stored[:8]).derive(PASSPHRASE.encode())), range(40, len(stored), 65552)
     return b"".join(cipher.decrypt(number.to_bytes(11, "big") + bytes([at == starts[-1]]), stored[at:at + 65552], None)

@@ -1,4 +1,4 @@
-"""Requests that are lost, late or refused, and nodes and stores that die."""
+"""Tests lost, late and refused requests, and crashes of nodes and stores."""
 import contextlib
 import json
 import os
@@ -61,7 +61,7 @@ def test_a_frozen_nodes_late_publish_replaces_nothing(store, user_on, aside):
     os.kill(cluster.pids[2], signal.SIGSTOP)
     try:
         soon(lambda: user.quota()["scan_wanted"])
-        # Its content is what the frozen node saw, so no condition stands in for the fence.
+        # Write the content that the frozen node saw, so that only the fence, not a condition, can stop its request.
         user.client(1).write("f", b"old")
         late.release()
     finally:
@@ -176,7 +176,10 @@ def test_the_fault_suites_uploads_are_valid_over_such_a_store_while_nodes_die(s3
 
 
 def test_uploads_over_a_store_that_is_killed_slowed_and_fails(s3, user_on, aside):
-    """Three writers do not fit together. Each has its own name, which holds its last acknowledged content or a later doubtful one."""
+    """The quota is too small for all three writers at once.
+
+    Each writer's file must hold its last acknowledged content, or a later write whose outcome is unknown.
+    """
     user, over, stored = user_on(s3, quota_size=3 * MIB), threading.Event(), []
 
     def work(sftp, name):

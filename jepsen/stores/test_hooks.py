@@ -1,4 +1,4 @@
-"""Hooks that judge, fetch and move files, on each kind of storage."""
+"""Tests hooks that validate, fetch and move files, on each kind of storage."""
 import json
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""Quotas and permissions over three nodes on one store."""
+"""Tests quotas and permissions across three nodes on one store."""
 import contextlib
 import random
 

@@ -1,4 +1,4 @@
-"""Moving a user's files from one storage to another, while the user works and while things break."""
+"""Tests moving a user's files between storages, while the user is active and under faults."""
 import json
 import os
 import re
@@ -31,7 +31,7 @@ def filled(user, tree=TREE):
 
 class Move:
     def __init__(self, user, to, how={}, prepare=lambda proxy: None, **options):
-        """`how`: as for a new user's home."""
+        """`how` takes the same options as a new user's home."""
         self.user, self.cluster, self.before = user, user.cluster, dict(vars(user))
         home = user.live_on(to, **how)
         prepare(user.proxy)
@@ -103,7 +103,7 @@ def test_what_the_user_changes_meanwhile_comes_along(cluster, s3, user_on):
     user = filled(user_on(cluster.files, quota_size=20 * MIB))
     sftp, home = user.client(), cluster.files.folder / user.place
     sftp.utime("a/small", (1e9, 1e9))
-    # Only a file that has rested gets an entry in the journal.
+    # A file gets a journal entry only if it has not changed recently.
     soon(lambda: time.time() > (home / "a/small").stat().st_ctime + 3)
     move = Move(user, s3, grace_seconds=600)
     move.until(lambda shown: "sessions to end" in shown["waits_for"])
@@ -124,7 +124,7 @@ def test_no_acknowledged_upload_is_lost_at_the_switch(cluster, s3, user_on, asid
     user, over, stored = user_on(cluster.files, quota_size=100 * MIB), threading.Event(), [{}, {}, {}]
 
     def work(node):
-        """Each name holds its last acknowledged content, or a later doubtful one."""
+        """Each file holds its last acknowledged content, or a later write whose outcome is unknown."""
         while not over.is_set():
             try:
                 sftp = cluster.client(user.name, node)

@@ -1,4 +1,4 @@
-"""Stores that answer oddly, and jobs that work in the same storage."""
+"""Tests unusual responses from stores, and external jobs that use the same storage."""
 import os
 import shutil
 import subprocess

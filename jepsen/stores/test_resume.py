@@ -1,4 +1,4 @@
-"""Clients that resume a replacement never join the old file and the new one."""
+"""Tests that resuming a replacement never mixes the old file with the new one."""
 import os
 import subprocess
 
@@ -11,7 +11,7 @@ from servers import ok
 
 def lftp(user, script, node=0):
     ssh = " ".join(["ssh", *user.cluster.ssh_options(node)])
-    # After a cut in its last writes lftp closes the file early, and goes on only after its timeout.
+    # If its last writes are interrupted, lftp closes the file early and continues only after its timeout.
     settings = f"set net:timeout 20; set net:reconnect-interval-base 1; set net:reconnect-interval-multiplier 1; set sftp:connect-program '{ssh}'"
     return ["lftp", "--norc", "-c", f"{settings}; open sftp://{user.name}:@127.0.0.1; {script}"]
 

@@ -1,4 +1,4 @@
-"""What only S3 has: conditions, settings that become headers, and sources of credentials."""
+"""Tests S3 features: conditional requests, settings that become headers, and credential sources."""
 import base64
 import hashlib
 import json
@@ -124,7 +124,7 @@ def test_a_bucket_is_reached_by_its_own_name_over_tls_and_only_with_a_trusted_ce
 
 
 def issue_keys(request):
-    """Stands in for EC2, ECS and STS. The key's name says which was asked."""
+    """Mocks EC2, ECS and STS. The key's name identifies the service that was called."""
     asked, signed = request.path + request.body.decode(), request.headers["authorization"] or ""
     if asked.endswith(("/api/token", "/security-credentials/")):
         return 200, {}, b"name"

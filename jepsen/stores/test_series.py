@@ -1,4 +1,4 @@
-"""One file after another: which requests a session spares, and what it must notice all the same."""
+"""Tests series of consecutive transfers: the requests that a session saves, and the changes it must still detect."""
 import re
 import time
 
@@ -14,7 +14,7 @@ NAMES = "abcdef"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    """A slow machine does not end a series here."""
+    """A cluster with a long series gap, so that a slow machine does not end a series."""
     yield from Cluster(tmp_path_factory.mktemp("series")).serve("series_gap_ms = 60000")
 
 
@@ -38,7 +38,7 @@ def download(sftp, names):
 def with_c_fetched(user):
     """Returns a client that has downloaded `a` and `b`. The node has the store's answer for `c`, or is about to."""
     sftp, answered = user.client(), []
-    with_files(user)  # behind the login, since the scan of a root with files would end the series
+    with_files(user)  # after the login, since the scan of a root with files would end the series
     user.proxy.once(r"^GET \S*/c$", lambda request: answered.append(request.forward()) or answered[0])
     download(sftp, "ab")
     soon(lambda: bool(answered))
@@ -46,7 +46,7 @@ def with_c_fetched(user):
 
 
 def second_session(user):
-    """Through another node. The first node knows of it afterwards."""
+    """Opens a session through another node. The first node knows of it when this returns."""
     sftp = user.client(1)
     ok(user.cluster.rest("GET", "connections"))
     return sftp

@@ -1,4 +1,4 @@
-"""Retrying clients work beside jobs, kicks, drains and kills. FLOTILLA_SOAK_SECONDS says for how long."""
+"""Runs retrying clients concurrently with jobs, kicks, drains and kills, for FLOTILLA_SOAK_SECONDS."""
 import itertools
 import os
 import random

@@ -1,4 +1,4 @@
-"""What people bring from sftp-cloudfs."""
+"""Tests the Swift features that users of sftp-cloudfs rely on."""
 import getpass
 import json
 import os

@@ -1,4 +1,4 @@
-"""What only a grid has."""
+"""Tests features specific to a Tahoe-LAFS grid."""
 import pytest
 
 

@@ -1,4 +1,4 @@
-"""Storages in users' records and in the configuration."""
+"""Tests storages defined in user records and in the configuration."""
 import base64
 import hashlib
 import json
@@ -18,7 +18,7 @@ from servers import ok, plain
 
 
 def boxed(secret, username):
-    """As in a dump of an SFTPGo without a master key."""
+    """Encrypts a secret as SFTPGo does in a dump when it has no master key."""
     seed, name = os.urandom(32), username.encode()
     box = nacl.secret.SecretBox(HKDF(hashes.SHA256(), 32, seed, name).derive(hashlib.sha256(seed + name + seed).digest()))
     return {"status": "Secretbox", "payload": base64.b64encode(box.encrypt(secret.encode())).decode(), "key": seed.hex(), "additional_data": username}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the data folders that `raft/src/store/format/released.rs` opens: make.sh PROGRAM ARCHIVE
-# format-1.tar.gz is of the program of commit 75f60b4, and level-7.tar.gz of 6aaa48e. No other program makes them again.
+# Creates the data folders that `raft/src/store/format/released.rs` opens: make.sh PROGRAM ARCHIVE
+# format-1.tar.gz comes from commit 75f60b4, and level-7.tar.gz from 6aaa48e. Regenerate them only with those builds.
 set -euo pipefail
 flotilla=$1 archive=$2
 lab=$(mktemp -d)
@@ -26,5 +26,5 @@ for number in {2..30}; do add "$number"; done
 kill $dev
 wait $dev || true
 
-# Without the nodes' keys and the cluster key.
+# Exclude the nodes' keys and the cluster key.
 tar czf "$archive" -C "$lab" --owner 0 --group 0 --exclude identity --transform 's|node\(.\)/data|\1|' node{1,2,3}/data

@@ -1,4 +1,7 @@
-"""Makes clients of a node's document and a user with each: generate.py FOLDER BASE, with the admin token in TOKEN."""
+"""Generates clients from a node's OpenAPI document, and creates a user with each.
+
+Usage: generate.py FOLDER BASE, with the admin token in TOKEN.
+"""
 
 import os
 import subprocess
@@ -14,7 +17,7 @@ sys.path.insert(0, str(FOLDER))
 
 
 def generate(tool, *words):
-    """Runs a generator of this Python; what it says is shown where it fails, or leaves something out."""
+    """Runs a generator from this Python environment. Shows its output if it fails or omits something."""
     tools = Path(sys.executable).parent
     path = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}"}
     made = subprocess.run([tools / tool, *words], capture_output=True, text=True, env=path)
@@ -23,7 +26,7 @@ def generate(tool, *words):
 
 
 def strict():
-    """openapi-python-client."""
+    """Tests the client that openapi-python-client generates."""
     generate("openapi-python-client", "generate", "--path", DOCUMENT, "--meta", "none", "--output-path", FOLDER / "strict_client")
     from strict_client import AuthenticatedClient
     from strict_client.api.users import get_users, get_users_username, post_users, put_users_username
@@ -41,7 +44,7 @@ def strict():
 
 
 def common():
-    """openapi-generator."""
+    """Tests the client that openapi-generator generates."""
     only = "models,apis,supportingFiles,modelDocs=false,apiDocs=false,modelTests=false,apiTests=false"
     options = ["-g", "python", "-i", DOCUMENT, "-o", FOLDER, "--package-name", "common_client", f"--global-property={only}"]
     generate("openapi-generator-cli", "generate", *options)

@@ -1,4 +1,4 @@
-"""Judges a document and a node: judge.py FILE BASE, with the admin token in TOKEN."""
+"""Validates an OpenAPI document, and a node against it: judge.py FILE BASE, with the admin token in TOKEN."""
 
 import json
 import os
@@ -16,7 +16,7 @@ seen = set()
 
 
 def ask(method, path, template=None, body=None, headers=None):
-    """One call; its answer must be as the document says of that status."""
+    """Sends a request, and validates the response against the document's entry for its status."""
     template = template or path.split("?")[0]
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(BASE + path, data=data, method=method)
@@ -79,7 +79,7 @@ for kind, (key, body) in kinds.items():
 assert len(expect(200, "GET", "/connections")) == 1
 expect(202, "POST", "/quotas/users/one/scan", "/quotas/users/{username}/scan")
 expect(200, "GET", "/quotas/users/scans")
-# The walker's session keeps its move from the switch.
+# The open session of the user `walker` keeps the move from switching storages.
 elsewhere = expect(200, "GET", "/users/walker", "/users/{username}")["home_dir"] + "-moved"
 expect(202, "POST", "/moves", body={"username": "walker", "home_dir": elsewhere})
 expect(200, "GET", "/moves")

@@ -1,6 +1,6 @@
-"""Drives nodes with the PyPI package sftpgo-client, unchanged: what its generated models read and write must fit.
+"""Tests that the unmodified PyPI package sftpgo-client and its generated models work with the nodes.
 
-Usage: drive.py ADMIN PASSWORD BASE_URL OTHER_BASE_URL. Fails loudly at the first thing that is not so.
+Usage: drive.py ADMIN PASSWORD BASE_URL OTHER_BASE_URL. Stops at the first failed check.
 """
 import sys
 
@@ -24,7 +24,7 @@ def check(condition, what):
 check(client.get_version().version, "version")
 check(client.get_status().data_provider.is_active, "status")
 
-# Users: made here, seen there at once, changed as read, gone.
+# Users: create on one node, read at once on the other, update the record as read, delete.
 user = models.User.from_dict({"username": "pyuser", "password": "correct horse", "permissions": {"/": ["*"]}, "quota_size": 4096})
 made = client.add_user(json_body=user)
 check(made is not None and made.username == "pyuser", "add_user")
@@ -77,7 +77,7 @@ check(client.get_connections() == [], "get_connections")
 check(client.start_user_quota_scan("pyuser") is not None, "start_user_quota_scan")
 check(isinstance(client.get_users_quota_scans(), list), "get_users_quota_scans")
 
-# Everything out, and in again after the records are gone.
+# Dump everything, delete the records, and load the dump.
 dump = client.dumpdata(output_data=models.DumpdataOutputData.VALUE_1)
 users = dump.users if hasattr(dump, "users") else dump.additional_properties["users"]
 check(len(users) >= 2, "dumpdata")

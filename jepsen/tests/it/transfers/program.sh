@@ -1,4 +1,4 @@
-# A program as the hook. On node 3 uploads wait for it.
+# Tests a program as the hook. On node 3, uploads wait for the hook.
 D=$FILES/demo
 
 install() {
@@ -50,7 +50,7 @@ verdicts() {
 
 # death PID: node 2 dies while its hook runs.
 death() {
-  # Room for the last upload beside the grant that dies with the node (`docs/protocol.md` 7.1).
+  # The quota must cover both the last upload and the grant that is lost with the node (protocol rule 7.1).
   flotilla user update demo --quota-size 100GB
   sftp n2 'put f orphan'
   soon [ -s first/id ]

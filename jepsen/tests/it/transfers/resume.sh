@@ -1,4 +1,5 @@
-# Three clients upload through node 2, are cut, and go on through node 3. Each call is CLIENT NODE put|reput NAME.
+# Three clients upload through node 2, are interrupted, and resume through node 3.
+# Each call is CLIENT NODE put|reput NAME.
 NAMES=$(echo {openssh,lftp,putty}.{bin,filepart})
 SIZE=6000000
 
@@ -10,7 +11,7 @@ by_putty() {
   exec psftp -batch -hostkey "$(cat fingerprint)" -i demo.ppk -P $((PORT + $1 - 1)) -b /dev/stdin demo@127.0.0.1 <<<"$2 source $3"
 }
 
-# interrupt SEED [PID]: kills the clients at a point that the seed chooses, and before them this node.
+# interrupt SEED [PID]: kills the node PID, if given, and then the clients, at a point that the seed chooses.
 interrupt() {
   RANDOM=$1
   puttygen demo.key -o demo.ppk
@@ -24,7 +25,7 @@ interrupt() {
   says '^$' ls "$FILES/demo"
 }
 
-# Prints the names that were resumed. An upload that was not kept is begun anew, as its user would.
+# Prints the names that were resumed. An upload that was not kept is restarted, as a user would do.
 finish() {
   soon fails says demo flotilla session list
   flotilla user update demo --upload-bandwidth 0 >&2

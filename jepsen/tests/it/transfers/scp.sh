@@ -1,4 +1,4 @@
-# SCP beside OpenSSH's `scp -t` and `scp -f`, and with the clients of libssh2 and PuTTY.
+# Compares SCP with OpenSSH's `scp -t` and `scp -f`, and tests it with the clients of libssh2 and PuTTY.
 D=$FILES/demo
 count=0
 

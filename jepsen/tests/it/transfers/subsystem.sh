@@ -1,4 +1,4 @@
-# n9 is a real sshd whose subsystem speaks to node 2.
+# Tests subsystem mode. n9 is a real sshd whose subsystem connects to node 2.
 ME=$(id -un)
 cp node2/conf.d/test.toml flotilla.toml
 random 1000 f; random 9000000 large
@@ -14,7 +14,7 @@ refused 'SFTP only' ssh n9 id -u <>silent
 refused 'SFTP only' scp -O f n9:
 refused 'SFTP only' scp -O n9:f back
 
-# A user of a dump gets that record's folder and limits.
+# A user loaded from a dump gets that record's folder and limits.
 cat >dump <<END
 {"users": [{"username": "$ME", "status": 1, "home_dir": "$FILES/mapped", "quota_files": 5, "upload_bandwidth": 128, "max_sessions": 1,
   "public_keys": ["$(ssh-keygen -yf demo.key)"], "permissions": {"/": ["*"], "/test": ["list", "upload"]}}]}
@@ -26,7 +26,7 @@ refused denied sftp n9 'get test/f back'
 fails sftp n9 'put f 6'
 sftp n9 'rm 5'
 
-# It is slowed down and holds the user's one session. Killed, it leaves the old file.
+# The upload is throttled and holds the user's only session. Killing it leaves the old file.
 begun=$SECONDS
 (exec sftp -D "$PROGRAM subsystem -c . -p" -b - <<<'put large 4') &
 soon staged 500000

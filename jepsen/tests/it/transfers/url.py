@@ -1,4 +1,4 @@
-"""A hook that checks signatures, prints what it hears, and answers as the file's name says."""
+"""An HTTP hook that checks signatures, prints each event, and chooses its response by the file's name."""
 import hmac
 import json
 import sys

@@ -1,4 +1,4 @@
-# A URL as the hook. At first nothing listens there.
+# Tests a URL as the hook. At first nothing listens there.
 random 1000 f
 refused denied sftp n1 'put f'
 sftp n1 'mkdir early'

@@ -1,4 +1,4 @@
-# Each function goes on where the one above has ended.
+# Each function continues from the state that the previous one left.
 D=$FILES/demo
 
 replacing() {
