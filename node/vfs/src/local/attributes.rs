@@ -5,10 +5,10 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Gid, Statx, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use crate::{GuardRef, Stopped, VfsResult};
+use crate::{FileKind, GuardRef, Stopped, VfsResult};
 
 use super::set_stat::mode_of;
-use super::system::{MODE_BITS, attempt, descriptor_path, fact, guarded, stat_of};
+use super::system::{MODE_BITS, attempt, descriptor_path, fact, guarded, kind, stat_of};
 
 const ACL: &str = "system.posix_acl_access";
 /// The buffer size for an ACL. It holds a thousand entries on any file system.
@@ -34,6 +34,10 @@ pub(super) struct Chosen {
 /// effort. Returns whether the upload changed.
 pub(super) fn take_over(old: &OwnedFd, new: &OwnedFd, chosen: Chosen, guard: &GuardRef) -> VfsResult<bool> {
     let (was, is) = (stat_of(guard, old)?, stat_of(guard, new)?);
+    // A symlink's mode is always 0777, which would open the upload to everyone.
+    if kind(&was) != FileKind::File {
+        return Ok(false);
+    }
     let has_owner = !chosen.owner && copy_owner(&was, &is, new, guard)?;
     let own_mode = if chosen.mode { u32::from(is.stx_mode) } else { u32::from(was.stx_mode) } & MODE_BITS;
     let has_acl = copy_acl(old, new, guard)?;

@@ -73,8 +73,8 @@ impl Ownership {
         }
         let found = match open_path_at(keeper, place, guard) {
             Ok(found) => found,
-            // It was removed or replaced by a symlink concurrently.
-            Err(VfsError::NotFound | VfsError::LinkLoop) => return Ok(()),
+            // It was removed concurrently.
+            Err(VfsError::NotFound) => return Ok(()),
             Err(error) => return Err(error),
         };
         let stat = stat_of(guard, &found)?;

@@ -140,8 +140,7 @@ impl StagedFile {
     fn take_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
         match open_path_at(self.staging.keeper, target.place(), guard) {
             Ok(old) => take_over(&old, file, self.chosen(), guard),
-            // The target is gone, or is a symlink and has no attributes to copy.
-            Err(VfsError::NotFound | VfsError::LinkLoop) => Ok(false),
+            Err(VfsError::NotFound) => Ok(false),
             Err(error) => Err(error),
         }
     }

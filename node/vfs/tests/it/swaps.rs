@@ -1,6 +1,7 @@
 //! Tests of an upload or remove whose name another session swaps for a folder, a file or nothing, between any two
 //! system calls.
 
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::PathBuf;
 
 use flotilla_vfs::{Durability, VfsError};
@@ -211,4 +212,13 @@ async fn a_caught_folder_goes_back_although_the_session_is_cut() {
         }
     }
     assert!(went_back > 0);
+}
+
+#[tokio::test]
+async fn an_upload_does_not_inherit_the_mode_of_a_symlink_that_took_its_name() {
+    let fixture = Fixture::new().await;
+    let staged = fixture.root.stage(b"f", 0o600, 1, &free()).await.unwrap();
+    symlink("elsewhere", fixture.inside("f")).unwrap();
+    settle(staged.publish(CLOSE, &free()).await.unwrap()).await.unwrap();
+    assert_eq!(fixture.inside("f").symlink_metadata().unwrap().mode(), 0o100_600);
 }
