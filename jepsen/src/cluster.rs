@@ -74,7 +74,7 @@ pub struct Fleet {
     /// The storage's disk, if [`Options::fault_storage`] is set.
     storage: Option<disk::FaultDisk>,
     /// The current node id of each [`Place`].
-    ids: std::sync::Mutex<Vec<u64>>,
+    ids: parking_lot::Mutex<Vec<u64>>,
 }
 
 impl Fleet {
@@ -119,7 +119,7 @@ impl Fleet {
         let clocks = Clocks::prepare(options, &folder).await?;
         let process = |node| Process::new(node, options.binary.clone(), clocks.clone(), &folder, recorder.clone());
         let processes = (1..=options.nodes).map(|node| Mutex::new(process(node)));
-        let ids = std::sync::Mutex::new((1..=options.nodes as u64).collect());
+        let ids = parking_lot::Mutex::new((1..=options.nodes as u64).collect());
         let (nodes, token, binary) = (processes.collect(), prepared.token, options.binary.clone());
         let fleet = Fleet { nodes, network, recorder, relays, wires, token, binary, disks, storage, ids, folder };
         for node in 1..=options.nodes {

@@ -13,11 +13,11 @@ pub mod share;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use durable::{Change, Inner};
+use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 
 pub type Ino = u64;
@@ -146,7 +146,7 @@ impl Disk {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     pub fn get(&self, ino: Ino) -> Done<Node> {

@@ -278,7 +278,7 @@ fn about(plan: &Plan, faults: &[Fault], skipped: Vec<(String, String)>) -> Resul
         faults: faults.iter().map(|fault| fault.name()).collect(),
         skipped: skipped.into_iter().collect(),
         binary: binary.display().to_string(),
-        binary_sha256: digest.iter().map(|byte| format!("{byte:02x}")).collect(),
+        binary_sha256: hex::encode(digest),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     })
 }

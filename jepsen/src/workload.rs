@@ -13,10 +13,10 @@ pub mod users;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
@@ -137,8 +137,8 @@ impl World {
     pub fn served(&self, session: u64) {
         self.table().remove(&session);
     }
-    fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Serving>> {
-        self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn table(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u64, Serving>> {
+        self.serving.lock()
     }
     /// Returns the active sessions.
     pub fn sessions(&self) -> Vec<Serving> {

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use flotilla_model::State;
 use flotilla_model::snapshot::Restore;
 
-use self::file::{FileReader, hex};
+use self::file::FileReader;
 use crate::cli::progress::Bar;
 
 /// Reads a whole backup and verifies its state against the manifest.
@@ -27,7 +27,7 @@ pub fn read_state(reader: &mut FileReader) -> Result<State> {
     ensure!(
         manifest.cluster_id == cluster_id
             && manifest.log_index == state.applied_index()
-            && manifest.state_hash == hex(&state.hash()),
+            && manifest.state_hash == hex::encode(state.hash()),
         "damaged: its content does not match its manifest"
     );
     Ok(state)

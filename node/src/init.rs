@@ -12,7 +12,7 @@ use flotilla_raft::{JOIN_VERSION, JoinAnswer, JoinError, JoinRequest, Welcome, p
 use sha2::{Digest, Sha256};
 
 use crate::addresses;
-use crate::bootstrap::{Bootstrap, CA_KEY, Demo, FIRST_TOKEN, HOST_KEYS, hex};
+use crate::bootstrap::{Bootstrap, CA_KEY, Demo, FIRST_TOKEN, HOST_KEYS};
 use crate::config::{AdminSection, Config, ConfigArgs, INSTALLED, Listen, NodeSection, PeersSection, StorageSection};
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
 use crate::join_token::JoinToken;
@@ -239,14 +239,15 @@ pub fn found(config: &Config, cluster_id: &str, first: First) -> Result<String> 
     let ring = Keyring::of(&cluster_keys)?;
     let host_keys: Vec<u8> =
         flotilla_ssh::generate_host_keys()?.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect();
-    let sealed = |name: &str, plain: &[u8]| anyhow::Ok((name.to_owned(), hex(&ring.seal(cluster_id, name, plain)?)));
+    let sealed =
+        |name: &str, plain: &[u8]| anyhow::Ok((name.to_owned(), hex::encode(&ring.seal(cluster_id, name, plain)?)));
     // The host keys come last: they mark the work as done.
     let secrets = vec![sealed(CA_KEY, authority.key_pem.as_bytes())?, sealed(HOST_KEYS, &host_keys)?];
     let bootstrap = Bootstrap {
         token_name: first.token_name,
-        token_sha256: hex(&Sha256::digest(first.token.as_bytes())),
+        token_sha256: hex::encode(Sha256::digest(first.token.as_bytes())),
         demo: first.demo,
-        join_tokens: first.join_tokens.iter().map(|hash| hex(hash)).collect(),
+        join_tokens: first.join_tokens.iter().map(hex::encode).collect(),
         secrets,
     };
     let member = Member { cluster_id: cluster_id.to_owned(), node: 1, founder: true, roster: None, voucher: None };

@@ -1,8 +1,9 @@
 //! Reloads the configuration on SIGHUP. Applies the reloadable keys, and logs those that need a restart.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigArgs, flat};
@@ -36,11 +37,11 @@ impl Running {
     }
 
     pub fn now(&self) -> Config {
-        self.config.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone()
+        self.config.lock().clone()
     }
 
     fn replace(&self, config: Config) {
-        *self.config.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = config;
+        *self.config.lock() = config;
     }
 
     /// Runs `work` on the blocking pool, excluding reloads and other calls of this method.

@@ -31,7 +31,7 @@ const KEPT: usize = 256;
 /// Generates a cluster key, in hexadecimal.
 pub fn new_cluster_key() -> String {
     let bytes: [u8; 32] = rand::rng().random();
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(bytes)
 }
 
 impl Keyring {

@@ -58,7 +58,7 @@ pub(super) async fn cluster(
         term: view.term,
         log_index: view.log_index,
         applied_index: view.applied_index,
-        state_hash: view.state_hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+        state_hash: hex::encode(view.state_hash),
         has_quorum: view.has_quorum,
         nodes: view.nodes.iter().map(node).collect(),
         notes: view.notes,

@@ -197,7 +197,7 @@ fn shown(event: &EventView) -> EventShown {
         object_name: event.object_name.clone(),
         changes: event.changes.iter().map(change).collect(),
         details: event.details.clone(),
-        hash: event.hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+        hash: hex::encode(event.hash),
         resume_token: event.resume_token.clone(),
     }
 }

@@ -4,8 +4,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -62,7 +63,7 @@ impl Places {
     }
 
     fn try_take(self: &Arc<Self>, source: IpAddr) -> Answer {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if table.rows.len() >= BUSY && table.busy(source) >= BUSY {
             return Answer::Refused;
         }
@@ -81,15 +82,11 @@ impl Places {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
-            if self.table().rows.is_empty() {
+            if self.table.lock().rows.is_empty() {
                 return;
             }
             changed.await;
         }
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -123,14 +120,14 @@ impl Place {
     /// Protects the connection from eviction during a request. Returns `None` if it is already evicted, in which case
     /// the request must not start.
     pub(super) fn begin(self: &Arc<Self>) -> Option<UnderWay> {
-        self.places.table().rows.get_mut(&self.id)?.requests += 1;
+        self.places.table.lock().rows.get_mut(&self.id)?.requests += 1;
         Some(UnderWay(Arc::clone(self)))
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.places.table().rows.remove(&self.id);
+        self.places.table.lock().rows.remove(&self.id);
         self.places.changed.notify_waiters();
     }
 }
@@ -141,7 +138,7 @@ pub(super) struct UnderWay(Arc<Place>);
 impl Drop for UnderWay {
     fn drop(&mut self) {
         let Place { places, id, .. } = &*self.0;
-        let mut table = places.table();
+        let mut table = places.table.lock();
         table.turn += 1;
         let turn = table.turn;
         if let Some(row) = table.rows.get_mut(id) {
@@ -182,7 +179,7 @@ mod tests {
         assert!(many[2].begin().is_none(), "a request that comes too late is not begun");
         assert!(few.iter().chain([&new]).all(|place| !place.gives_way.is_cancelled()));
         drop(working);
-        assert_eq!(places.table().rows.len(), CONNECTIONS);
+        assert_eq!(places.table.lock().rows.len(), CONNECTIONS);
     }
 
     #[tokio::test]

@@ -72,7 +72,7 @@ impl std::fmt::Display for ResumeToken {
         if self.which == Which::Changes {
             write!(f, "{CHANGES}:")?;
         }
-        write!(f, "{}.{}.{}", self.cluster, self.number, hex(&self.hash))
+        write!(f, "{}.{}.{}", self.cluster, self.number, hex::encode(self.hash))
     }
 }
 
@@ -87,7 +87,7 @@ impl ResumeToken {
         let (Some(hash), Some(number), Some(cluster)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(bad());
         };
-        let hash = unhex(hash).ok_or_else(bad)?;
+        let hash = hex::FromHex::from_hex(hash).map_err(|_| bad())?;
         let number = number.parse().map_err(|_| bad())?;
         Ok(ResumeToken { which, cluster: cluster.to_owned(), number, hash })
     }
@@ -132,19 +132,6 @@ impl From<EventsError> for ApiError {
 
 fn cluster_id(state: &State) -> String {
     state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Option<[u8; 32]> {
-    let byte = |at: usize| u8::from_str_radix(text.get(2 * at..2 * at + 2)?, 16).ok();
-    if text.len() != 64 || !text.is_ascii() {
-        return None;
-    }
-    let bytes: Option<Vec<u8>> = (0..32).map(byte).collect();
-    bytes?.try_into().ok()
 }
 
 /// The starting point of a read of the history.

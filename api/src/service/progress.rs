@@ -1,13 +1,14 @@
 //! Progress streams for long operations, derived from the state and this node's cluster status.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flotilla_model::command::Note;
 use flotilla_model::{Command, Done, LogIndex, NodeId, Refusal, RequestId, Username};
 use futures::Stream;
+use parking_lot::Mutex;
 
 use super::{Caller, Changed, Service};
 use crate::access::Verb;
@@ -302,7 +303,7 @@ impl Loads {
             total,
             ended: AtomicBool::new(false),
         });
-        let mut rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.rows.lock();
         rows.push_back(Arc::clone(&load));
         if rows.len() > LOADS {
             rows.pop_front();
@@ -311,7 +312,7 @@ impl Loads {
     }
 
     fn find(&self, id: RequestId) -> Option<Arc<Load>> {
-        let rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
+        let rows = self.rows.lock();
         rows.iter().rev().find(|load| load.id == id).cloned()
     }
 }

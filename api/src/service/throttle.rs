@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
+use parking_lot::Mutex;
 
 use crate::peer::network;
 
@@ -52,7 +52,7 @@ impl Throttle {
     }
 
     fn admit_at(&self, source: Option<IpAddr>, name: &str, now: Instant) -> Result<(), Duration> {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         let (source, name) = (source.map(network), shortened(name));
         let by_source = source.and_then(|source| wait(&tables.sources, &source, &BY_SOURCE, now));
         if let Some(left) = by_source.max(wait(&tables.names, &name, &BY_NAME, now)) {
@@ -65,14 +65,14 @@ impl Throttle {
 
     /// Clears the failure counts after a correct password.
     pub(crate) fn succeeded(&self, source: Option<IpAddr>, name: &str) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         source.into_iter().for_each(|source| _ = tables.sources.remove(&network(source)));
         tables.names.remove(&shortened(name));
     }
 
     /// Takes back the count of an attempt whose password was never verified.
     pub(crate) fn forgive(&self, source: Option<IpAddr>, name: &str) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         let less = |row: &mut Failures| row.count = row.count.saturating_sub(1);
         source.into_iter().for_each(|source| _ = tables.sources.get_mut(&network(source)).map(less));
         tables.names.get_mut(&shortened(name)).map(less);
@@ -82,7 +82,7 @@ impl Throttle {
 /// Covers only bans by source, because a name is delayed for just seconds.
 impl Holds for Throttle {
     fn held(&self) -> Vec<HeldOff> {
-        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tables = self.0.lock();
         let (now, wall) = (Instant::now(), SystemTime::now());
         let shown = |(source, row): (&IpAddr, &Failures)| {
             let until = wall + wait(&tables.sources, source, &BY_SOURCE, now)?;
@@ -97,7 +97,7 @@ impl Holds for Throttle {
     }
 
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         tables.sources.retain(|source, _| !is_meant(*source));
     }
 }
@@ -231,7 +231,7 @@ mod tests {
         for at in 0..3 * ROWS as u128 {
             throttle.admit_at(ip(1_000 + at, 0), &format!("n{at}"), now).expect("free");
         }
-        let tables = throttle.0.lock().expect("no panic while held");
+        let tables = throttle.0.lock();
         assert!(tables.sources.len() <= ROWS && tables.names.len() <= ROWS);
     }
 }

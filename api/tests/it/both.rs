@@ -302,7 +302,7 @@ async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_af
         assert!(!events.is_empty(), "{verb:?} left no trace");
         let by = if matches!(verb, Verb::Login | Verb::Logout) { "admin there" } else { "admin token root" };
         let secrets = [SECRET, LOGIN, HASH.as_str(), "argon2", "another text"];
-        let hashes = ["another text", LOGIN].map(|text| hex(&Sha256::digest(text)));
+        let hashes = ["another text", LOGIN].map(|text| hex::encode(Sha256::digest(text)));
         for event in &events {
             assert_eq!(event.actor, by, "{verb:?}: {event:?}");
             assert!(event.source.starts_with("127.0.0.1:"), "{verb:?}: {event:?}");
@@ -327,10 +327,6 @@ async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_af
             assert!(any(&|change| !change.before.is_empty()) && !any(&|change| !change.after.is_empty()), "{said:?}");
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[tokio::test]

@@ -1,7 +1,6 @@
 //! Runs operator commands against the cluster, and replaces lost machines.
 
 use std::process::Stdio;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -15,10 +14,10 @@ const COMMAND: Duration = Duration::from_secs(35);
 impl Fleet {
     /// Returns the node id at `place`. The two are equal until the machine is replaced.
     pub fn id_of(&self, place: Place) -> u64 {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner)[place - 1]
+        self.ids.lock()[place - 1]
     }
     pub fn place_of(&self, id: u64) -> Option<Place> {
-        let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let ids = self.ids.lock();
         ids.iter().position(|own| *own == id).map(|at| at + 1)
     }
 
@@ -46,7 +45,7 @@ impl Fleet {
         }
         let said = run(join, limit).await?;
         let id = joined_as(&said).with_context(|| format!("join names no node: {said}"))?;
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner)[place - 1] = id;
+        self.ids.lock()[place - 1] = id;
         self.nodes[place - 1].lock().await.condemned = false;
         Ok(())
     }

@@ -5,11 +5,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use fuser::BackgroundSession;
+use parking_lot::{Condvar, Mutex};
 
 use super::Disk;
 use super::mount::mount_as;
@@ -40,14 +41,10 @@ impl Line {
     /// Counts a request, and blocks while the link is frozen.
     pub fn pass(&self) {
         self.asked.fetch_add(1, Ordering::Relaxed);
-        let mut frozen = self.frozen();
+        let mut frozen = self.frozen.lock();
         while let Some(left) = frozen.and_then(|until| until.checked_duration_since(Instant::now())) {
-            frozen = self.thawed.wait_timeout(frozen, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.thawed.wait_for(&mut frozen, left);
         }
-    }
-
-    fn frozen(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.frozen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether to lose this reply. The request then fails as its retransmission would, having already run.
@@ -89,12 +86,12 @@ impl Mounted {
 
     /// Blocks all requests for up to `at_most`. Without a bound, a program with all threads blocked would deadlock.
     pub fn freeze(&self, at_most: Duration) {
-        *self.line.frozen() = Some(Instant::now() + at_most);
+        *self.line.frozen.lock() = Some(Instant::now() + at_most);
     }
 
     /// Unblocks the requests, and returns whether the mount was still frozen.
     pub fn thaw(&self) -> bool {
-        let until = self.line.frozen().take();
+        let until = self.line.frozen.lock().take();
         self.line.thawed.notify_all();
         until.is_some_and(|until| Instant::now() < until)
     }

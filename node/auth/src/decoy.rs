@@ -4,10 +4,11 @@
 //! the same distribution of costs, and one name costs the same each time and on each node. Using the hash of the next
 //! name in order would be unsafe. The cost would change exactly at existing names, and a binary search would find them.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_model::State;
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::name;
@@ -38,7 +39,7 @@ impl Decoys {
         typed: &str,
         hashes: impl ExactSizeIterator<Item = &'a Option<String>>,
     ) -> Option<Arc<str>> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         kept.take_if(|sample| sample.records != hashes.len() || sample.taken.elapsed() > KEPT);
         let sample = kept.get_or_insert_with(|| Sample::of(hashes));
         sample.hashes.get((usize::from(lot(state, typed)) * sample.hashes.len()) >> u16::BITS).cloned()

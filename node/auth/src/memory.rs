@@ -3,9 +3,8 @@
 //! glibc retains the 19 MiB that a thread frees in that thread's arena. Without the pool, a node's blocking threads
 //! hold a gigabyte after 600 logins.
 
-use std::sync::{Mutex, PoisonError};
-
 use argon2::{Block, Params};
+use parking_lot::Mutex;
 
 /// The number of pooled arrays. A small machine computes this many hashes concurrently.
 const KEPT: usize = 4;
@@ -29,6 +28,6 @@ pub(crate) fn with_blocks<R>(params: &Params, compute: impl FnOnce(&mut [Block])
     result
 }
 
-fn lock() -> std::sync::MutexGuard<'static, Vec<Vec<Block>>> {
-    BLOCKS.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock() -> parking_lot::MutexGuard<'static, Vec<Vec<Block>>> {
+    BLOCKS.lock()
 }

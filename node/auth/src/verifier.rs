@@ -1,11 +1,12 @@
 //! Verifies passwords on blocking threads, with bounded concurrency. Unknown users cost the same as known ones.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flotilla_model::command::{PasswordOwner, UpgradePassword, is_argon2id};
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -156,12 +157,12 @@ impl Verifier {
     }
 
     fn is_cached(&self, key: &CacheKey) -> bool {
-        let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = self.cache.lock();
         cache.get(key).is_some_and(|verified| verified.elapsed() < self.config.cache_ttl)
     }
 
     fn remember(&self, key: CacheKey) {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         if cache.len() >= self.config.cache_entries {
             cache.retain(|_, verified| verified.elapsed() < self.config.cache_ttl);
         }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flotilla_auth::Cidr;
 use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::startups::source_of;
@@ -118,10 +119,6 @@ impl Penalties {
         Arc::new(Penalties { rules, table: Mutex::default() })
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_exempt(&self, address: IpAddr) -> bool {
         self.rules.exempt.iter().any(|range| range.contains(address))
     }
@@ -129,7 +126,7 @@ impl Penalties {
     /// Returns whether this source is banned now.
     pub fn refuses(&self, address: IpAddr) -> bool {
         let now = Instant::now();
-        let table = self.table();
+        let table = self.table.lock();
         table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.runs_off)
     }
 
@@ -144,7 +141,7 @@ impl Penalties {
             return;
         }
         let (now, source) = (Instant::now(), source_of(address));
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let known = table.by_source.get(&source).copied().filter(|penalty| now < penalty.runs_off);
         let mut penalty = known.unwrap_or(Penalty { runs_off: now, offences: [0; 4], enforced: false });
         penalty.offences[offence as usize] += 1;
@@ -180,13 +177,13 @@ impl Penalty {
 
 impl Holds for Penalties {
     fn held(&self) -> Vec<HeldOff> {
-        let (now, table) = (Instant::now(), self.table());
+        let (now, table) = (Instant::now(), self.table.lock());
         let longest = table.in_order[1].iter().rev().take_while(|(runs_off, _)| now < *runs_off).take(MAX_ROWS);
         longest.filter_map(|(_, source)| Some(table.by_source.get(source)?.shown(*source, now))).collect()
     }
 
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let meant: Vec<IpAddr> = table.by_source.keys().copied().filter(|source| is_meant(*source)).collect();
         meant.into_iter().for_each(|source| table.remove(source));
     }
@@ -289,7 +286,7 @@ mod tests {
         let penalties = penalties(|rules| rules.sources = 100);
         for n in 0..10_000u32 {
             penalties.note(IpAddr::V4(n.to_be_bytes().into()), Offence::Crashed);
-            assert!(penalties.table().by_source.len() <= 100);
+            assert!(penalties.table.lock().by_source.len() <= 100);
         }
         assert!(penalties.refuses(IpAddr::V4(9_999u32.to_be_bytes().into())), "the newest is there");
     }
@@ -309,7 +306,7 @@ mod tests {
         }
         tokio::time::advance(Duration::from_secs(15)).await;
         penalties.note(source(10_000), Offence::Grace);
-        let table = penalties.table();
+        let table = penalties.table.lock();
         assert!(!table.by_source.contains_key(&short), "it goes before any other");
         assert!(table.by_source.contains_key(&long) && table.by_source.contains_key(&source(9_999)));
         assert_eq!(table.by_source.len(), 100);

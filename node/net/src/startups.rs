@@ -6,7 +6,9 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// The number of unfinished logins that a source may have before random drops apply to it.
 const FEW: usize = 8;
@@ -79,10 +81,6 @@ impl Startups {
         })
     }
 
-    fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the percentage of a busy source's connections to drop while `all` connections are logging in. The last
     /// quarter between `begin` and `full` is reserved for other sources.
     fn drop_percent(&self, all: usize) -> u32 {
@@ -99,7 +97,7 @@ impl Startups {
 
     /// Takes a permit for a new connection, whose client address may not be known yet.
     pub fn enter(self: &Arc<Self>) -> Result<Place, Dropped> {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         if counts.all >= self.full {
             return Err(Dropped::Crowded);
         }
@@ -112,7 +110,7 @@ impl Place {
     /// Applies the per-source limits once the client's address is known. `dice` is a random number below 100.
     pub fn name_source(&mut self, address: IpAddr, dice: u32) -> Result<(), Dropped> {
         let source = source_of(address);
-        let mut counts = self.startups.counts();
+        let mut counts = self.startups.counts.lock();
         let held = counts.by_source.get(&source).copied().unwrap_or(0);
         if held >= self.startups.per_source {
             return Err(Dropped::Source);
@@ -129,7 +127,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut counts = self.startups.counts();
+        let mut counts = self.startups.counts.lock();
         counts.all -= 1;
         let Some(source) = self.source else { return };
         if let Some(of_source) = counts.by_source.get_mut(&source) {
@@ -146,7 +144,7 @@ mod tests {
     use super::*;
 
     fn startups(begin: usize, full: usize, per_source: usize) -> Arc<Startups> {
-        Startups::new(&StartupLimits { begin, percent: 30, full: full, per_source: per_source })
+        Startups::new(&StartupLimits { begin, percent: 30, full, per_source: per_source })
     }
 
     const DICE: u32 = 99;
@@ -181,7 +179,7 @@ mod tests {
         assert!(enter(&startups, "2001:db8:0:1::1", DICE).is_ok());
         drop(held);
         assert!(enter(&startups, "2001:db8::3", DICE).is_ok());
-        assert!(startups.counts().by_source.is_empty());
+        assert!(startups.counts.lock().by_source.is_empty());
     }
 
     /// Uses the default limits.

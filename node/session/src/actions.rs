@@ -1,14 +1,15 @@
 //! Calls the operator's hook, and runs the pending actions that are recorded in the Raft log (protocol section 12).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::FilesCommand;
 use flotilla_model::{Command, CommandId, FileEvent, OwedAction};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::files::OpenFlags;
@@ -68,14 +69,10 @@ impl Actions {
         Arc::new(Actions { hook, on, sync, running: Mutex::default(), is_stopping: AtomicBool::new(false) })
     }
 
-    fn running(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stops starting actions, and leaves the rest to other nodes. Returns `true` once none is running.
     pub(crate) fn stop(&self) -> bool {
         self.is_stopping.store(true, Ordering::Release);
-        self.running().is_empty()
+        self.running.lock().is_empty()
     }
 
     /// Calls the hook, and returns whether it succeeded.
@@ -93,7 +90,7 @@ impl Actions {
 
     fn start_some(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
         let Some(lease) = cluster.lease().filter(|lease| !lease.is_dead()) else { return };
-        let mut running = self.running();
+        let mut running = self.running.lock();
         // Read the state under the lock, because an action leaves the set only after the state shows it as done.
         let (state, runner) = (cluster.state(), (lease.node(), lease.epoch()));
         metrics::gauge!("flotilla_actions_owed").set(state.owed_actions().len() as f64);
@@ -124,7 +121,7 @@ impl Actions {
         while cluster.submit(CommandId::Unnumbered, &actor, command.clone(), ATTEMPT).await.is_err() {
             sleep(10 * PAUSE).await;
         }
-        self.running().remove(number);
+        self.running.lock().remove(number);
         if !self.is_stopping.load(Ordering::Acquire) {
             self.start_some(&cluster);
         }

@@ -4,11 +4,12 @@
 //! REMOVE that was just acknowledged.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flotilla_model::AccountId;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The timeout of the wait for measurements. Each takes only a folder sync and an unlink.
@@ -32,7 +33,7 @@ pub(crate) struct Capture {
 
 impl Captures {
     pub fn begin(&self, account: AccountId) -> Capture {
-        let mut accounts = self.by_account.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.by_account.lock();
         accounts.retain(|_, pending| Arc::strong_count(pending) > 1);
         let pending = Arc::clone(accounts.entry(account).or_default());
         pending.count.fetch_add(1, Ordering::AcqRel);
@@ -41,7 +42,7 @@ impl Captures {
 
     /// Waits until no captured file of the account is being measured, for at most [`LONGEST_WAIT`].
     pub async fn measured(&self, account: AccountId) {
-        let pending = self.by_account.lock().unwrap_or_else(PoisonError::into_inner).get(&account).cloned();
+        let pending = self.by_account.lock().get(&account).cloned();
         if let Some(pending) = pending {
             let _ = tokio::time::timeout(LONGEST_WAIT, pending.none_left()).await;
         }

@@ -5,10 +5,11 @@ mod cause;
 mod offers;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use flotilla_auth::Cidr;
 use flotilla_cluster::door::{DoorAnswer, DoorQuestion, Holds, MAX_ROWS, RefusedLogin};
+use parking_lot::Mutex;
 
 use self::book::Book;
 pub use self::cause::{Cause, Why};
@@ -101,8 +102,8 @@ impl Door {
         DoorAnswer::Released
     }
 
-    fn holds(&self) -> std::sync::MutexGuard<'_, Vec<Arc<dyn Holds>>> {
-        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
+    fn holds(&self) -> parking_lot::MutexGuard<'_, Vec<Arc<dyn Holds>>> {
+        self.holds.lock()
     }
 }
 

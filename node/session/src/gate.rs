@@ -3,13 +3,14 @@
 //! Every socket write, and every system call made for the client, checks the gate first (protocol rules 2.3 and 3.2).
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 
 use flotilla_cluster::Lease;
 use flotilla_model::CutReason;
 use flotilla_vfs::{Guard, Stopped};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The maximum number of wakers per connection. They belong to its reader, its writer and other tasks that await the
@@ -76,11 +77,6 @@ pub struct Gate {
     changed: tokio::sync::Notify,
 }
 
-/// Locks a mutex and ignores poisoning. A panic cannot leave the guarded values inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Default for Gate {
     fn default() -> Self {
         Gate {
@@ -103,11 +99,11 @@ impl Gate {
     ///
     /// The hook runs under the gate's lock, so it must not block or call the gate.
     pub fn add_abort(&self, hook: AbortHook) -> AbortId {
-        let _no_write_runs = lock(&self.sending);
+        let _no_write_runs = self.sending.lock();
         if self.ended.get().is_some() {
             hook();
         }
-        let mut aborts = lock(&self.aborts);
+        let mut aborts = self.aborts.lock();
         let index = aborts.iter().position(Option::is_none).unwrap_or_else(|| {
             aborts.push(None);
             aborts.len() - 1
@@ -118,8 +114,8 @@ impl Gate {
 
     /// Removes a hook, after any cut in progress has run it.
     pub fn remove_abort(&self, AbortId(index): AbortId) {
-        let _no_cut_runs = lock(&self.sending);
-        lock(&self.aborts)[index] = None;
+        let _no_cut_runs = self.sending.lock();
+        self.aborts.lock()[index] = None;
     }
 
     /// Sets the lease under which the session was admitted. All later checks include it.
@@ -161,7 +157,7 @@ impl Gate {
     ///
     /// Fails with `ConnectionAborted` if the gate is closed.
     pub fn write(&self, syscall: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
-        let mut sending = lock(&self.sending);
+        let mut sending = self.sending.lock();
         if let Err(reason) = self.check() {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, reason.to_string()));
         }
@@ -179,7 +175,7 @@ impl Gate {
 
     /// Returns how long the send queue has been blocked, or `None` if it is not blocked.
     pub fn stalled(&self) -> Option<Duration> {
-        let sending = *lock(&self.sending);
+        let sending = *self.sending.lock();
         sending.blocked.then(|| sending.progressed.elapsed())
     }
 
@@ -191,13 +187,13 @@ impl Gate {
         }
         {
             // A task that sees the cut waits on this lock, so it cannot close the socket gracefully before the reset.
-            let _no_write_runs = lock(&self.sending);
+            let _no_write_runs = self.sending.lock();
             if self.ended.set(reason).is_err() {
                 return;
             }
-            lock(&self.aborts).iter().flatten().for_each(|abort| abort());
+            self.aborts.lock().iter().flatten().for_each(|abort| abort());
         }
-        for waker in lock(&self.wakers).drain(..) {
+        for waker in self.wakers.lock().drain(..) {
             waker.wake();
         }
         self.changed.notify_waiters();
@@ -208,7 +204,7 @@ impl Gate {
         if self.ended.get().is_some() {
             return waker.wake_by_ref();
         }
-        let mut wakers = lock(&self.wakers);
+        let mut wakers = self.wakers.lock();
         if !wakers.iter().any(|known| known.will_wake(waker)) {
             if wakers.len() == MAX_WAKERS {
                 wakers.remove(0).wake();

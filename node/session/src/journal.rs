@@ -1,12 +1,13 @@
 //! Submits file events to the history in batches, at most ten commands a second (protocol rule 12.1).
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{Cluster, Owed, Patience};
 use flotilla_model::command::{FilesCommand, MAX_FILE_EVENTS};
 use flotilla_model::{Command, FileEvent};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 const EVERY: Duration = Duration::from_millis(100);
@@ -20,12 +21,8 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    fn waiting(&self) -> MutexGuard<'_, (VecDeque<FileEvent>, u64)> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn add(&self, event: FileEvent) {
-        let (events, lost) = &mut *self.waiting();
+        let (events, lost) = &mut *self.waiting.lock();
         if events.len() < MAX_WAITING {
             events.push_back(event)
         } else {
@@ -35,7 +32,7 @@ impl Journal {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.waiting().0.is_empty()
+        self.waiting.lock().0.is_empty()
     }
 
     pub async fn run(self: Arc<Self>, cluster: Arc<dyn Cluster>) {
@@ -45,11 +42,11 @@ impl Journal {
             }
             tokio::time::sleep(EVERY).await;
             let Some(lease) = cluster.lease().filter(|lease| !lease.is_dead()) else { continue };
-            let events: Vec<FileEvent> = self.waiting().0.iter().take(MAX_FILE_EVENTS).cloned().collect();
-            let (count, lost) = (events.len(), std::mem::take(&mut self.waiting().1));
+            let events: Vec<FileEvent> = self.waiting.lock().0.iter().take(MAX_FILE_EVENTS).cloned().collect();
+            let (count, lost) = (events.len(), std::mem::take(&mut self.waiting.lock().1));
             let command = Command::Files(FilesCommand::Tell { events, lost });
             let told = cluster.submit_owed(Owed::new(&lease, command, Patience::Endless), drop).await;
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             waiting.0.drain(..count);
             // A failed batch may still be in the log, so it counts as lost and is not sent again.
             waiting.1 += if told.is_ok() { 0 } else { lost + count as u64 };

@@ -14,11 +14,12 @@ mod series;
 mod uploads;
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use flotilla_cluster::Lease;
 use flotilla_model::{AccountId, User};
 use flotilla_vfs::{Owner, Root, VfsError};
+use parking_lot::Mutex;
 
 pub(crate) use change::{Change, ReadOnly};
 pub(crate) use command_log::Line;
@@ -102,7 +103,7 @@ impl MountState {
 
     /// Leaves the quota account. Call it after the session's last job has ended.
     pub async fn leave_account(&self) {
-        let account = self.account.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let account = self.account.lock().take();
         // The jobs have returned, so this should be the last reference. Otherwise the handle leaves when it is dropped.
         if let Some(account) = account.and_then(Arc::into_inner) {
             account.leave().await;

@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use flotilla_model::{AccountId, LogIndex};
 use flotilla_vfs::{CreditClaim, FileStat, InodeName};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 
 use crate::ledger::{HeldCredit, Measuring};
@@ -58,17 +59,13 @@ impl OpenInode {
     /// Returns whether this node removed or replaced the file while it was open. Its credit then waits for the last
     /// handle.
     pub fn is_removed(&self) -> bool {
-        self.users().held.is_some()
+        self.users.lock().held.is_some()
     }
 
     /// Locks the file for growth. So no writer can rely on quota that another has charged but not yet written.
     pub async fn lock(&self) -> Growing<'_> {
         let held = self.growing.lock().await;
         Growing { inode: self, _held: held }
-    }
-
-    fn users(&self) -> MutexGuard<'_, Users> {
-        self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Credits the file's whole charged size, including growth after it was measured.
@@ -142,7 +139,7 @@ impl OpenHere {
 impl Drop for OpenHere {
     fn drop(&mut self) {
         let held = {
-            let mut users = self.0.users();
+            let mut users = self.0.users.lock();
             users.handles -= 1;
             if users.handles == 0 { users.held.take() } else { None }
         };
@@ -175,7 +172,7 @@ impl OpenInodes {
         let mut table = self.table();
         let known = table.by_name.get(&(account, epoch, inode)).and_then(Weak::upgrade);
         let known = known.unwrap_or_else(|| table.add((account, epoch, inode)));
-        known.users().handles += 1;
+        known.users.lock().handles += 1;
         OpenHere(known)
     }
 
@@ -183,7 +180,7 @@ impl OpenInodes {
     pub fn credit(&self, account: AccountId, epoch: u64, measuring: Measuring, claim: CreditClaim) {
         let known = self.table().by_name.get(&(account, epoch, claim.inode)).and_then(Weak::upgrade);
         let Some(inode) = known else { return measuring.credit(claim) };
-        let mut users = inode.users();
+        let mut users = inode.users.lock();
         let held = measuring.hold(claim);
         if users.handles == 0 {
             drop(users);
@@ -195,7 +192,7 @@ impl OpenInodes {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 

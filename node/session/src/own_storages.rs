@@ -1,12 +1,13 @@
 //! A cache of per-user storages. A node opens each at its first use, and evicts it when it is idle.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Username};
 use flotilla_vfs::{Storage, VfsResult, sample};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The idle time before eviction. It exceeds a scan's wait for Swift's listings, because the scan needs the keys after
@@ -63,12 +64,8 @@ impl OwnStorages {
         OwnStorages { opener, open: Mutex::default() }
     }
 
-    fn open(&self) -> MutexGuard<'_, HashMap<Username, Opened>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn keep(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
-        self.open().insert(
+        self.open.lock().insert(
             username.clone(),
             Opened { storage, revision, used: Instant::now(), is_checked: revision.is_none() },
         );
@@ -78,11 +75,11 @@ impl OwnStorages {
     pub fn of(&self, state: &State, user: &User) -> VfsResult<Option<Arc<dyn Storage>>> {
         let secret = state.filesystem(&user.username);
         let revision = secret.map(|secret| secret.revision);
-        let is_open = self.open().get(&user.username).is_some_and(|opened| opened.revision == revision);
+        let is_open = self.open.lock().get(&user.username).is_some_and(|opened| opened.revision == revision);
         if let Some((opener, secret)) = self.opener.as_ref().zip(secret).filter(|_| !is_open) {
             self.keep(&user.username, opener.open(secret)?, revision);
         }
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let opened = open.get_mut(&user.username).filter(|opened| opened.storage.name() == user.home.storage.as_str());
         Ok(opened.map(|opened| {
             opened.used = Instant::now();
@@ -99,9 +96,10 @@ impl OwnStorages {
         root: &dyn flotilla_vfs::Root,
     ) -> VfsResult<()> {
         let is_due = |opened: &Opened| !opened.is_checked && Arc::ptr_eq(&opened.storage, storage);
-        if self.open().get(username).is_some_and(is_due) {
+        if self.open.lock().get(username).is_some_and(is_due) {
             sample::check_passphrase(root).await?;
-            self.open()
+            self.open
+                .lock()
                 .get_mut(username)
                 .filter(|opened| is_due(opened))
                 .into_iter()
@@ -114,7 +112,7 @@ impl OwnStorages {
     pub async fn forget_unused(&self) {
         loop {
             tokio::time::sleep(KEPT / 30).await;
-            self.open().retain(|_, opened| {
+            self.open.lock().retain(|_, opened| {
                 if Arc::strong_count(&opened.storage) > 1 {
                     opened.used = Instant::now();
                 }

@@ -3,12 +3,13 @@
 //! A session's gate is registered here before its `OpenSession` is proposed (protocol rule 3.3).
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::{ActiveTransfer, LastRequest, MAX_LAST_REQUESTS, MAX_TRANSFERS, ProbeAnswer};
 use flotilla_model::{Effect, NodeId, SessionId, State, Username, WallTime};
+use parking_lot::Mutex;
 
 use crate::connection::{Connection, Life};
 use crate::gate::EndReason;
@@ -39,10 +40,6 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn insert(
         &self,
         id: SessionId,
@@ -58,14 +55,14 @@ impl Registry {
             opened: AtomicBool::new(false),
             closing: AtomicBool::new(false),
         });
-        let mut tables = self.tables();
+        let mut tables = self.tables.lock();
         tables.by_id.insert(id, Arc::clone(&entry));
         tables.by_user.entry(username).or_default().insert(id);
         entry
     }
 
     pub fn remove(&self, entry: &Entry) {
-        let mut tables = self.tables();
+        let mut tables = self.tables.lock();
         tables.by_id.remove(&entry.id);
         if let Some(sessions) = tables.by_user.get_mut(&entry.username) {
             sessions.remove(&entry.id);
@@ -76,11 +73,11 @@ impl Registry {
     }
 
     pub fn len(&self) -> usize {
-        self.tables().by_id.len()
+        self.tables.lock().by_id.len()
     }
 
     pub fn all(&self) -> Vec<Arc<Entry>> {
-        self.tables().by_id.values().cloned().collect()
+        self.tables.lock().by_id.values().cloned().collect()
     }
 
     /// Returns the active transfers of all sessions.
@@ -100,18 +97,18 @@ impl Registry {
     }
 
     fn of_user(&self, username: &Username) -> Vec<Arc<Entry>> {
-        let tables = self.tables();
+        let tables = self.tables.lock();
         let sessions = tables.by_user.get(username).into_iter().flatten();
         sessions.filter_map(|id| tables.by_id.get(id).cloned()).collect()
     }
 
     fn get(&self, id: SessionId) -> Option<Arc<Entry>> {
-        self.tables().by_id.get(&id).cloned()
+        self.tables.lock().by_id.get(&id).cloned()
     }
 
     /// Checks the sessions that `effects` concern, and cuts those that the state has ended.
     pub fn reconcile_rows(&self, state: &State, node: NodeId, effects: &[Effect]) {
-        if self.tables().by_id.is_empty() {
+        if self.tables.lock().by_id.is_empty() {
             return;
         }
         for effect in effects {

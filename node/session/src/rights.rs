@@ -8,11 +8,12 @@
 
 use std::borrow::Cow;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use flotilla_model::rights::{Named, Permissions, entry_from, rights_in};
 use flotilla_model::{Permission, User};
 use flotilla_vfs::{FileKind, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
+use parking_lot::Mutex;
 
 use crate::files::Failure;
 use crate::path::VPath;
@@ -196,7 +197,7 @@ impl Rights {
     /// Returns the resolved folder of the operation, if permissions differ by folder. A handle stays bound to that
     /// folder.
     pub fn reached(&self) -> Option<VPath> {
-        self.reached.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.reached.lock().clone()
     }
 
     fn judge(&self, folder: &VPath, name: &[u8], how: Use) -> Result<(), Failure> {
@@ -232,7 +233,7 @@ impl Guard for Rights {
         let mut folder = VPath::root();
         if differ_by_folder(&self.user) {
             folder = VPath::from_storage(real()?);
-            *self.reached.lock().unwrap_or_else(PoisonError::into_inner) = Some(folder.clone());
+            *self.reached.lock() = Some(folder.clone());
         }
         self.judge(&folder, name, how).map_err(|failure| match failure {
             Failure::NotAllowed(right) => VfsError::NotAllowed(right),

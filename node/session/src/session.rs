@@ -9,11 +9,12 @@ mod work;
 
 use std::collections::HashMap;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use flotilla_cluster::Lease;
 use flotilla_model::{LogIndex, SessionId, User, Username};
 use flotilla_vfs::GuardRef;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -1,14 +1,11 @@
 //! SFTP over any pair of byte streams: for `subsystem`, and for tests without SSH.
 
-use std::{
-    collections::VecDeque,
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, io, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_session::Files;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     sync::Notify,
@@ -75,7 +72,7 @@ struct Queue {
 
 impl StreamOut {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn push(&self, reply: Bytes) {

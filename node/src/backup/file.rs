@@ -81,7 +81,7 @@ impl<W: Write> Writer<W> {
     /// Writes the trailer, without which the file counts as truncated. Returns the output and the chunk and byte
     /// counts.
     pub fn finish(mut self) -> Result<(W, u64, u64)> {
-        let end = End { chunks: self.chunks, bytes: self.bytes, sha256: hex(&self.sum.clone().finalize()) };
+        let end = End { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
         self.frame(END, serde_json::to_vec(&end)?)?;
         self.out.flush()?;
         Ok((self.out, self.chunks, self.bytes))
@@ -171,7 +171,8 @@ impl<R: Read> Reader<R> {
             }
             END => {
                 let end: End = serde_json::from_slice(&bytes).context("damaged: the end cannot be read")?;
-                let found = End { chunks: self.chunks, bytes: self.bytes, sha256: hex(&self.sum.clone().finalize()) };
+                let found =
+                    End { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
                 ensure!(end == found, "damaged: the checksum over its content is wrong");
                 ensure!(self.input.read(&mut [0])? == 0, "damaged: unexpected data after its end");
                 Ok(None)
@@ -197,8 +198,4 @@ fn read_frame(input: &mut impl Read) -> Result<(u8, Vec<u8>)> {
     let mut bytes = vec![0; length as usize];
     input.read_exact(&mut bytes).context("damaged: it is cut off")?;
     Ok((kind, bytes))
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -33,7 +33,7 @@ impl BackupKey {
 
 /// Returns a random salt, so that each backup is encrypted with a different key.
 pub fn new_salt() -> String {
-    super::file::hex(&rand::rng().random::<[u8; 32]>())
+    hex::encode(rand::rng().random::<[u8; 32]>())
 }
 
 /// Seals or opens the frames of one file, in their order.

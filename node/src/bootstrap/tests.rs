@@ -55,10 +55,10 @@ fn first_words() -> (tempfile::TempDir, std::path::PathBuf) {
     let file = folder.path().join("bootstrap.json");
     let words = Bootstrap {
         token_name: FIRST_TOKEN.into(),
-        token_sha256: hex(&[7; 32]),
+        token_sha256: hex::encode([7; 32]),
         demo: None,
         join_tokens: Vec::new(),
-        secrets: vec![(CA_KEY.into(), hex(b"ca")), (HOST_KEYS.into(), hex(b"keys"))],
+        secrets: vec![(CA_KEY.into(), hex::encode(b"ca")), (HOST_KEYS.into(), hex::encode(b"keys"))],
     };
     std::fs::write(&file, serde_json::to_string(&words).unwrap()).unwrap();
     (folder, file)

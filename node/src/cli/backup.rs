@@ -13,7 +13,7 @@ use super::connect::Client;
 use super::failure::Failure;
 use super::output::Output;
 use super::progress::Bar;
-use crate::backup::file::{self, Manifest, hex};
+use crate::backup::file::{self, Manifest};
 use crate::backup::read_state;
 use crate::backup::restore::{self, RestoreArgs};
 use crate::backup::seal::BackupKey;
@@ -126,7 +126,7 @@ fn to_manifest(from: &v1::BackupManifest) -> Manifest {
     Manifest {
         cluster_id: from.cluster_id.clone(),
         log_index: from.log_index,
-        state_hash: hex(&from.state_hash),
+        state_hash: hex::encode(&from.state_hash),
         saved_at: from.saved_at,
         version: from.version.clone(),
         users: from.users,

@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use flotilla_api::human::value::cell;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
+use unicode_width::UnicodeWidthStr;
 
 use super::yaml;
 
@@ -116,8 +117,8 @@ impl Data {
 fn fields(value: &Value) -> String {
     let mut lines = Vec::new();
     flat(String::new(), value, &mut lines);
-    let width = lines.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
-    lines.iter().map(|(name, text)| format!("{name:width$}  {text}\n")).collect()
+    let width = lines.iter().map(|(name, _)| name.width()).max().unwrap_or(0);
+    lines.iter().map(|(name, text)| format!("{}  {text}\n", pad(name, width))).collect()
 }
 
 fn flat(name: String, value: &Value, lines: &mut Vec<(String, String)>) {
@@ -138,11 +139,27 @@ pub(super) fn table(columns: &[&str], rows: &[Value]) -> String {
     let head: Vec<String> = columns.iter().map(|column| column.to_uppercase()).collect();
     let body = rows.iter().map(|row| columns.iter().map(|column| cell(column, &row[*column])).collect());
     let lines: Vec<Vec<String>> = std::iter::once(head).chain(body).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| lines.iter().map(|line| line[column].width()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     let line = |cells: &Vec<String>| {
-        let padded = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+        let padded = cells.iter().zip(&widths).map(|(cell, width)| pad(cell, *width));
         format!("{}\n", padded.collect::<Vec<_>>().join("  ").trim_end())
     };
     lines.iter().map(line).collect()
+}
+
+/// Pads a text to `width` terminal columns. A CJK character takes two columns, and a combining accent takes none.
+fn pad(text: &str, width: usize) -> String {
+    text.to_owned() + &" ".repeat(width - text.width())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_line_up_with_wide_and_combining_characters() {
+        let rows = ["東京都", "e\u{301}"].map(|name| json!({"name": name, "n": 1}));
+        assert_eq!(table(&["name", "n"], &rows), "NAME    N\n東京都  1\ne\u{301}       1\n");
+    }
 }

@@ -11,11 +11,12 @@ mod staged;
 mod writer;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_vfs::*;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::memory::Memory;
@@ -55,7 +56,7 @@ impl ObjectStorage {
     }
 
     fn is_renewal_due(&self) -> bool {
-        let mut renewed = self.marker_renewed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut renewed = self.marker_renewed.lock();
         (renewed.elapsed() > MARKER_RENEWED).then(|| *renewed = Instant::now()).is_some()
     }
 
@@ -83,7 +84,7 @@ impl Storage for ObjectStorage {
     }
 
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
-        let kept = || self.marker.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = || self.marker.lock();
         if let Some((_, marker)) = kept().as_ref().filter(|(read, _)| read.elapsed() < MARKER_KEPT) {
             return Ok(Some(marker.clone()));
         }

@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The capacity above which buffers are pooled.
 const LARGE: usize = 128 << 10;
@@ -64,7 +65,7 @@ impl AsRef<[u8]> for Buffer {
 }
 
 fn pool() -> MutexGuard<'static, Pool> {
-    POOL.lock().unwrap_or_else(PoisonError::into_inner)
+    POOL.lock()
 }
 
 struct Pool {

@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::NodeId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
@@ -67,12 +68,12 @@ pub struct Told(Mutex<BTreeMap<NodeId, String>>);
 
 impl Told {
     fn is_news(&self, peer: NodeId, why: &str) -> bool {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.0.lock();
         told.insert(peer, why.to_owned()).as_deref() != Some(why)
     }
 
     fn forget(&self, peer: NodeId) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&peer);
+        self.0.lock().remove(&peer);
     }
 }
 

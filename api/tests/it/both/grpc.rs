@@ -60,7 +60,7 @@ fn event(row: &v1::Event) -> Value {
     let mut event =
         row!(row; number, log_index, timestamp, kind, actor, source, object_type, object_name, details, resume_token);
     event["changes"] = row.changes.iter().map(change).collect();
-    event["hash"] = row.hash.iter().map(|byte| format!("{byte:02x}")).collect::<String>().into();
+    event["hash"] = hex::encode(&row.hash).into();
     event
 }
 

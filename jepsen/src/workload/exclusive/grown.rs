@@ -3,10 +3,10 @@
 //! Each is created with EXCL and written in parts, with a sync after each. When a session is lost, the next one resumes
 //! at the last synced byte. Data with an acknowledged sync or close must survive every fault.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use russh_sftp::client::error::Error;
@@ -51,7 +51,7 @@ pub(super) struct Files {
 
 impl Files {
     fn lock(&self) -> MutexGuard<'_, Vec<File>> {
-        self.unfinished.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unfinished.lock()
     }
 
     fn take(&self, random: &mut StdRng, id: u64) -> File {

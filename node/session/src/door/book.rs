@@ -3,10 +3,10 @@
 //! Similar refusals share one row. Rows of unknown usernames evict only each other.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use flotilla_cluster::door::RefusedLogin;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The capacity of each of the two lists. With names and reasons of usual length, both together take 1 MB.
@@ -31,7 +31,7 @@ impl Book {
     /// Records a refusal. If a log line is due, returns the number of similar refusals since the last one.
     pub(super) fn note(&self, login: RefusedLogin, is_user: bool) -> Option<u64> {
         let rows = if is_user { &self.users } else { &self.strangers };
-        let mut rows = rows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = rows.lock();
         let now = Instant::now();
         let known = rows.iter().position(|row| is_alike(&row.login, &login)).and_then(|at| rows.remove(at));
         let mut row = match known {
@@ -55,7 +55,7 @@ impl Book {
     pub(super) fn rows(&self) -> Vec<RefusedLogin> {
         let mut all = Vec::new();
         for rows in [&self.users, &self.strangers] {
-            all.extend(rows.lock().unwrap_or_else(PoisonError::into_inner).iter().map(|row| row.login.clone()));
+            all.extend(rows.lock().iter().map(|row| row.login.clone()));
         }
         all.sort_by_key(|login| std::cmp::Reverse(login.at));
         all

@@ -1,6 +1,6 @@
 //! Tracks a connection's public key offers that did not lead to a login.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use super::cause::Why;
 
@@ -16,8 +16,8 @@ pub(crate) struct Offer {
 }
 
 impl Offers {
-    pub fn slot(&self) -> std::sync::MutexGuard<'_, Option<Offer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn slot(&self) -> parking_lot::MutexGuard<'_, Option<Offer>> {
+        self.0.lock()
     }
 
     pub fn note(&self, username: &str, is_user: bool, why: Why) {

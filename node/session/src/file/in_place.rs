@@ -4,13 +4,14 @@
 
 mod growth;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
 use flotilla_vfs::{File, FileStat, NoGuard, SetStat};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 pub(super) use growth::Growth;
@@ -147,7 +148,7 @@ impl InPlace {
     }
 
     async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
-        let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let here = self.here.lock().take();
         if let Some(here) = here {
             let removed = leave(&self.mount, &self.file, here, self.changed.load(Ordering::Acquire)).await;
             self.removed.store(removed, Ordering::Release);

@@ -9,12 +9,13 @@ mod replacement;
 mod review;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use flotilla_model::UploadTarget;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{File, FileStat, InodeName, SetStat, Staged, VfsResult};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
 
@@ -125,7 +126,7 @@ impl Upload {
     }
 
     fn written(&self) -> MutexGuard<'_, Written> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        self.written.lock()
     }
 
     pub fn staged(&self) -> &ReadOnly<dyn Staged> {
@@ -339,7 +340,7 @@ impl Upload {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.room.charge.publish();
             self.room.charge.give_back();
-            let here = self.here.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let here = self.here.lock().take();
             if let Some(here) = here {
                 let removed = leave(mount, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
                 self.removed.store(removed, Ordering::Release);

@@ -1,12 +1,13 @@
 //! Requests the scans that find other programs' changes, at a bounded rate and on a schedule (protocol rule 7.4).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_model::command::{AccountCommand, RecountCause};
 use flotilla_model::level::RECOUNTS;
 use flotilla_model::{Account, AccountId, LogIndex, State};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::{Inner, Ledger};
@@ -64,7 +65,7 @@ impl Recount {
 
 impl Recounts {
     fn all(&self) -> MutexGuard<'_, BTreeMap<AccountId, Recount>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub fn request(&self, row: &Account, cause: RecountCause) {

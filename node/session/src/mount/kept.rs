@@ -1,11 +1,11 @@
 //! Shows a user's interrupted uploads at their names, and decides how an OPEN resumes them (protocol section 11).
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flotilla_model::{NotedUpload, State, UploadTarget};
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::Mount;
@@ -31,7 +31,7 @@ pub(super) struct Shown(Mutex<VecDeque<(UploadTarget, Size, Instant)>>);
 
 impl Shown {
     fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, Size, Instant)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|(.., since)| since.elapsed() < SHOWN_FOR);
         all
     }

@@ -1,7 +1,7 @@
 //! The steps that all operations on a mount share: beginning, authorizing, and converting errors.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use flotilla_model::Permission;
 use flotilla_model::command::RecountCause;
@@ -29,7 +29,7 @@ impl Mount {
     }
 
     pub(crate) fn account(&self) -> Result<Arc<AccountHandle>, Failure> {
-        let account = self.account.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let account = self.account.lock().clone();
         account.ok_or_else(|| self.session.over())
     }
 

@@ -3,9 +3,8 @@
 mod downloads;
 mod uploads;
 
-use std::sync::{MutexGuard, PoisonError};
-
 use flotilla_model::LogIndex;
+use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
 use super::Mount;
@@ -18,7 +17,7 @@ pub(super) struct Series {
 
 impl Mount {
     fn series(&self) -> MutexGuard<'_, Series> {
-        self.series.lock().unwrap_or_else(PoisonError::into_inner)
+        self.series.lock()
     }
 
     fn has_series(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Finds a session's unpublished uploads by parent inode and name (protocol rule 8.2), and credits captured files.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use flotilla_model::Permission;
 use flotilla_vfs::{Caught, CreditClaim, FileKind, NoGuard, VfsError, VfsResult};
@@ -15,18 +15,18 @@ use crate::session::Work;
 
 impl Mount {
     pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&upload));
+        self.uploads.lock().push(Arc::clone(&upload));
         upload
     }
 
     /// Forgets an upload that was published or discarded.
     pub(crate) fn remove_upload(&self, upload: &Upload) {
-        let mut uploads = self.uploads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut uploads = self.uploads.lock();
         uploads.retain(|known| !std::ptr::eq(Arc::as_ptr(known), upload));
     }
 
     pub(crate) fn all_uploads(&self) -> Vec<Arc<Upload>> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.uploads.lock().clone()
     }
 
     /// Returns the session's unpublished upload at `path`, following symlinks.

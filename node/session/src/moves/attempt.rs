@@ -1,8 +1,8 @@
 //! One node's attempt to run a move, from its adoption until it finishes, fails or is recalled.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flotilla_cluster::{Lease, Owed, Patience};
@@ -10,6 +10,7 @@ use flotilla_model::command::{MoveCommand, MoveFailure, MoveStep, RunnerStep};
 use flotilla_model::{Command, Move, MoveProgress, State, Username};
 use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError};
 use futures::FutureExt;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -103,7 +104,7 @@ impl Attempt {
     }
 
     pub fn progress(&self) -> MutexGuard<'_, MoveProgress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     pub async fn report(&self) -> Result<(), Trouble> {

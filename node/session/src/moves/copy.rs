@@ -1,9 +1,10 @@
 //! Copies one file to the new home within the move's bandwidth limit, and verifies the copy.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_vfs::{Durability, File, FileKind, FileStat, InodeName, OpenHow, SetStat, Staged, VfsError, VfsResult};
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -111,7 +112,7 @@ impl<'a> Copier<'a> {
             return Ok(());
         }
         let paid_at = {
-            let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut paid_at = self.paid_at.lock();
             let cost = Duration::from_secs_f64(bytes as f64 / 1024.0 / self.bandwidth as f64);
             *paid_at = Instant::now().max(*paid_at) + cost;
             *paid_at

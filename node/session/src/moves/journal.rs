@@ -2,11 +2,11 @@
 //! 15.3).
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use flotilla_model::Move;
 use flotilla_vfs::{FileStat, GuardRef, OpenHow, VfsResult};
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::copy::CHUNK;
@@ -76,7 +76,7 @@ impl Journal {
 
     /// Saves the journal again after its file was removed.
     pub async fn restore(&self, home: &Home, guard: &GuardRef) -> VfsResult<()> {
-        self.entries().is_unsaved = true;
+        self.entries.lock().is_unsaved = true;
         self.save(home, guard).await
     }
 
@@ -92,16 +92,12 @@ impl Journal {
         Ok(Journal { path, entries: Mutex::new(Entries { all, is_unsaved: false }) })
     }
 
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn meets(&self, entry: Entry) -> bool {
-        self.entries().all.get_mut(&entry).map(|is_met| *is_met = true).is_some()
+        self.entries.lock().all.get_mut(&entry).map(|is_met| *is_met = true).is_some()
     }
 
     pub fn add(&self, entry: Entry) -> VfsResult<()> {
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         entries.all.insert(entry, true);
         entries.is_unsaved = true;
         if entries.all.len() > 4 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
@@ -109,12 +105,12 @@ impl Journal {
 
     /// Drops the entries that the pass has not visited.
     pub fn end_pass(&self) {
-        self.entries().all.retain(|_, is_met| std::mem::take(is_met));
+        self.entries.lock().all.retain(|_, is_met| std::mem::take(is_met));
     }
 
     pub async fn save(&self, home: &Home, guard: &GuardRef) -> VfsResult<()> {
         let bytes: bytes::Bytes = {
-            let mut entries = self.entries();
+            let mut entries = self.entries.lock();
             if !std::mem::take(&mut entries.is_unsaved) {
                 return Ok(());
             }
@@ -128,6 +124,6 @@ impl Journal {
         })
         .await
         .map(drop)
-        .inspect_err(|_| self.entries().is_unsaved = true)
+        .inspect_err(|_| self.entries.lock().is_unsaved = true)
     }
 }

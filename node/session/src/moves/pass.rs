@@ -1,12 +1,12 @@
 //! One walk over both homes, which makes the new one match the old (protocol rule 15.3).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flotilla_model::Amount;
 use flotilla_vfs::{Durability, FileKind, FileStat, SetStat, VfsError, VfsResult};
 use futures::StreamExt;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::attempt::Trouble;
@@ -56,14 +56,14 @@ impl<'a> Pass<'a> {
         while let Some((folder, stat)) = folders.pop() {
             let outcome = self.folder(&folder, stat, &mut folders).await;
             self.note(outcome);
-            if let Some(why) = self.tally().passing.take() {
+            if let Some(why) = self.tally.lock().passing.take() {
                 return Err(Trouble::Passing(why));
             }
         }
-        if self.tally().refused == 0 {
+        if self.tally.lock().refused == 0 {
             self.journal.end_pass();
         }
-        match &*self.tally() {
+        match &*self.tally.lock() {
             Tally { refused: 0, copied, .. } => Ok(*copied),
             Tally { refused: 1, first_refusal, .. } => Err(Trouble::Lasting(first_refusal.clone())),
             Tally { refused, first_refusal, .. } => {
@@ -72,12 +72,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn tally(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn note(&self, outcome: Result<(), Trouble>) {
-        let mut tally = self.tally();
+        let mut tally = self.tally.lock();
         match outcome {
             Ok(()) => {}
             Err(Trouble::Passing(why)) => _ = tally.passing.get_or_insert(why),
@@ -88,7 +84,7 @@ impl<'a> Pass<'a> {
 
     /// Adds to the pass's total. The reported progress never falls, although each pass counts the same files again.
     fn count(&self, more: Amount) {
-        let (mut tally, mut shown) = (self.tally(), self.copier.attempt.progress());
+        let (mut tally, mut shown) = (self.tally.lock(), self.copier.attempt.progress());
         tally.copied += more;
         shown.done = shown.done.max_each(tally.copied);
         shown.total = shown.total.max_each(shown.done);
@@ -118,7 +114,8 @@ impl<'a> Pass<'a> {
             }
         }
         // Let running copies finish after an error, because a dropped one would leave its draft behind.
-        let files = futures::stream::iter(files).take_while(|_| std::future::ready(self.tally().passing.is_none()));
+        let files =
+            futures::stream::iter(files).take_while(|_| std::future::ready(self.tally.lock().passing.is_none()));
         let copies = &copies;
         let file = |(name, _): (Vec<u8>, _)| async move {
             self.note(self.file(&folder.join(&name), copies.contains(&name)).await)

@@ -1,11 +1,12 @@
 //! The file-transfer channels of a connection, and their slots (protocol rule 2.2).
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{Owed, Patience};
 use flotilla_model::Command;
 use flotilla_model::command::AddSlot;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -52,12 +53,8 @@ impl Default for Channels {
 }
 
 impl Channels {
-    fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn take_free(&self) -> bool {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         let free = counts.open < counts.slots;
         counts.open += u32::from(free);
         free
@@ -72,7 +69,7 @@ impl Channels {
             if self.take_free() {
                 return true;
             }
-            if self.counts().ending == 0 || timeout_at(until, left).await.is_err() {
+            if self.counts.lock().ending == 0 || timeout_at(until, left).await.is_err() {
                 return false;
             }
         }
@@ -147,24 +144,24 @@ impl Session {
         let owed = Owed::new(&self.lease, command, Patience::UnlessSent(SLOT_WAIT));
         let added = self.services.cluster.submit_owed(owed, drop).await;
         added.map_err(|why| NoSlot::Unavailable(why.to_string()))?.reply.map_err(NoSlot::Refused)?;
-        self.channels.counts().slots += 1;
+        self.channels.counts.lock().slots += 1;
         Ok(())
     }
 
     /// Returns the number of file-transfer channels that hold a slot, including those that are ending.
     pub fn open_channels(&self) -> usize {
-        self.channels.counts().open as usize
+        self.channels.counts.lock().open as usize
     }
 
     /// Records that the client has left a file-transfer channel. Call [`Self::close_channel`] once its last requests
     /// are done.
     pub fn end_channel(&self) {
-        self.channels.counts().ending += 1;
+        self.channels.counts.lock().ending += 1;
     }
 
     /// Closes a file-transfer channel. The connection keeps the slot for its next channel.
     pub fn close_channel(&self) {
-        let mut counts = self.channels.counts();
+        let mut counts = self.channels.counts.lock();
         counts.open = counts.open.saturating_sub(1);
         counts.ending = counts.ending.saturating_sub(1);
         drop(counts);
@@ -177,7 +174,7 @@ impl Session {
             let left = self.channels.left.notified();
             tokio::pin!(left);
             left.as_mut().enable();
-            if self.channels.counts().open == 0 {
+            if self.channels.counts.lock().open == 0 {
                 return;
             }
             left.await;

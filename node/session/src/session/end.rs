@@ -1,7 +1,6 @@
 //! Ends a session by abandoning its uploads and leaving its account. Its owner task then releases the slots (protocol
 //! rule 2.2).
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use super::Session;
@@ -24,7 +23,7 @@ impl Session {
     /// The end is logged before the account is left, because leaving may wait for a quorum.
     pub(crate) async fn clear_away(&self, reason: &str) {
         let open: Vec<_> = {
-            let mut files = self.open_files.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut files = self.open_files.lock();
             files.drain().map(|(_, file)| file).collect()
         };
         for file in open {

@@ -1,8 +1,9 @@
 //! The shutdown state that a session shares with its owner task in `login/owner.rs`.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use flotilla_cluster::ActiveTransfer;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Session;
@@ -25,17 +26,17 @@ impl Lifecycle {
     }
 
     pub fn hold(&self, session: Arc<Session>) {
-        *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        *self.session.lock() = Some(session);
     }
 
     /// Returns the session's active transfers. There are none before its start or after its end.
     pub fn transfers(&self) -> Vec<ActiveTransfer> {
-        let session = self.session.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let session = self.session.lock().clone();
         session.map(|session| session.transfers()).unwrap_or_default()
     }
 
     pub fn take_session(&self) -> Option<Arc<Session>> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.session.lock().take()
     }
 
     pub async fn ended(&self) -> &str {

@@ -1,7 +1,7 @@
 //! The checks, job permit and bookkeeping that a session's operations share.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::User;
@@ -84,21 +84,21 @@ impl Session {
 
     /// Registers an open file, so that the session's end can abandon it.
     pub(crate) fn note_open(&self, number: u64, file: Arc<dyn OpenFile>) {
-        self.open_files.lock().unwrap_or_else(PoisonError::into_inner).insert(number, file);
+        self.open_files.lock().insert(number, file);
     }
 
     pub(crate) fn note_closed(&self, number: u64) {
-        self.open_files.lock().unwrap_or_else(PoisonError::into_inner).remove(&number);
+        self.open_files.lock().remove(&number);
     }
 
     /// Returns the number of files that the client has open.
     pub fn open_files(&self) -> usize {
-        self.open_files.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.open_files.lock().len()
     }
 
     /// Returns the session's active transfers.
     pub(crate) fn transfers(&self) -> Vec<ActiveTransfer> {
-        let open = self.open_files.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open_files.lock();
         open.values().filter_map(|file| file.active()).collect()
     }
 

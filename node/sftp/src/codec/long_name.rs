@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use chrono::{DateTime, Datelike, Timelike};
 use flotilla_session::FileStat;
 
 use super::attributes::wire_mode;
@@ -10,7 +11,6 @@ use super::numbers::mode;
 const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 /// `ls` shows the year instead of the time for files older than half a Gregorian year.
 const HALF_YEAR_S: i64 = 31_556_952 / 2;
-const DAY_S: i64 = 86_400;
 
 /// Appends the line for `name` to `out`. `now_s` is the current Unix time in seconds.
 pub fn long_name(out: &mut Vec<u8>, name: &[u8], stat: &FileStat, now_s: i64) {
@@ -58,30 +58,14 @@ fn permission_letters(bits: u32) -> [u8; 9] {
 }
 
 fn put_date(out: &mut Vec<u8>, at_s: i64, now_s: i64) {
-    let (year, month, day) = civil(at_s.div_euclid(DAY_S));
-    let month = MONTHS[month as usize - 1];
+    // A time beyond the calendar's range is shown as 1970.
+    let time = DateTime::from_timestamp(at_s, 0).unwrap_or_default().naive_utc();
+    let (year, month, day) = (time.year(), MONTHS[time.month0() as usize], time.day());
     if at_s > now_s - HALF_YEAR_S && at_s <= now_s {
-        let minute = at_s.rem_euclid(DAY_S) / 60;
-        put(out, format_args!("{month} {day:>2} {:02}:{:02}", minute / 60, minute % 60));
+        put(out, format_args!("{month} {day:>2} {:02}:{:02}", time.hour(), time.minute()));
     } else {
         put(out, format_args!("{month} {day:>2}  {year:>4}"));
     }
-}
-
-/// Converts days since 1970-01-01 to year, month (1 to 12) and day in the proleptic Gregorian calendar. The calculation
-/// starts years on 1 March, so that the leap day comes last.
-fn civil(days: i64) -> (i64, u32, u32) {
-    // 719,468 days lie between 0000-03-01 and 1970-01-01; a cycle of 400 years has 146,097.
-    let days = days.saturating_add(719_468);
-    let cycle = days.div_euclid(146_097);
-    let day_of_cycle = days.rem_euclid(146_097);
-    let year_of_cycle = (day_of_cycle - day_of_cycle / 1_460 + day_of_cycle / 36_524 - day_of_cycle / 146_096) / 365;
-    let day_of_year = day_of_cycle - (365 * year_of_cycle + year_of_cycle / 4 - year_of_cycle / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = cycle * 400 + year_of_cycle + i64::from(month <= 2);
-    (year, month as u32, day as u32)
 }
 
 #[cfg(test)]
@@ -138,18 +122,17 @@ mod tests {
 
     #[test]
     fn dates_are_those_of_the_calendar() {
-        for (days, date) in [
-            (0, (1970, 1, 1)),
-            (-1, (1969, 12, 31)),
-            (11_016, (2000, 2, 29)),
-            (11_017, (2000, 3, 1)),
-            (20_782, (2026, 11, 25)),
-            (47_540, (2100, 2, 28)),
-            (47_541, (2100, 3, 1)),
+        for (seconds, date) in [
+            (0, "Jan  1  1970"),
+            (-1, "Dec 31  1969"),
+            (11_017 * 86_400, "Mar  1  2000"),
+            (47_540 * 86_400, "Feb 28  2100"),
+            (47_541 * 86_400, "Mar  1  2100"),
+            (i64::MAX, "Jan  1  1970"),
+            (i64::MIN, "Jan  1  1970"),
         ] {
-            assert_eq!(civil(days), date, "{days}");
+            let line = line(&stat(FileKind::File, 0o644, seconds));
+            assert!(line.contains(date), "{seconds}: {line}");
         }
-        civil(i64::MAX);
-        civil(i64::MIN);
     }
 }

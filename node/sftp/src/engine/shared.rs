@@ -1,11 +1,9 @@
 //! The state that the engine and its jobs share: the schedule, the unsent replies, and whether the session has ended.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use flotilla_session::{Files, OpenFile};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     runtime::Handle as Runtime,
     sync::{Notify, watch},
@@ -143,7 +141,7 @@ impl Shared {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Changes the state and then carries out the effects. All work is started this way.

@@ -1,11 +1,12 @@
 //! Tracks the channels of one connection and limits their number.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use flotilla_session::Session;
 use flotilla_sftp::Engine;
 use futures::FutureExt;
+use parking_lot::Mutex;
 use russh::server::{ChannelOpenHandle, Msg};
 use russh::{Channel, ChannelId, ChannelOpenFailure, ChannelReadHalf, server};
 use tokio::runtime::Handle;

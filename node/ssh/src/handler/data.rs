@@ -1,8 +1,9 @@
 //! Passes channel data to the channel's SFTP engine or command, inside russh's loop.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use flotilla_sftp::{CloseReason, Feed, Out};
+use parking_lot::Mutex;
 use russh::ChannelId;
 use russh::server::Session;
 use tracing::Instrument;

@@ -1,10 +1,11 @@
 //! The state that the callbacks share with the connection's task.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_net::startups::Place;
 use flotilla_session::{Connection, EndReason, Session};
+use parking_lot::Mutex;
 use russh::Disconnect;
 use russh::server::Handle;
 use tokio::sync::SetOnce;
@@ -71,11 +72,11 @@ impl Peer {
     }
 
     pub(crate) fn tried(&self) -> Tried {
-        *self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.tried.lock()
     }
 
     pub(super) fn note_tried(&self, tried: Tried) {
-        *self.tried.lock().unwrap_or_else(PoisonError::into_inner) = tried;
+        *self.tried.lock() = tried;
     }
 
     /// Returns russh's handle, which is always set after the login.
@@ -89,7 +90,7 @@ impl Peer {
 
     /// Stops counting the connection as unauthenticated, and adds the session id and user name to its span.
     pub(super) fn login_over(&self, session: &Session) {
-        drop(self.place.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.place.lock().take());
         self.span.record("connection_id", tracing::field::display(session.id()));
         self.span.record("username", session.username().as_str());
     }

@@ -1,10 +1,11 @@
 //! `subsystem sftp`: requests a slot without blocking russh's loop, and then starts the SFTP engine.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use flotilla_session::{ChannelRefused, Files};
 use flotilla_sftp::{Engine, Feed, Out};
 use futures::FutureExt;
+use parking_lot::{Mutex, MutexGuard};
 use russh::server::{Handle, Session};
 use russh::{ChannelId, server};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -31,7 +32,7 @@ pub(super) enum Starting {
 }
 
 pub(super) fn lock(starting: &Mutex<Starting>) -> MutexGuard<'_, Starting> {
-    starting.lock().unwrap_or_else(PoisonError::into_inner)
+    starting.lock()
 }
 
 /// Cancels the start of a channel that is being closed.

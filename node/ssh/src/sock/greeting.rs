@@ -1,8 +1,7 @@
 //! Records a client's first bytes. russh does not expose the version string if the handshake fails.
 
-use std::sync::{Mutex, PoisonError};
-
 use flotilla_net::proxy;
+use parking_lot::Mutex;
 
 /// The maximum length of a version string (RFC 4253 section 4.2). A PROXY signature is much shorter.
 const LONGEST: usize = 255;
@@ -14,7 +13,7 @@ impl Greeting {
     /// Records bytes that russh reads. Returns the version string once it is complete, or an empty string once the
     /// maximum length is reached without one.
     pub(super) fn hear(&self, bytes: &[u8]) -> Option<String> {
-        let mut heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.0.lock();
         let room = LONGEST - heard.len();
         heard.extend_from_slice(&bytes[..bytes.len().min(room)]);
         let end = heard.iter().position(|byte| *byte == b'\n');
@@ -27,7 +26,7 @@ impl Greeting {
     }
 
     pub(crate) fn is_proxy_header(&self) -> bool {
-        proxy::is_header(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        proxy::is_header(&self.0.lock())
     }
 }
 

@@ -1,11 +1,12 @@
 //! The state that the socket shares with the rest of the connection: descriptor, gate, login state and counters.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flotilla_net::GatedSocket;
 use flotilla_session::{Bandwidth, Connection, Gate, Session};
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::SetOnce;
 use tokio::time::Instant;
@@ -125,7 +126,7 @@ impl Wire {
             return true;
         }
         self.unanswered.store(0, Ordering::Relaxed);
-        let before = self.forgiven.lock().unwrap_or_else(PoisonError::into_inner).replace(Instant::now());
+        let before = self.forgiven.lock().replace(Instant::now());
         before.is_none_or(|before| before.elapsed() >= UNANSWERED_TIME)
     }
 

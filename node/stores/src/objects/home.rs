@@ -1,10 +1,11 @@
 //! An account's root in a store. Maps paths to keys and looks up objects.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_vfs::{Counted, FileKind, FileStat, GuardRef, Use, VfsError, VfsResult};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::memory::Memory;

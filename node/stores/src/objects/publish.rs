@@ -1,6 +1,5 @@
 //! Publishes an upload under its name (protocol rules 13.2 and 13.4).
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -131,7 +130,7 @@ impl Home {
     /// Returns `true` once a day per account. Without conditions, two uploads may both find a name free, and only a
     /// scan notices that one was replaced.
     fn is_scan_due(&self) -> bool {
-        let mut all = self.unsure_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.unsure_since.lock();
         all.entry(self.account).or_insert_with(Instant::now).elapsed() > DAY && all.remove(&self.account).is_some()
     }
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_vfs::sample::{CIPHERTEXT, ENCRYPTED_MAGIC};
 use flotilla_vfs::{File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::home::Home;
@@ -87,7 +88,7 @@ impl Reader {
     /// Returns a block, and starts the read-ahead for a sequential client. Returns `None` if the block is not cached
     /// and the memory budget is full.
     fn block(&self, number: u64, guard: &GuardRef) -> Option<Arc<Block>> {
-        let ((home, object), mut blocks) = (&*self.source, self.blocks.lock().unwrap_or_else(PoisonError::into_inner));
+        let ((home, object), mut blocks) = (&*self.source, self.blocks.lock());
         let ahead = if number > 0 && blocks.contains_key(&(number - 1)) { AHEAD } else { 0 };
         if home.memory.is_full() {
             blocks.retain(|kept, _| *kept >= number);
@@ -126,7 +127,7 @@ impl File for Reader {
         if wanted.is_empty() {
             return Some(Ok(0));
         }
-        let block = self.blocks.lock().ok()?.get(&number_at(offset)).cloned()?;
+        let block = self.blocks.lock().get(&number_at(offset)).cloned()?;
         let data = block
             .data
             .get()

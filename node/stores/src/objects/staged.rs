@@ -3,13 +3,13 @@
 mod review;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_vfs::Reviewed;
 use flotilla_vfs::*;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::home::Home;
 use super::publish::{Over, Publishing};
@@ -61,7 +61,7 @@ impl Upload {
     }
 
     fn shown(&self) -> MutexGuard<'_, Object> {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shown.lock()
     }
 
     async fn writer(&self) -> VfsResult<tokio::sync::MutexGuard<'_, Writer>> {

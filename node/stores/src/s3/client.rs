@@ -1,13 +1,13 @@
 //! Builds and signs a bucket's requests, and reads its errors.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use base64::prelude::*;
 use bytes::Bytes;
 use flotilla_vfs::{VfsError, VfsResult};
 use http::{Method, Request};
+use parking_lot::Mutex;
 use reqsign_aws_v4::Credential;
 use reqsign_core::{Context, Signer};
 use sha2::{Digest, Sha256};
@@ -43,10 +43,6 @@ impl S3 {
         let customer_key = Some(secrets.sse_customer_key.as_bytes()).filter(|key| !key.is_empty()).map(derive);
         let probed = OnceCell::new_with(settings.no_conditions.then(Conditions::default));
         Ok(S3 { settings, probed, url, http, context, signer, customer_key, copies_parts: true.into() })
-    }
-
-    fn signer(&self) -> MutexGuard<'_, Option<Signer<Credential>>> {
-        self.signer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn checks(&self) -> Conditions {
@@ -125,7 +121,7 @@ impl Server for S3 {
     }
 
     async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
-        let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer().clone());
+        let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer.lock().clone());
         if !body.is_empty() || (head.method == Method::PUT && !head.headers.contains_key("x-amz-copy-source")) {
             head.headers.insert("content-md5", content_md5(body.clone()).await?);
         }
@@ -158,7 +154,7 @@ impl Server for S3 {
         }
         // A HEAD response has no error code.
         let has_expired = answer.code == "ExpiredToken" || (answer.status == 400 && method == Method::HEAD);
-        if let Some(signer) = self.signer().as_mut().filter(|_| has_expired) {
+        if let Some(signer) = self.signer.lock().as_mut().filter(|_| has_expired) {
             *signer = signer.clone().with_context(self.context.clone());
         }
         Ok(has_expired)

@@ -1,12 +1,12 @@
 //! The settings and HTTP client for a Tahoe-LAFS gateway.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::{Method, Request};
+use parking_lot::{Mutex, MutexGuard};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,7 @@ impl Tahoe {
     }
 
     pub(super) fn streams(&self) -> MutexGuard<'_, HashMap<String, Stream>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+        self.streams.lock()
     }
 
     pub(super) fn path(&self, key: &str) -> String {

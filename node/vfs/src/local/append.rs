@@ -4,9 +4,9 @@
 //! append therefore takes a lock and refreshes the size.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
@@ -33,7 +33,7 @@ pub(super) struct Appender {
 
 impl Appender {
     pub fn append(&self, file: &Descriptor, data: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         let is_locked = self.lock(file, guard)?;
         let written = measure(guard, &**file).and_then(|_| write_all(file, 0, data, guard));
         if is_locked {

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -68,7 +69,7 @@ impl Drop for Lane {
 }
 
 fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
+    queue.lock()
 }
 
 /// A blocking thread that runs the storage's jobs until the queue is empty.
@@ -126,7 +127,7 @@ mod tests {
             .map(|number| {
                 let (lane, frozen) = (Arc::clone(&hangs), Arc::clone(&frozen));
                 tokio::spawn(async move {
-                    let answer = move || frozen.lock().unwrap().recv().map_or(number, |()| number);
+                    let answer = move || frozen.lock().recv().map_or(number, |()| number);
                     lane.run(answer).await
                 })
             })

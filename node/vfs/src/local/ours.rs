@@ -97,10 +97,10 @@ impl Shared {
     }
 
     fn known_ours(&self) -> Option<Arc<OwnedFd>> {
-        self.ours.lock().expect("no holder of this lock panics").clone()
+        self.ours.lock().clone()
     }
 
     pub(super) fn remember_ours(&self, ours: Option<Arc<OwnedFd>>) {
-        *self.ours.lock().expect("no holder of this lock panics") = ours;
+        *self.ours.lock() = ours;
     }
 }

@@ -1,10 +1,11 @@
 //! An upload in a staging folder. After it is published, the same handle works in place.
 
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
@@ -61,20 +62,16 @@ impl StagedFile {
         Self { root, staging, name, own, state: Mutex::new(state), reader: Reader::default(), turn: Mutex::new(()) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder of this lock panics")
-    }
-
     pub fn try_turn(&self) -> Option<MutexGuard<'_, ()>> {
-        self.turn.try_lock().ok()
+        self.turn.try_lock()
     }
 
     pub fn take_turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.turn.lock()
     }
 
     pub fn descriptor(&self) -> VfsResult<Arc<Descriptor>> {
-        let state = self.state();
+        let state = self.state.lock();
         state.descriptor.clone().ok_or(match state.stage {
             Stage::Fenced => VfsError::Fenced,
             _ => VfsError::Invalid("the upload was discarded"),
@@ -82,20 +79,20 @@ impl StagedFile {
     }
 
     pub fn stage(&self) -> Stage {
-        self.state().stage
+        self.state.lock().stage
     }
 
     pub fn target(&self) -> Target {
-        self.state().target.clone()
+        self.state.lock().target.clone()
     }
 
     pub fn chosen(&self) -> Chosen {
-        self.state().chosen
+        self.state.lock().chosen
     }
 
     /// Records that the file is at its name, or is back in staging after an undone exchange.
     pub fn set_published(&self, is_published: bool) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.stage = if is_published { Stage::Published } else { Stage::Staged };
         if is_published {
             self.staging.forget(&self.name);
@@ -104,7 +101,7 @@ impl StagedFile {
 
     /// Closes an unpublished upload for a fence. Calls that already hold the descriptor run to completion.
     pub fn close_as_fenced(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.stage == Stage::Staged {
             state.stage = Stage::Fenced;
             let last = state.descriptor.take();
@@ -118,7 +115,7 @@ impl StagedFile {
     fn discard_now(&self) -> VfsResult<()> {
         let _turn = self.take_turn();
         let last = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if matches!(state.stage, Stage::Published | Stage::Discarded) {
                 return Ok(());
             }
@@ -133,7 +130,7 @@ impl StagedFile {
             Err(errno) => return Err(fact(errno)),
         }
         self.staging.forget(&self.name);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.stage == Stage::Staged {
             state.stage = Stage::Discarded;
         }
@@ -147,13 +144,13 @@ impl StagedFile {
             return Err(VfsError::Invalid("the upload is published"));
         }
         let target = self.root.target(path, guard)?;
-        self.state().target = target;
+        self.state.lock().target = target;
         Ok(())
     }
 
     fn set_stat_now(&self, file: &OwnedFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         set_file(file, wanted, guard)?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.chosen.mode |= wanted.mode.is_some();
         state.chosen.owner |= wanted.owner.is_some();
         Ok(())

@@ -1,7 +1,7 @@
 //! Publishes, discards or keeps a staged upload (protocol rule 8.3 and section 11).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{GuardRef, VfsError};
@@ -162,7 +162,7 @@ impl Upload {
         mount.remove_upload(self);
         inode.found(size);
         inode.made_here();
-        *self.here.lock().unwrap_or_else(PoisonError::into_inner) = Some(here);
+        *self.here.lock() = Some(here);
         Phase::Published(inode)
     }
 }
