@@ -13,6 +13,8 @@ mod s3;
 mod store;
 mod swift;
 mod tahoe;
+#[cfg(test)]
+mod tests;
 
 pub use encrypted::{Encrypted, Passphrase};
 pub use http::Http;

@@ -1,0 +1,233 @@
+//! A [`Store`] in memory, with multipart uploads and conditional requests like those of S3.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use parking_lot::Mutex;
+
+use crate::store::{CHANGED, Conditions, Created, Draft, Listing, Nature, Object, Page, Store};
+
+/// The entries per page. It is small, so that most listings need several pages.
+const PAGE_SIZE: usize = 3;
+
+/// A kind of request that a fault can hit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Request {
+    Create,
+    SendPart,
+    Commit,
+    Delete,
+}
+
+#[derive(Debug)]
+pub enum Fault {
+    /// The request fails without an effect.
+    LostRequest,
+    /// The request has its effect, and then fails.
+    LostReply,
+    /// Another writer stores this content at the key just before the request.
+    WriteBefore(&'static [u8]),
+    /// Like `LostReply`, and another writer then stores this content at the key.
+    LostReplyThenWrite(&'static [u8]),
+}
+
+/// A handle to a store. Its clones share the objects.
+#[derive(Clone, Default)]
+pub struct MemoryStore(Arc<Mutex<Contents>>);
+
+#[derive(Default)]
+struct Contents {
+    objects: BTreeMap<String, (Object, Bytes)>,
+    /// The parts of each open multipart upload, by its id.
+    uploads: BTreeMap<String, BTreeMap<usize, Bytes>>,
+    faults: VecDeque<(Request, Fault)>,
+    writes: u64,
+}
+
+impl Contents {
+    fn put(&mut self, key: &str, stamp: Option<&str>, data: Bytes) {
+        self.writes += 1;
+        let (tag, size) = (self.writes.to_string(), data.len() as u64);
+        let stamp = stamp.unwrap_or(&tag).to_owned();
+        self.objects.insert(key.into(), (Object { key: key.into(), size, tag, stamp, ..Object::default() }, data));
+    }
+
+    fn matches(&self, key: &str, expected: Option<&Object>) -> bool {
+        self.objects.get(key).map(|(object, _)| &object.tag) == expected.map(|object| &object.tag)
+    }
+}
+
+impl MemoryStore {
+    /// Stores an object directly, as another writer would.
+    pub fn put(&self, key: &str, data: &[u8]) {
+        self.0.lock().put(key, None, Bytes::copy_from_slice(data));
+    }
+
+    pub fn content(&self, key: &str) -> Vec<u8> {
+        self.0.lock().objects[key].1.to_vec()
+    }
+
+    /// Queues a fault for the next request of this kind.
+    pub fn inject(&self, request: Request, fault: Fault) {
+        self.0.lock().faults.push_back((request, fault));
+    }
+
+    /// Asserts that exactly these keys exist, that no upload is open, and that every queued fault has happened.
+    #[track_caller]
+    pub fn assert_only(&self, keys: &[&str]) {
+        let contents = self.0.lock();
+        assert_eq!(contents.objects.keys().collect::<Vec<_>>(), keys);
+        assert_eq!(contents.uploads.len(), 0, "open uploads");
+        assert!(contents.faults.is_empty(), "{:?}", contents.faults);
+    }
+
+    fn serve<T>(
+        &self,
+        request: Request,
+        key: &str,
+        effect: impl FnOnce(&mut Contents) -> VfsResult<T>,
+    ) -> VfsResult<T> {
+        let contents = &mut *self.0.lock();
+        let Some((_, fault)) = contents.faults.pop_front_if(|(kind, _)| *kind == request) else {
+            return effect(contents);
+        };
+        match fault {
+            Fault::LostRequest => {}
+            Fault::LostReply => drop(effect(contents)),
+            Fault::WriteBefore(data) => {
+                contents.put(key, None, data.into());
+                return effect(contents);
+            }
+            Fault::LostReplyThenWrite(data) => {
+                drop(effect(contents));
+                contents.put(key, None, data.into());
+            }
+        }
+        Err(VfsError::Io(std::io::ErrorKind::ConnectionReset.into()))
+    }
+}
+
+#[async_trait]
+impl Store for MemoryStore {
+    fn nature(&self) -> Nature {
+        Nature {
+            late: Duration::ZERO,
+            most_parts: 16,
+            lanes: 4,
+            equal_parts: false,
+            commits_once: true,
+            copies: false,
+            keeps_times: false,
+            keeps_no_write: false,
+            links_folders: false,
+        }
+    }
+
+    fn place(&self) -> String {
+        "memory".into()
+    }
+
+    async fn conditions(&self, _scratch: &str, _: &GuardRef) -> VfsResult<Conditions> {
+        Ok(Conditions { create: true, free: true, same: true, delete: true })
+    }
+
+    async fn head(&self, key: &str, _: &GuardRef) -> VfsResult<Option<Object>> {
+        Ok(self.0.lock().objects.get(key).map(|(object, _)| object.clone()))
+    }
+
+    async fn list(&self, listing: Listing<'_>, _: &GuardRef) -> VfsResult<Page> {
+        let mut entries = BTreeMap::new();
+        for (key, (object, _)) in &self.0.lock().objects {
+            let Some(rest) = key.strip_prefix(listing.prefix) else { continue };
+            let entry = match rest.find('/').filter(|_| !listing.is_deep) {
+                Some(slash) => &key[..=listing.prefix.len() + slash],
+                None => key,
+            };
+            let is_folder = entry.ends_with('/');
+            if entry > listing.after && !(is_folder && listing.is_deep) {
+                entries.insert(entry.to_owned(), if is_folder { Object::folder(entry) } else { object.clone() });
+            }
+        }
+        let size = listing.most.min(PAGE_SIZE);
+        let next = entries.keys().nth(size - 1).filter(|_| entries.len() > size).cloned();
+        Ok(Page { objects: entries.into_values().take(size).collect(), next })
+    }
+
+    async fn read(&self, object: &Object, range: Range<u64>, _: &GuardRef) -> VfsResult<Bytes> {
+        let contents = self.0.lock();
+        let (_, data) = contents.objects.get(&object.key).filter(|(now, _)| now.tag == object.tag).ok_or(CHANGED)?;
+        Ok(data.slice(range.start as usize..range.end as usize))
+    }
+
+    async fn load(&self, key: &str, _: &GuardRef) -> VfsResult<Option<Bytes>> {
+        Ok(self.0.lock().objects.get(key).map(|(_, data)| data.clone()))
+    }
+
+    async fn save(&self, key: &str, data: Bytes, _: &GuardRef) -> VfsResult<()> {
+        self.put(key, &data);
+        Ok(())
+    }
+
+    async fn erase(&self, key: &str, _: &GuardRef) -> VfsResult<()> {
+        self.0.lock().objects.remove(key);
+        Ok(())
+    }
+
+    async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.save(&format!("{key}/"), Bytes::new(), guard).await
+    }
+
+    async fn remove_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.erase_markers(key, guard).await
+    }
+
+    async fn create(&self, draft: &Draft, data: Bytes, _: &GuardRef) -> VfsResult<Created> {
+        self.serve(Request::Create, &draft.key, |contents| {
+            if !contents.matches(&draft.key, None) {
+                return Ok(Created::No);
+            }
+            contents.put(&draft.key, Some(&draft.stamp), data);
+            Ok(Created::Yes)
+        })
+    }
+
+    async fn begin(&self, draft: &Draft, _: &GuardRef) -> VfsResult<String> {
+        self.0.lock().uploads.insert(draft.stamp.clone(), BTreeMap::new());
+        Ok(draft.stamp.clone())
+    }
+
+    async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, _: &GuardRef) -> VfsResult<String> {
+        self.serve(Request::SendPart, &draft.key, |contents| {
+            contents.uploads.get_mut(&draft.id).ok_or(VfsError::Fenced)?.insert(number, data);
+            Ok(number.to_string())
+        })
+    }
+
+    async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, _: &GuardRef) -> VfsResult<bool> {
+        self.serve(Request::Commit, &draft.key, |contents| {
+            if !contents.matches(&draft.key, old) {
+                return Ok(false);
+            }
+            let parts = contents.uploads.remove(&draft.id).ok_or(VfsError::Fenced)?;
+            let data = tags.iter().flat_map(|tag| parts[&tag.parse::<usize>().unwrap()].clone()).collect();
+            contents.put(&draft.key, Some(&draft.stamp), data);
+            Ok(true)
+        })
+    }
+
+    async fn abort(&self, draft: &Draft, _: &GuardRef) -> VfsResult<()> {
+        self.0.lock().uploads.remove(&draft.id);
+        Ok(())
+    }
+
+    async fn delete(&self, object: &Object, _: &GuardRef) -> VfsResult<bool> {
+        self.serve(Request::Delete, &object.key, |contents| {
+            Ok(contents.matches(&object.key, Some(object)) && contents.objects.remove(&object.key).is_some())
+        })
+    }
+}
