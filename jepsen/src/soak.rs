@@ -241,7 +241,7 @@ nobody changed that account since the node's lease ended.\n\
 command in anybody's name, such as making an administrator; keep sessions alive that were cut, and go beyond limits and quotas. One with a vote can besides vote twice or confirm what it has not stored, so that acknowledged changes \
 are lost or two leaders decide; as leader it writes history. No promise holds beside it. Removing it ends its access to the cluster, not what it knows or has done.\n\
 - A machine whose memory is changed or set back by others, a virtual machine put back to a snapshot among them, is such a member until its peers refuse it.\n\
-- Clock rates must differ by less than 1 %; they cannot be turned here and are shown in process.\n";
+- Clock rates must differ by less than 1 %.\n";
 
 #[cfg(test)]
 mod tests {
