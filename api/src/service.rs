@@ -38,7 +38,7 @@ use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
 use flotilla_cluster::{Cluster, Owed, Patience, Submitted, Unanswered, new_request_id};
 use flotilla_model::{
-    Command, CommandId, Done, LogIndex, NodeId, Refusal, RequestId, Root, State, StorageName, Username,
+    Command, CommandId, CommandOutput, LogIndex, NodeId, Refusal, RequestId, Root, State, StorageName, Username,
 };
 use futures::{StreamExt, TryStreamExt};
 
@@ -61,7 +61,7 @@ pub struct Changed {
     is_repeated: bool,
     /// The id that deduplicates the change.
     pub request_id: RequestId,
-    pub done: Done,
+    pub done: CommandOutput,
     /// Nodes that have not confirmed the cut of the affected sessions. They stop acknowledging those sessions'
     /// operations within one lease.
     pub unconfirmed: Vec<NodeId>,
@@ -70,7 +70,7 @@ pub struct Changed {
 impl Changed {
     /// Creates the outcome of a change that an earlier request with the same id made.
     pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> Changed {
-        Changed { index, is_repeated: true, request_id, done: Done::Revision(index), unconfirmed: Vec::new() }
+        Changed { index, is_repeated: true, request_id, done: CommandOutput::Revision(index), unconfirmed: Vec::new() }
     }
 
     /// Merges another outcome into this one, keeping the later index and all unconfirmed nodes.
@@ -85,7 +85,7 @@ impl Changed {
     /// Returns the revision of the record that the change wrote, if any.
     fn made_at(&self) -> Option<LogIndex> {
         match self.done {
-            Done::Revision(revision) => Some(revision),
+            CommandOutput::Revision(revision) => Some(revision),
             _ => None,
         }
     }
@@ -268,7 +268,7 @@ impl Service {
         let done = reply.map_err(refused)?;
         let unconfirmed = self.unconfirmed(&done, user, index).await;
         let made = match &done {
-            Done::Revision(revision) | Done::Revoked { revision, .. } => *revision,
+            CommandOutput::Revision(revision) | CommandOutput::Revoked { revision, .. } => *revision,
             _ => index,
         };
         Ok(Changed { index: made, is_repeated: made != index, request_id, done, unconfirmed })

@@ -12,7 +12,7 @@ use aws_lc_rs::hmac;
 use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault, VaultError};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
-use flotilla_model::{Command, CommandId, Done, MembershipRefusal, NodeId, Refusal};
+use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, vouched};
 use flotilla_raft::{Desk, Handle, JOIN_VERSION, JoinAnswer, JoinRequest, Welcome, pki};
 use flotilla_ssh::RSA_RISK;
@@ -123,7 +123,7 @@ impl NodeDesk {
         let submitted = self.handle.submit(id, &actor, Command::AdmitNode(command), ADMIT_WITHIN).await;
         let again = |why: String| JoinAnswer::Refused { why, again: true };
         match submitted.map_err(|error| again(format!("{error}; the same token may be tried again")))?.reply {
-            Ok(Done::Admitted { node }) => Ok(node),
+            Ok(CommandOutput::Admitted { node }) => Ok(node),
             Ok(other) => Err(again(format!("an unexpected answer: {other:?}"))),
             Err(refusal) => Err(JoinAnswer::Refused { why: refusal.to_string(), again: false }),
         }

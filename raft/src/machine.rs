@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::Changed;
-use flotilla_model::{Applied, Effect, Entry, State};
+use flotilla_model::{ApplyOutput, Effect, Entry, State};
 use futures::{Stream, StreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftLogReader, RaftLogStorage, RaftStateMachine};
@@ -129,7 +129,7 @@ impl Machine {
     fn apply_entry(&mut self, index: u64, bytes: &[u8], batch: &mut Batch) -> io::Result<Vec<flotilla_model::Reply>> {
         let entry = Entry::decode(bytes)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {error}")))?;
-        let Applied { replies, effects, .. } = self.state.apply(index, &entry);
+        let ApplyOutput { replies, effects, .. } = self.state.apply(index, &entry);
         self.shared.book().observe(&entry, &replies, &self.state);
         batch.effects.extend(effects);
         Ok(replies)

@@ -1,7 +1,7 @@
 //! `flotilla.admin.v1.Admins`, `Groups`, `Folders` and `Roles`: the same five calls on four kinds of records.
 
 use flotilla_auth::name;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Kept, RecordKind, RoleSpec, Spec, State};
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RecordKind, RoleSpec, Spec, State};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 use tonic::{Request, Response, Status};
@@ -19,9 +19,9 @@ use crate::service::records::named_by;
 fn cut<S: Spec>(
     state: &State,
     list: &str,
-    mut rows: Vec<std::sync::Arc<Kept<S>>>,
+    mut rows: Vec<std::sync::Arc<Record<S>>>,
     size: usize,
-) -> (Vec<std::sync::Arc<Kept<S>>>, String) {
+) -> (Vec<std::sync::Arc<Record<S>>>, String) {
     let more = rows.len() > size;
     rows.truncate(size);
     let next = rows.last().filter(|_| more).map(|row| page_token(state, list, &row.name)).unwrap_or_default();
@@ -93,7 +93,7 @@ macro_rules! records {
                 let edit = |spec: &mut $spec| mask.iter().try_for_each(|field| $set(spec, &wanted, field));
                 let changed = self.service.edit_record(&caller, id, &name, expected, edit).await?;
                 let state = self.service.local_state();
-                let $field = state.kept::<$spec>(&name).map(|row| $shown(&caller, &state, row));
+                let $field = state.record::<$spec>(&name).map(|row| $shown(&caller, &state, row));
                 Ok(answer(changed.index, v1::$change { $field, result: Some(result(&changed)) }))
             }
 
@@ -138,19 +138,19 @@ records!(
     delete: delete_role DeleteRoleRequest DeleteRoleResponse, change: RoleChange
 );
 
-fn shown_admin(_caller: &Caller, _state: &State, row: &Kept<AdminSpec>) -> v1::Admin {
+fn shown_admin(_caller: &Caller, _state: &State, row: &Record<AdminSpec>) -> v1::Admin {
     convert::admin(row)
 }
 
-fn shown_group(caller: &Caller, state: &State, row: &Kept<GroupSpec>) -> v1::Group {
+fn shown_group(caller: &Caller, state: &State, row: &Record<GroupSpec>) -> v1::Group {
     convert::group(row, named_by(caller, state, RecordKind::Group, &row.name).users)
 }
 
-fn shown_folder(caller: &Caller, state: &State, row: &Kept<FolderSpec>) -> v1::Folder {
+fn shown_folder(caller: &Caller, state: &State, row: &Record<FolderSpec>) -> v1::Folder {
     convert::folder(row, named_by(caller, state, RecordKind::Folder, &row.name).groups)
 }
 
-fn shown_role(caller: &Caller, state: &State, row: &Kept<RoleSpec>) -> v1::Role {
+fn shown_role(caller: &Caller, state: &State, row: &Record<RoleSpec>) -> v1::Role {
     let by = named_by(caller, state, RecordKind::Role, &row.name);
     convert::role(row, by.admins, by.users)
 }

@@ -10,7 +10,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_auth::stored::is_known_to_sftpgo;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Kept, RoleSpec, User, Username};
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RoleSpec, User, Username};
 use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -202,13 +202,13 @@ fn users(
 }
 
 fn kept<S: Shape>(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<S::Shown> {
-    let rows = state.kept_after::<S>(None).filter(|_| wanted);
+    let rows = state.records_after::<S>(None).filter(|_| wanted);
     rows.map(|row| S::show(caller, state, row)).collect()
 }
 
 fn admins(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<WithHash<<AdminSpec as Shape>::Shown>> {
-    let rows = state.kept_after::<AdminSpec>(None).filter(|_| wanted);
-    let shown = |row: &Arc<Kept<AdminSpec>>| WithHash {
+    let rows = state.records_after::<AdminSpec>(None).filter(|_| wanted);
+    let shown = |row: &Arc<Record<AdminSpec>>| WithHash {
         record: AdminSpec::show(caller, state, row),
         password: row.spec.password_hash.clone().unwrap_or_default(),
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_auth::name;
-use flotilla_model::{Kept, Name};
+use flotilla_model::{Name, Record};
 
 use super::page::{Page, Sent};
 use super::reply::{Answer, Message, done};
@@ -30,7 +30,7 @@ pub(super) async fn get<S: Shape>(
     reading: Reading,
     Path(name): Path<String>,
 ) -> Result<Answer<S::Shown>, Failed> {
-    let (state, row): (_, Arc<Kept<S>>) = service.record(&caller, &name, reading.stale).await?;
+    let (state, row): (_, Arc<Record<S>>) = service.record(&caller, &name, reading.stale).await?;
     Ok(Answer::at(state.applied_index(), S::show(&caller, &state, &row)).revision(row.revision))
 }
 

@@ -3,7 +3,7 @@
 mod admin;
 mod group;
 
-use flotilla_model::{FolderSpec, Kept, LogIndex, Name, RecordKind, RequestId, RoleSpec, State};
+use flotilla_model::{FolderSpec, LogIndex, Name, Record, RecordKind, RequestId, RoleSpec, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -27,7 +27,7 @@ pub(super) trait Shape: Administered {
 
     /// Validates a body and returns the record's name and spec. The name may be empty in a replacement.
     fn spec(service: &Service, body: Self::Body) -> impl Future<Output = Result<(String, Self), ApiError>> + Send;
-    fn show(caller: &Caller, state: &State, row: &Kept<Self>) -> Self::Shown;
+    fn show(caller: &Caller, state: &State, row: &Record<Self>) -> Self::Shown;
 
     /// Runs the extra checks that apply only to records in a dump.
     fn judge_row(_body: &Self::Body) -> Result<(), ApiError> {
@@ -81,7 +81,7 @@ struct Base {
 }
 
 impl Base {
-    fn of<S>(row: &Kept<S>) -> Base {
+    fn of<S>(row: &Record<S>) -> Base {
         Base { id: row.incarnation, created_at: row.created_at, updated_at: row.updated_at, revision: row.revision }
     }
 }
@@ -143,7 +143,7 @@ impl Shape for FolderSpec {
         Ok((body.name, folder_spec(body.mapped_path, body.description)?))
     }
 
-    fn show(caller: &Caller, state: &State, row: &Kept<Self>) -> FolderShown {
+    fn show(caller: &Caller, state: &State, row: &Record<Self>) -> FolderShown {
         FolderShown {
             base: Base::of(row),
             name: row.name.to_string(),
@@ -204,7 +204,7 @@ impl Shape for RoleSpec {
         Ok((body.name, role_spec(body.description)))
     }
 
-    fn show(caller: &Caller, state: &State, row: &Kept<Self>) -> RoleShown {
+    fn show(caller: &Caller, state: &State, row: &Record<Self>) -> RoleShown {
         let by = named_by(caller, state, RecordKind::Role, &row.name);
         RoleShown {
             base: Base::of(row),

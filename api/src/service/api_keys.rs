@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_auth::text::is_hidden;
-use flotilla_model::command::{DeleteToken, Expected, PutApiKey};
+use flotilla_model::command::{DeleteToken, PutApiKey, WriteCondition};
 use flotilla_model::{AdminSpec, Command, LogIndex, Name, RecordKind, RequestId, State, Token, TokenKind};
 
 use super::checks::optional_name;
@@ -95,7 +95,7 @@ impl Service {
         // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
         let put = |_: &State| {
             checks::ends_later(input.expires_at)?;
-            command(id, Expected::Absent, hash, input)
+            command(id, WriteCondition::Absent, hash, input)
         };
         self.change_on(caller, request, put).await
     }
@@ -103,7 +103,7 @@ impl Service {
     /// Returns a warning sentence if the key has full access, or else an empty string.
     pub(crate) fn power_of(&self, id: &Name) -> String {
         let state = self.local_state();
-        let admin = state.api_key(id).and_then(|row| state.kept::<AdminSpec>(row.admin()?));
+        let admin = state.api_key(id).and_then(|row| state.record::<AdminSpec>(row.admin()?));
         let admin = admin.filter(|admin| admin.spec.permissions.iter().any(|held| held == "*"));
         admin.map(|admin| format!(" It may do everything, as admin {} may.", admin.name)).unwrap_or_default()
     }
@@ -118,7 +118,7 @@ impl Service {
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::Record(Act::Update, KIND))?;
         label(&input.label)?;
-        let command = command(id, Expected::of(expected), None, input)?;
+        let command = command(id, WriteCondition::of(expected), None, input)?;
         self.change(caller, request, command).await
     }
 
@@ -140,7 +140,7 @@ impl Service {
             if input.label != before {
                 label(&input.label)?;
             }
-            command(id.clone(), Expected::Revision(expected.unwrap_or(there.revision)), None, input)
+            command(id.clone(), WriteCondition::Revision(expected.unwrap_or(there.revision)), None, input)
         };
         self.change_on(caller, request, put).await
     }
@@ -172,7 +172,12 @@ fn shown(state: &State, id: &Name) -> Result<ApiKeyView, ApiError> {
     state.api_key(id).and_then(|row| view(row)).ok_or_else(|| missing(KIND, id).judged_by(state))
 }
 
-fn command(id: Name, expected: Expected, hash: Option<[u8; 32]>, input: ApiKeyInput) -> Result<Command, ApiError> {
+fn command(
+    id: Name,
+    expected: WriteCondition,
+    hash: Option<[u8; 32]>,
+    input: ApiKeyInput,
+) -> Result<Command, ApiError> {
     Ok(Command::PutApiKey(PutApiKey {
         id,
         expected,

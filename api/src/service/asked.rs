@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::{Command, Refusal, RequestId, RequestMark, State};
+use flotilla_model::{Command, Refusal, RequestDigest, RequestId, State};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
@@ -137,11 +137,11 @@ fn plain() -> Option<Hash> {
 }
 
 /// Derives a request mark from a digest. `subject` is the request's target if only the credentials identify it.
-fn mark(hash: Hash, subject: &str) -> RequestMark {
+fn mark(hash: Hash, subject: &str) -> RequestDigest {
     let whole: Hash = Sha256::new_with_prefix(hash).chain_update(subject).finalize().into();
     let mut mark = [0; 16];
     mark.copy_from_slice(&whole[..16]);
-    RequestMark(mark)
+    RequestDigest(mark)
 }
 
 impl Service {
@@ -154,7 +154,7 @@ impl Service {
         id: RequestId,
         is_given: bool,
         command: &Command,
-    ) -> Result<Option<RequestMark>, ApiError> {
+    ) -> Result<Option<RequestDigest>, ApiError> {
         let Some(plain) = plain().filter(|_| self.local_state().marks_requests()) else { return Ok(None) };
         let subject = match command {
             Command::IssueToken(login) => login.admin.as_str(),
@@ -171,7 +171,7 @@ impl Service {
 
     /// Refuses the current request if a different one already used its id.
     pub(super) async fn refuse_reused(&self, state: &State, id: RequestId) -> Result<(), ApiError> {
-        let Some((known, plain)) = state.mark_of(id).zip(plain()) else { return Ok(()) };
+        let Some((known, plain)) = state.digest_of(id).zip(plain()) else { return Ok(()) };
         if known == mark(plain, "") || known == mark(self.hardened(id, plain).await?, "") {
             return Ok(());
         }

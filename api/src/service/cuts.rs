@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_model::command::UserChange;
-use flotilla_model::{Command, Done, LogIndex, NodeId, Username};
+use flotilla_model::{Command, CommandOutput, LogIndex, NodeId, Username};
 
 use super::Service;
 
@@ -16,9 +16,14 @@ impl Service {
     ///
     /// This includes cuts from earlier changes to `user`, because a caller who repeats a change needs to know that
     /// those took effect too.
-    pub(super) async fn unconfirmed(&self, done: &Done, user: Option<&Username>, index: LogIndex) -> Vec<NodeId> {
+    pub(super) async fn unconfirmed(
+        &self,
+        done: &CommandOutput,
+        user: Option<&Username>,
+        index: LogIndex,
+    ) -> Vec<NodeId> {
         let mut nodes = match done {
-            Done::Revoked { nodes, .. } => nodes.iter().copied().collect(),
+            CommandOutput::Revoked { nodes, .. } => nodes.iter().copied().collect(),
             _ => BTreeSet::new(),
         };
         if let Some(user) = user {

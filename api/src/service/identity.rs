@@ -172,7 +172,7 @@ impl Service {
                 holder(&state, row, admin.as_ref(), caller.source)?
             }
             (None, Some(name)) => {
-                let admin = state.kept::<AdminSpec>(name);
+                let admin = state.record::<AdminSpec>(name);
                 let admin = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, caller.source));
                 of_admin(admin.ok_or_else(|| refused("the admin is gone"))?, None, caller.source)
             }
@@ -231,7 +231,7 @@ impl Service {
         // From here on the attempt counts, even if the client disconnects.
         attempt.counts();
         let state = self.cluster.state();
-        let found = name::record_name(&name).ok().and_then(|name| state.kept::<AdminSpec>(&name).cloned());
+        let found = name::record_name(&name).ok().and_then(|name| state.record::<AdminSpec>(&name).cloned());
         let admin = found.filter(|row| row.spec.status == Status::Enabled && admits(row, source));
         match (self.verify(&state, &name, admin.as_deref(), &Secret::from(password)).await, &admin) {
             (Verdict::Right, Some(row)) => {
@@ -333,7 +333,7 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
 /// Authenticates a verified certificate as the admin, or else the token, of the same name. Deleting or restricting that
 /// record also applies to the certificate.
 fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
-    let admin = name::record_name(name).ok().and_then(|name| state.kept::<AdminSpec>(&name));
+    let admin = name::record_name(name).ok().and_then(|name| state.record::<AdminSpec>(&name));
     if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, source)) {
         return Ok(of_admin(row, None, source));
     }
@@ -393,7 +393,7 @@ fn holder(
             named.ok_or_else(|| refused("the API key names no admin: send it as ID.KEY.ADMIN"))?
         }
     };
-    let found = state.kept::<AdminSpec>(admin).filter(|found| found.spec.status == Status::Enabled);
+    let found = state.record::<AdminSpec>(admin).filter(|found| found.spec.status == Status::Enabled);
     let found = found.ok_or_else(|| refused(format!("admin {admin} does not exist or is disabled")))?;
     if matches!(row.kind, TokenKind::ApiKey { admin: None, .. }) && !found.spec.allow_api_key_auth {
         return Err(refused(format!("admin {admin} does not allow API keys (filters.allow_api_key_auth)")));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flotilla_model::command::ImportedUser;
 use flotilla_model::level::IMPORTS;
-use flotilla_model::{LogIndex, Name, PasswordMark, State, Username};
+use flotilla_model::{LogIndex, Name, PasswordDigest, State, Username};
 
 pub(crate) use self::plan::{Verdict, verdict};
 pub(crate) use self::run::{Advanced, stale};
@@ -41,7 +41,7 @@ impl Service {
         &self,
         username: Username,
         input: UserInput,
-        password: Option<PasswordMark>,
+        password: Option<PasswordDigest>,
     ) -> Result<ImportedUser, ApiError> {
         if !super::filesystem::is_local(&input.filesystem) {
             return Err(ApiError::field("filesystem.provider", "an import takes only 0 (local): use loaddata"));

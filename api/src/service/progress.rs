@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flotilla_model::command::Note;
-use flotilla_model::{Command, Done, LogIndex, NodeId, Refusal, RequestId, Username};
+use flotilla_model::{Command, CommandOutput, LogIndex, NodeId, Refusal, RequestId, Username};
 use futures::Stream;
 use parking_lot::Mutex;
 
@@ -258,7 +258,7 @@ impl Service {
     /// every live node must confirm.
     pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<Changed>, ApiError> {
         let state = self.state(false).await?;
-        let Some(Ok(Done::Revision(index))) = state.answer_of(whole(id)) else { return Ok(None) };
+        let Some(Ok(CommandOutput::Revision(index))) = state.answer_of(whole(id)) else { return Ok(None) };
         self.refuse_reused(&state, whole(id)).await?;
         let alive: Vec<NodeId> = state.nodes().filter(|row| row.alive).map(|row| row.id).collect();
         let unconfirmed = self.unconfirmed_by(&alive, *index).await;

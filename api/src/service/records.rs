@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_cluster::new_request_id;
-use flotilla_model::command::{Delete, Expected, Put};
+use flotilla_model::command::{Delete, Put, WriteCondition};
 use flotilla_model::{
-    AdminSpec, FolderSpec, GroupSpec, Kept, LogIndex, Name, RecordKind, Referrer, RequestId, RoleSpec, Spec, State,
+    AdminSpec, FolderSpec, GroupSpec, LogIndex, Name, Record, RecordKind, Referrer, RequestId, RoleSpec, Spec, State,
     Status, TokenKind,
 };
 
@@ -104,11 +104,11 @@ impl Service {
         caller: &Caller,
         name: &str,
         stale: bool,
-    ) -> Result<(Arc<State>, Arc<Kept<S>>), ApiError> {
+    ) -> Result<(Arc<State>, Arc<Record<S>>), ApiError> {
         caller.may(Verb::Record(Act::Get, S::KIND))?;
         let name = name::record_name(name)?;
         let state = self.state(stale).await?;
-        let row = state.kept::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).judged_by(&state))?;
+        let row = state.record::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).judged_by(&state))?;
         Ok((state, row))
     }
 
@@ -117,12 +117,15 @@ impl Service {
         caller: &Caller,
         rows: Rows,
         stale: bool,
-    ) -> Result<(Arc<State>, Vec<Arc<Kept<S>>>), ApiError> {
+    ) -> Result<(Arc<State>, Vec<Arc<Record<S>>>), ApiError> {
         caller.may(Verb::Record(Act::List, S::KIND))?;
         let state = self.state(stale).await?;
         let after = optional_name("after", &rows.after)?;
-        let rows =
-            rows.take(after.as_ref(), |row: &Arc<Kept<S>>| &row.name, |after| state.kept_after::<S>(after).cloned());
+        let rows = rows.take(
+            after.as_ref(),
+            |row: &Arc<Record<S>>| &row.name,
+            |after| state.records_after::<S>(after).cloned(),
+        );
         Ok((state, rows))
     }
 
@@ -133,10 +136,10 @@ impl Service {
         after: Option<&Name>,
         limit: usize,
         stale: bool,
-    ) -> Result<(Arc<State>, Vec<Arc<Kept<S>>>), ApiError> {
+    ) -> Result<(Arc<State>, Vec<Arc<Record<S>>>), ApiError> {
         caller.may(Verb::Record(Act::List, S::KIND))?;
         let state = self.state(stale).await?;
-        let rows = state.kept_after::<S>(after).take(limit).cloned().collect();
+        let rows = state.records_after::<S>(after).take(limit).cloned().collect();
         Ok((state, rows))
     }
 
@@ -146,17 +149,17 @@ impl Service {
         id: Option<RequestId>,
         name: Name,
         spec: S,
-    ) -> Result<(Changed, Arc<State>, Arc<Kept<S>>), ApiError> {
+    ) -> Result<(Changed, Arc<State>, Arc<Record<S>>), ApiError> {
         caller.may(Verb::Record(Act::Create, S::KIND))?;
         refuse_without_effect(caller, None, &spec)?;
-        let put = Put { name: name.clone(), expected: Expected::Absent, spec: spec.clone() };
+        let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
         let changed = self.change(caller, id, S::put(put)).await?;
         let state = self.local_state();
-        let there = state.kept::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
+        let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
         let now = wall_ms();
         let as_made =
-            |at| Arc::new(Kept { name, incarnation: at, revision: at, created_at: now, updated_at: now, spec });
+            |at| Arc::new(Record { name, incarnation: at, revision: at, created_at: now, updated_at: now, spec });
         let row = changed.record(there, as_made, &called)?;
         Ok((changed, state, row))
     }
@@ -171,11 +174,11 @@ impl Service {
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::Record(Act::Update, S::KIND))?;
         let put = |state: &State| {
-            if let Some(row) = state.kept::<S>(&name) {
+            if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, Some(&spec))?;
                 refuse_without_effect(caller, Some(&row.spec), &spec)?;
             }
-            Ok(S::put(Put { name: name.clone(), expected: Expected::of(expected), spec }))
+            Ok(S::put(Put { name: name.clone(), expected: WriteCondition::of(expected), spec }))
         };
         let before = self.local_state();
         let changed = self.change_on(caller, id, put).await?;
@@ -185,7 +188,7 @@ impl Service {
 
     fn warn<S: Administered>(&self, before: &State, name: &Name) {
         let after = self.local_state();
-        if let (Some(before), Some(row)) = (before.kept::<S>(name), after.kept::<S>(name)) {
+        if let (Some(before), Some(row)) = (before.record::<S>(name), after.record::<S>(name)) {
             S::warn(&after, name, &before.spec, &row.spec);
         }
     }
@@ -201,12 +204,12 @@ impl Service {
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::Record(Act::Update, S::KIND))?;
         let put = |state: &State| {
-            let row = state.kept::<S>(name).ok_or_else(|| missing(S::KIND, name).judged_by(state))?;
+            let row = state.record::<S>(name).ok_or_else(|| missing(S::KIND, name).judged_by(state))?;
             let mut spec = row.spec.clone();
             edit(&mut spec)?;
             S::guard(caller, name, &row.spec, Some(&spec))?;
             refuse_without_effect(caller, Some(&row.spec), &spec)?;
-            Ok(S::put(Put { name: name.clone(), expected: Expected::of(expected.or(Some(row.revision))), spec }))
+            Ok(S::put(Put { name: name.clone(), expected: WriteCondition::of(expected.or(Some(row.revision))), spec }))
         };
         let id = id.unwrap_or_else(new_request_id);
         let before = self.local_state();
@@ -234,7 +237,7 @@ impl Service {
     ) -> Result<Changed, ApiError> {
         caller.may(Verb::Record(Act::Delete, S::KIND))?;
         let delete = |state: &State| {
-            if let Some(row) = state.kept::<S>(&name) {
+            if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, None)?;
             }
             Ok(S::delete(Delete { name, expected_revision }))

@@ -43,7 +43,7 @@ pub(crate) fn check_groups<'a>(
 ) -> Result<(), ApiError> {
     for member in groups.iter().filter(|member| member.membership != Membership::Plain) {
         let stored =
-            state.kept::<GroupSpec>(&member.group).map(|group| group.spec.without_effect()).unwrap_or_default();
+            state.record::<GroupSpec>(&member.group).map(|group| group.spec.without_effect()).unwrap_or_default();
         let settings = new_group(&member.group).map_or_else(|| stored.clone(), Administered::without_effect);
         let is_stored = settings == stored && state.user(username).is_some_and(|user| user.groups.contains(member));
         if !settings.is_empty() && !is_stored {

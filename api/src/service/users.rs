@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{
-    ChangeOfRole, CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange, WithFilesystem,
+    CreateUser, DeleteUser, ReplaceUser, TenantChange, UpdateUser, UserChange, WithFilesystem,
 };
 use flotilla_model::{
     AccountId, Command, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime,
@@ -178,7 +178,7 @@ impl Service {
             None => self.warn_of_dropped_store(&change),
         }
         let command = match (caller.role.clone(), sealed) {
-            (Some(role), None) => Command::ChangeOfRole(ChangeOfRole { role, change }),
+            (Some(role), None) => Command::ChangeOfRole(TenantChange { role, change }),
             // Stored keys, or the node's own, could give access to other tenants' files.
             (Some(_), Some(_)) => {
                 return Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it"));

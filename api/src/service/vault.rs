@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use flotilla_auth::Secret;
-use flotilla_model::{Command, PasswordMark};
+use flotilla_model::{Command, PasswordDigest};
 
 use crate::error::{ApiError, Code};
 
@@ -25,7 +25,7 @@ pub struct BroughtKeys {
 }
 
 /// A function that computes keyed digests of passwords.
-pub type Marker = Box<dyn Fn(&[u8]) -> PasswordMark + Send + Sync>;
+pub type Marker = Box<dyn Fn(&[u8]) -> PasswordDigest + Send + Sync>;
 
 /// Performs the operations that need this node's copy of the cluster's keys.
 #[async_trait]

@@ -11,7 +11,7 @@ use base64::Engine;
 use flotilla_api::access::{Act, CALLS, Verb};
 use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{Expected, IssueToken, Put, PutApiKey, PutNode, PutToken};
+use flotilla_model::command::{IssueToken, Put, PutApiKey, PutNode, PutToken, WriteCondition};
 use flotilla_model::{AdminSpec, Command, FolderSpec, GroupSpec, Name, NodeId, RecordKind, RoleSpec, Spec, Status};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ fn changes(verb: Verb) -> bool {
 async fn alike() -> (Server, String) {
     let server = Server::start().await;
     fn put<S: Spec>(server: &Server, spec: S) -> u64 {
-        let put = Put { name: Name::parse(THERE).expect("a name"), expected: Expected::Absent, spec };
+        let put = Put { name: Name::parse(THERE).expect("a name"), expected: WriteCondition::Absent, spec };
         let done = server.cluster.local.apply(S::put(put));
         done.reply.expect("made");
         done.index
@@ -95,7 +95,7 @@ async fn alike() -> (Server, String) {
     }));
     apply(Command::PutApiKey(PutApiKey {
         id: name(),
-        expected: Expected::Absent,
+        expected: WriteCondition::Absent,
         hash: Some(Sha256::digest("a key").into()),
         label: "a key".into(),
         description: description(),

@@ -5,7 +5,7 @@ use flotilla_api::Tls;
 use flotilla_api::access::{PERMISSIONS, Verb};
 use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster as _;
-use flotilla_model::command::{Delete, Expected, Put};
+use flotilla_model::command::{Delete, Put, WriteCondition};
 use flotilla_model::{AdminSpec, Command, Name, Status};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1::SendRequest;
@@ -57,8 +57,8 @@ fn spec(permissions: &[&str]) -> AdminSpec {
 
 fn put(server: &Server, name: &str, spec: AdminSpec) {
     let name = Name::parse(name).expect("a name");
-    let there = server.cluster.local.state().kept::<AdminSpec>(&name).is_some();
-    let put = Put { name, expected: if there { Expected::Present } else { Expected::Absent }, spec };
+    let there = server.cluster.local.state().record::<AdminSpec>(&name).is_some();
+    let put = Put { name, expected: if there { WriteCondition::Present } else { WriteCondition::Absent }, spec };
     server.cluster.local.apply(Command::PutAdmin(put)).reply.expect("an admin");
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{Expected, Put};
+use flotilla_model::command::{Put, WriteCondition};
 use flotilla_model::{Command, GroupSpec, Name};
 use flotilla_proto::admin::v1;
 use prost::Message as _;
@@ -42,7 +42,7 @@ async fn what_does_not_exist_does_not_at_the_index_that_is_named_whatever_is_app
     for look in 0.. {
         let name = format!("late{look}");
         let name_of_it = Name::parse(&name).expect("a name");
-        let put = Put { name: name_of_it, expected: Expected::Absent, spec: GroupSpec::default() };
+        let put = Put { name: name_of_it, expected: WriteCondition::Absent, spec: GroupSpec::default() };
         *server.cluster.behind_look.lock().expect("no panic while held") = Some((look, Command::PutGroup(put)));
         let answer = server.get(&format!("/groups/{name}")).await;
         if server.cluster.behind_look.lock().expect("no panic while held").take().is_some() {

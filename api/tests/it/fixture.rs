@@ -7,7 +7,7 @@ use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vaul
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::{CloseSession, OpenSession, PutSecret, PutToken, ResealSecrets};
 use flotilla_model::level::FEATURE_LEVEL;
-use flotilla_model::{Command, Done, SessionId, StorageName, Username};
+use flotilla_model::{Command, CommandOutput, SessionId, StorageName, Username};
 use flotilla_proto::admin::v1;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use sha2::{Digest, Sha256};
@@ -240,7 +240,7 @@ impl Server {
         };
         let id = self.cluster.lease().expect("a lease").number();
         match self.cluster.local.apply_as(id, "node 1", Command::OpenSession(open)).reply {
-            Ok(Done::Opened { session }) => session,
+            Ok(CommandOutput::Opened { session }) => session,
             other => panic!("not opened: {other:?}"),
         }
     }

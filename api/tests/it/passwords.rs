@@ -28,7 +28,7 @@ impl Server {
     fn stored(&self) -> [Option<String>; 2] {
         let state = self.cluster.state();
         let user = state.user(&Username::parse("ann").expect("a name")).and_then(|user| user.password_hash.clone());
-        let admin = state.kept::<AdminSpec>(&Name::parse("ann").expect("a name"));
+        let admin = state.record::<AdminSpec>(&Name::parse("ann").expect("a name"));
         [user, admin.and_then(|admin| admin.spec.password_hash.clone())]
     }
 

@@ -2,7 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{DeleteUser, Expected, Put};
+use flotilla_model::command::{DeleteUser, Put, WriteCondition};
 use flotilla_model::{Command, CommandId, GroupSettings, GroupSpec, Name, Refusal, RequestId, Username};
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
@@ -63,7 +63,7 @@ async fn a_repeated_partial_change_undoes_nothing_that_was_changed_behind_it() {
         assert_eq!(server.send(Method::POST, "/groups", &json!({"name": name})).await.status, StatusCode::CREATED);
         let settings = GroupSettings { max_sessions: 7, ..GroupSettings::default() };
         let spec = GroupSpec { settings, ..GroupSpec::default() };
-        let between = Put { name: Name::parse(&name).expect("a name"), expected: Expected::Present, spec };
+        let between = Put { name: Name::parse(&name).expect("a name"), expected: WriteCondition::Present, spec };
         *server.cluster.behind_look.lock().expect("no panic while held") = Some((look, Command::PutGroup(between)));
         let id = uuid::Uuid::now_v7();
         let first = update(&name, "first", &id.to_string()).await;

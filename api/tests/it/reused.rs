@@ -110,7 +110,7 @@ async fn another_password_is_another_change_and_its_mark_gives_nothing_away() {
     assert_eq!(put("correct horse").await.status, StatusCode::OK);
     assert_eq!(put("correct horse").await.status, StatusCode::OK);
     is_reused(&put("battery staple").await, "another password");
-    let mark = |id: uuid::Uuid| server.cluster.state().mark_of(RequestId(id.as_u128())).expect("marked");
+    let mark = |id: uuid::Uuid| server.cluster.state().digest_of(RequestId(id.as_u128())).expect("marked");
     let other = uuid::Uuid::now_v7();
     let body = json!({"permissions": {"/": ["*"]}, "password": "correct horse"});
     under(&server, &other.to_string(), "PUT", "/users/ann", Some(body)).await;
@@ -181,5 +181,5 @@ async fn an_id_older_than_those_remembered_says_so_and_asks_for_no_repeat() {
     assert_eq!((&error["definite"], &error["retryable"]), (&json!(false), &json!(false)));
     let text = error["message"].as_str().expect("a text");
     assert!(text.contains("look what is there") && text.contains("clock"), "{text}");
-    assert!(server.cluster.state().kept::<RoleSpec>(&Name::parse("r").expect("a name")).is_none());
+    assert!(server.cluster.state().record::<RoleSpec>(&Name::parse("r").expect("a name")).is_none());
 }

@@ -37,7 +37,7 @@ pub fn twins<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
         let mut cases = vec![letter.to_string(), letter.to_uppercase().collect()];
         cases.dedup();
         let longer = beginnings.iter().flat_map(|beginning| cases.iter().map(move |case| format!("{beginning}{case}")));
-        beginnings = longer.filter(|beginning| cases.len() == 1 || state.has_name_beginning(beginning)).collect();
+        beginnings = longer.filter(|beginning| cases.len() == 1 || state.has_name_with_prefix(beginning)).collect();
     }
     let found = beginnings.iter().filter_map(|name| state.user(&Username::parse(name).ok()?));
     found

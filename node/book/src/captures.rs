@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::command::CreditItem;
-use flotilla_model::{Account, Amount, Credited, LogIndex};
+use flotilla_model::{Account, Amount, CreditStatus, LogIndex};
 
 /// The maximum number of deferred credits per engine. Further ones are dropped, and a scan corrects the usage.
 pub(crate) const MAX_HELD: usize = 1024;
@@ -71,8 +71,8 @@ impl Captures {
         self.held.retain(|token, item| {
             let credited = row.was_credited(item.inode);
             let is_scanned = item.measured < row.scan_committed;
-            lost |= is_scanned || credited == Credited::Perhaps;
-            let stands = !is_scanned && credited == Credited::No;
+            lost |= is_scanned || credited == CreditStatus::Perhaps;
+            let stands = !is_scanned && credited == CreditStatus::No;
             if stands {
                 item.measured = item.measured.max(applied);
                 self.begun.entry(*token).and_modify(|begun| *begun = applied.max(*begun));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::FilesCommand;
-use flotilla_model::{Command, CommandId, FileEvent, OwedAction};
+use flotilla_model::{Command, CommandId, FileEvent, PendingAction};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -93,8 +93,8 @@ impl Actions {
         let mut running = self.running.lock();
         // Read the state under the lock, because an action leaves the set only after the state shows it as done.
         let (state, runner) = (cluster.state(), (lease.node(), lease.epoch()));
-        metrics::gauge!("flotilla_actions_owed").set(state.owed_actions().len() as f64);
-        for owed in state.owed_actions() {
+        metrics::gauge!("flotilla_actions_owed").set(state.pending_actions().len() as f64);
+        for owed in state.pending_actions() {
             let is_due = owed.runner == runner || !state.epoch_alive(owed.runner.0, owed.runner.1);
             if running.len() < AT_ONCE && is_due && running.insert(owed.number) {
                 let adopt = (owed.runner != runner).then_some(FilesCommand::Adopt { action: owed.number, runner });
@@ -104,8 +104,8 @@ impl Actions {
     }
 
     /// Runs an action and logs it as done. If `adopt` is set, only submits that command, and the action runs later.
-    async fn attend(self: Arc<Self>, cluster: Arc<dyn Cluster>, owed: Arc<OwedAction>, adopt: Option<FilesCommand>) {
-        let OwedAction { number, event, .. } = &*owed;
+    async fn attend(self: Arc<Self>, cluster: Arc<dyn Cluster>, owed: Arc<PendingAction>, adopt: Option<FilesCommand>) {
+        let PendingAction { number, event, .. } = &*owed;
         if adopt.is_none() {
             self.call(Call {
                 action: event.verb.name(),

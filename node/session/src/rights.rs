@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use flotilla_model::rights::{Named, Permissions, entry_from, rights_in};
+use flotilla_model::rights::{PathMatch, Permissions, entry_from, rights_in};
 use flotilla_model::{Permission, User};
 use flotilla_vfs::{FileKind, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
 use parking_lot::Mutex;
@@ -106,8 +106,8 @@ fn keeps_its_place(user: &Member, path: &VPath, kind: FileKind) -> bool {
     let (entries, path) = user.spelt(path);
     match entry_from(&entries, &path) {
         None => false,
-        Some(Named::ByItsPath) => true,
-        Some(Named::ByPattern) => kind != FileKind::File,
+        Some(PathMatch::Exact) => true,
+        Some(PathMatch::Pattern) => kind != FileKind::File,
     }
 }
 

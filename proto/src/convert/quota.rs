@@ -43,7 +43,7 @@ fn with_ledger(state: &model::State, account: &model::Account, limits: v1::Quota
 /// Describes why a requested scan is waiting. Returns an empty string if nothing blocks it.
 fn waits_for(state: &model::State, account: &model::Account) -> String {
     let obstacle = match state.scan_obstacle(account, account.forced) {
-        Some(model::reply::AccountRefusal::InUse) if state.scan_is_pressing(account) => None,
+        Some(model::reply::AccountRefusal::InUse) if state.scan_is_urgent(account) => None,
         obstacle => obstacle.map(|obstacle| obstacle.to_string()),
     };
     let given_up = account.scan_given_up.as_ref().map(|reason| format!("the last scan was given up: {reason}"));

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use flotilla_model::command::{InitCluster, PutNode, RegisterNode};
 use flotilla_model::{
-    Applied, Command, CommandId, Entry, Envelope, Epoch, LogIndex, LogTime, NodeId, Reply, State, WallTime,
+    ApplyOutput, Command, CommandId, Entry, Envelope, Epoch, LogIndex, LogTime, NodeId, Reply, State, WallTime,
 };
 
 /// A model's compact form of a log entry.
@@ -18,7 +18,7 @@ pub trait Symbol: Clone + Eq + Hash + Send + Sync {
 pub struct Point {
     pub index: LogIndex,
     pub entry: Entry,
-    pub applied: Applied,
+    pub applied: ApplyOutput,
     pub state: Arc<State>,
 }
 

@@ -1,6 +1,6 @@
 //! The initial cluster of the session and quota models: registered nodes and one user.
 
-use flotilla_model::command::{AccountCommand, CreateUser, Inspected};
+use flotilla_model::command::{AccountCommand, CreateUser, RootInspection};
 use flotilla_model::{AccountId, Amount, Command, Envelope, Root, StorageName, UserSpec, Username};
 
 use crate::logs::{Symbol, cluster, register, unnumbered};
@@ -20,7 +20,7 @@ pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) 
     assert_eq!(nodes, 2, "the user's log index assumes two nodes");
     let username = Username::parse(USER).expect("a name");
     let account = AccountId(USER_AT);
-    let inspected = Inspected { account, found, uncounted: false };
+    let inspected = RootInspection { account, found, uncounted: false };
     let mut all = cluster(nodes);
     all.push(unnumbered(Command::CreateUser(CreateUser { username, spec })));
     all.push(unnumbered(Command::Account(AccountCommand::Inspected(inspected))));

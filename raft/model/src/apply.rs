@@ -18,11 +18,11 @@ mod filesystem;
 mod import;
 mod init_cluster;
 mod issue_token;
-mod kept;
 mod kill_session;
 mod make_join_token;
 mod marker_written;
 mod moves;
+mod named;
 mod narrowing;
 mod note;
 mod once;
@@ -46,20 +46,20 @@ mod upgrade_password;
 mod validate;
 
 pub(crate) use account::MAX_ENDED;
-pub(crate) use admit_node::MOST_NODES;
+pub(crate) use admit_node::MAX_NODES;
 pub use import::Difference;
-pub(crate) use once::{MOST_ANSWERED, NUMBER_WINDOW};
-pub(crate) use reseal_secrets::MOST as MOST_SECRETS;
+pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
+pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;
 
 use crate::{
-    AdminSpec, Applied, Command, CommandId, Entry, Envelope, FolderSpec, GroupSpec, LogIndex, Refusal, Reply, RoleSpec,
-    State,
+    AdminSpec, ApplyOutput, Command, CommandId, Entry, Envelope, FolderSpec, GroupSpec, LogIndex, Refusal, Reply,
+    RoleSpec, State,
 };
 
 impl State {
     /// Applies one entry deterministically. A refused command gets a reply, but makes none of its changes.
-    pub fn apply(&mut self, index: LogIndex, entry: &Entry) -> Applied {
+    pub fn apply(&mut self, index: LogIndex, entry: &Entry) -> ApplyOutput {
         let mut scope = Scope::begin(self, index, entry);
         let mut replies = Vec::with_capacity(entry.commands.len());
         let mut most_rows = 0;
@@ -68,7 +68,7 @@ impl State {
             scope.actor.clone_from(&envelope.actor);
             replies.push(command(&mut scope, envelope));
             let rows = scope.meter.rows() - before;
-            debug_assert!(rows <= envelope.rows_at_most(), "{rows} rows touched by {envelope:?}");
+            debug_assert!(rows <= envelope.max_rows(), "{rows} rows touched by {envelope:?}");
             most_rows = most_rows.max(rows);
         }
         sweep::sweep(&mut scope);
@@ -113,14 +113,14 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::AdoptStorage(command) => adopt_storage::apply(scope, command),
         Command::MarkerWritten(command) => marker_written::apply(scope, command),
         Command::Account(command) => account::apply(scope, id, command),
-        Command::PutAdmin(command) => kept::put(scope, command),
-        Command::DeleteAdmin(command) => kept::delete::<AdminSpec>(scope, command),
-        Command::PutGroup(command) => kept::put(scope, command),
-        Command::DeleteGroup(command) => kept::delete::<GroupSpec>(scope, command),
-        Command::PutFolder(command) => kept::put(scope, command),
-        Command::DeleteFolder(command) => kept::delete::<FolderSpec>(scope, command),
-        Command::PutRole(command) => kept::put(scope, command),
-        Command::DeleteRole(command) => kept::delete::<RoleSpec>(scope, command),
+        Command::PutAdmin(command) => named::put(scope, command),
+        Command::DeleteAdmin(command) => named::delete::<AdminSpec>(scope, command),
+        Command::PutGroup(command) => named::put(scope, command),
+        Command::DeleteGroup(command) => named::delete::<GroupSpec>(scope, command),
+        Command::PutFolder(command) => named::put(scope, command),
+        Command::DeleteFolder(command) => named::delete::<FolderSpec>(scope, command),
+        Command::PutRole(command) => named::put(scope, command),
+        Command::DeleteRole(command) => named::delete::<RoleSpec>(scope, command),
         Command::IssueToken(command) => issue_token::apply(scope, command),
         Command::PutApiKey(command) => put_api_key::apply(scope, command),
         Command::MakeJoinToken(command) => make_join_token::apply(scope, command),
@@ -129,7 +129,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::ResealSecrets(command) => reseal_secrets::apply(scope, command),
         Command::ChangeOfRole(command) => change_of_role::apply(scope, command),
         Command::Note(command) => note::apply(scope, command),
-        Command::ChangeOfRoleSeen(command) => change_of_role::seen(scope, command),
+        Command::ChangeOfRoleSeen(command) => change_of_role::apply_inspected(scope, command),
         Command::RaiseFeatureLevel(to) => raise_feature_level::apply(scope, *to),
         Command::UpgradePassword(command) => upgrade_password::apply(scope, command),
         Command::BeginRun(command) => import::begin(scope, command),

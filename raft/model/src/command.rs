@@ -4,10 +4,10 @@ mod account;
 mod cost;
 mod files;
 mod import;
-mod kept;
 mod level;
 mod membership;
 mod moves;
+mod named;
 mod node;
 mod password;
 mod session;
@@ -19,9 +19,9 @@ pub use account::*;
 pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
 pub use files::*;
 pub use import::*;
-pub use kept::*;
 pub use membership::*;
 pub use moves::*;
+pub use named::*;
 pub use node::*;
 pub use password::*;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub use settings::*;
 pub use upload::*;
 pub use user::*;
 
-use crate::{AdminSpec, Epoch, FolderSpec, GroupSpec, LogTime, NodeId, RequestId, RequestMark, RoleSpec, WallTime};
+use crate::{AdminSpec, Epoch, FolderSpec, GroupSpec, LogTime, NodeId, RequestDigest, RequestId, RoleSpec, WallTime};
 
 /// One log entry: a batch of commands from one or more nodes. It is stored as a version byte and postcard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ pub enum CommandId {
     /// A command that is conditional or idempotent by itself (registration, renewals, expiry, storage adoption).
     Unnumbered,
     /// Like `Request`, but a different request under the same id is refused. Requires feature level [`MARKS_REQUESTS`].
-    Marked { request: RequestId, mark: RequestMark },
+    Marked { request: RequestId, mark: RequestDigest },
 }
 
 /// A proposed change to the replicated state.
@@ -100,9 +100,9 @@ pub enum Command {
     AdmitNode(AdmitNode),
     RemoveNode(RemoveNode),
     ResealSecrets(ResealSecrets),
-    ChangeOfRole(ChangeOfRole),
+    ChangeOfRole(TenantChange),
     Note(Note),
-    ChangeOfRoleSeen(ChangeOfRoleSeen),
+    ChangeOfRoleSeen(InspectedTenantChange),
     /// Raises the feature level. It is proposed once all members support that level.
     RaiseFeatureLevel(u32),
     UpgradePassword(UpgradePassword),

@@ -16,14 +16,14 @@ pub struct Event {
     pub index: LogIndex,
     pub wall: WallTime,
     pub actor: String,
-    pub fact: Fact,
+    pub fact: EventKind,
     /// SHA-256 of the previous event's hash and this event's fields.
     pub hash: [u8; 32],
 }
 
 /// The kind of an event, with its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fact {
+pub enum EventKind {
     ClusterInitialised {
         cluster_id: String,
     },
@@ -140,7 +140,7 @@ pub enum Fact {
     /// An import run advanced. This replaces the creation and deletion events of the run's users.
     Import {
         source: Name,
-        moment: RunMoment,
+        moment: RunTransition,
         counts: RunCounts,
     },
     File(Box<crate::FileEvent>),
@@ -150,7 +150,7 @@ pub enum Fact {
     },
     Move {
         username: Username,
-        moment: MoveMoment,
+        moment: MoveTransition,
         from: String,
         to: String,
     },
@@ -158,7 +158,7 @@ pub enum Fact {
 
 /// The transition of a move that an event reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MoveMoment {
+pub enum MoveTransition {
     Begun,
     Paused,
     Resumed,
@@ -171,7 +171,7 @@ pub enum MoveMoment {
 
 /// The transition of an import run that an event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RunMoment {
+pub enum RunTransition {
     Begun,
     Shown,
     Finished,

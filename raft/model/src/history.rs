@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub(crate) use self::changes::Changes;
-pub(crate) use self::homes::{LeftHome, LeftHomes};
-use crate::event::Fact;
+pub(crate) use self::homes::{FormerHome, FormerHomes};
+use crate::event::EventKind;
 use crate::{Event, LogIndex, State, WallTime};
 
 /// The maximum number of events that one append evicts, from the window and the older changes together. It is more than
@@ -45,7 +45,7 @@ pub(crate) struct History {
     pub window: OrdMap<u64, Arc<Event>>,
     /// The change events that have left the window. `None` below the feature level that retains them.
     pub changes: Option<Changes>,
-    pub homes: LeftHomes,
+    pub homes: FormerHomes,
 }
 
 impl History {
@@ -71,7 +71,7 @@ impl History {
         index: LogIndex,
         wall: WallTime,
         actor: &str,
-        fact: Fact,
+        fact: EventKind,
         window: u64,
     ) -> (Arc<Event>, u64) {
         let last = self.last();
@@ -94,7 +94,7 @@ impl History {
             self.window.remove(&number);
             evicted += 1;
         }
-        while evicted < MAX_EVICTED && self.changes.as_mut().is_some_and(|changes| changes.forget_one(now)) {
+        while evicted < MAX_EVICTED && self.changes.as_mut().is_some_and(|changes| changes.evict_one(now)) {
             evicted += 1;
         }
         evicted as u64

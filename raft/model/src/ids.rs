@@ -57,7 +57,7 @@ impl RequestId {
 
 /// A digest of a request's content. It detects a different request under the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RequestMark(pub [u8; 16]);
+pub struct RequestDigest(pub [u8; 16]);
 
 impl fmt::Debug for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -203,11 +203,11 @@ macro_rules! name {
 impl Username {
     /// Returns a range bound that sorts before every name.
     pub(crate) fn least() -> Self {
-        Username::from_beginning("")
+        Username::from_prefix("")
     }
 
     /// Returns the lower range bound of the names with this prefix. It need not be a valid name.
-    pub(crate) fn from_beginning(beginning: &str) -> Self {
+    pub(crate) fn from_prefix(beginning: &str) -> Self {
         Username(beginning.into())
     }
 }

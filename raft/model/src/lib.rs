@@ -21,7 +21,8 @@ pub use ids::*;
 pub(crate) use record::change;
 pub use record::*;
 pub use reply::{
-    AccountDone, AccountRefusal, Done, ImportRefusal, MembershipRefusal, MoveRefusal, Refusal, Reply, SlotHolder,
+    AccountOutput, AccountRefusal, CommandOutput, ImportRefusal, MembershipRefusal, MoveRefusal, Refusal, Reply,
+    SlotHolder,
 };
 
 mod apply;
@@ -41,4 +42,4 @@ pub use apply::Difference;
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};
 pub use snapshot::{Restore, SnapshotError};
-pub use state::{Applied, State};
+pub use state::{ApplyOutput, State};

@@ -50,8 +50,8 @@ impl State {
     pub fn user(&self, username: &Username) -> Option<&Arc<User>> {
         self.users.get(username).filter(|_| self.hidden_by(username).is_none())
     }
-    pub fn has_name_beginning(&self, beginning: &str) -> bool {
-        let first = self.users.range(Username::from_beginning(beginning)..).next();
+    pub fn has_name_with_prefix(&self, beginning: &str) -> bool {
+        let first = self.users.range(Username::from_prefix(beginning)..).next();
         first.is_some_and(|user| user.username.as_str().starts_with(beginning))
     }
     pub fn user_count(&self) -> usize {
@@ -129,14 +129,14 @@ impl State {
         self.tokens.get(&Token::api_key_name(id))
     }
     /// Returns an admin, group, folder or role.
-    pub fn kept<S: Spec>(&self, name: &Name) -> Option<&Arc<Kept<S>>> {
+    pub fn record<S: Spec>(&self, name: &Name) -> Option<&Arc<Record<S>>> {
         S::table(self).get(name)
     }
     /// Returns the records of one kind in order of name, starting after `after` if given.
-    pub fn kept_after<'a, S: Spec>(
+    pub fn records_after<'a, S: Spec>(
         &'a self,
         after: Option<&Name>,
-    ) -> impl DoubleEndedIterator<Item = &'a Arc<Kept<S>>> + use<'a, S> {
+    ) -> impl DoubleEndedIterator<Item = &'a Arc<Record<S>>> + use<'a, S> {
         let from = after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone()));
         S::table(self).range((from, Bound::Unbounded))
     }
@@ -151,7 +151,7 @@ impl State {
         self.answered_requests.get(&request).map(|row| &row.reply)
     }
     /// Returns the digest of a request whose reply is retained, if it had one.
-    pub fn mark_of(&self, request: RequestId) -> Option<RequestMark> {
+    pub fn digest_of(&self, request: RequestId) -> Option<RequestDigest> {
         self.marked_requests.get(&request).map(|row| row.mark)
     }
     /// Returns whether the feature level allows request digests.

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Amount, Epoch, Limits, LogIndex, LogTime, Name, NodeId, SessionId, StorageName, Username, WallTime};
 
-pub type Reply = Result<Done, Refusal>;
+pub type Reply = Result<CommandOutput, Refusal>;
 
 /// The output of an accepted command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Done {
+pub enum CommandOutput {
     /// The command was applied. The value is the affected record's revision, if there is such a record.
     Revision(LogIndex),
     Registered {
@@ -28,7 +28,7 @@ pub enum Done {
     },
     /// There was nothing to do. The state was already as requested, or a later entry superseded the leader's command.
     Nothing,
-    Account(AccountDone),
+    Account(AccountOutput),
     /// An import refused this user, after staging those before it.
     StagedUpTo {
         username: Username,
@@ -38,7 +38,7 @@ pub enum Done {
 
 /// The output of an accepted account command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AccountDone {
+pub enum AccountOutput {
     Nothing,
     /// Quota was granted at this index, under these limits.
     Granted {

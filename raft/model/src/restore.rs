@@ -40,7 +40,7 @@ impl State {
         state.nodes = Table::default();
         state.sessions = Table::default();
         state.uploads = Table::default();
-        state.owed_actions = Table::default();
+        state.pending_actions = Table::default();
         state.moves = Table::default();
         state.storages = Table::default();
         state.dead_epochs = Table::default();

@@ -24,10 +24,10 @@ pub fn allow_changes(permissions: &Permissions) -> bool {
 
 /// The way in which an entry matches a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Named {
-    ByItsPath,
+pub enum PathMatch {
+    Exact,
     /// The entry is a pattern, which may match other paths too.
-    ByPattern,
+    Pattern,
 }
 
 /// Returns the permissions that apply in the folder with this absolute path.
@@ -43,13 +43,14 @@ pub fn rights_in<'a>(permissions: &'a Permissions, folder: &[u8]) -> &'a [Permis
 }
 
 /// Returns the best match among the entries for `path` or its descendants, or `None` if there is no such entry.
-pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<Named> {
-    let below = |entry: &&String| names(entry.as_bytes()).count() >= names(path).count() && agree(entry, path);
+pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<PathMatch> {
+    let below =
+        |entry: &&String| names(entry.as_bytes()).count() >= names(path).count() && components_match(entry, path);
     let named = permissions.keys().filter(below).map(|entry| {
         let is_own = names(entry.as_bytes()).zip(names(path)).all(|(one, other)| one == other);
-        if is_own { Named::ByItsPath } else { Named::ByPattern }
+        if is_own { PathMatch::Exact } else { PathMatch::Pattern }
     });
-    named.min_by_key(|named| *named == Named::ByPattern)
+    named.min_by_key(|named| *named == PathMatch::Pattern)
 }
 
 /// An entry's precedence: its depth, whether it matches exactly, and its number of literal characters.
@@ -57,10 +58,10 @@ type Rank = (usize, bool, usize);
 
 fn rank(entry: &str, folder: &[u8]) -> Option<Rank> {
     let depth = names(entry.as_bytes()).count();
-    let reaches = depth <= names(folder).count() && agree(entry, folder);
+    let reaches = depth <= names(folder).count() && components_match(entry, folder);
     reaches.then(|| {
         let is_own = names(entry.as_bytes()).zip(names(folder)).all(|(one, other)| one == other);
-        (depth, is_own, own_characters(entry))
+        (depth, is_own, literal_characters(entry))
     })
 }
 
@@ -69,7 +70,7 @@ fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns whether the components of `entry` match those of `path`, up to the end of the shorter one.
-fn agree(entry: &str, path: &[u8]) -> bool {
+fn components_match(entry: &str, path: &[u8]) -> bool {
     let patterns = entry.split('/').filter(|name| !name.is_empty());
     patterns
         .zip(names(path))
@@ -85,7 +86,7 @@ fn is_pattern(name: &str) -> bool {
     name.contains(['*', '?', '[', '\\'])
 }
 
-fn own_characters(entry: &str) -> usize {
+fn literal_characters(entry: &str) -> usize {
     let mut rest = entry.chars();
     let mut count = 0;
     while let Some(next) = rest.next() {
@@ -108,24 +109,24 @@ pub fn fits(pattern: &str, name: &[u8]) -> bool {
     // The pattern after the last `*`, and the position in the name where it was last tried.
     let mut star: Option<(&str, usize)> = None;
     loop {
-        if let Some(behind) = rest.strip_prefix('*') {
-            (rest, star) = (behind, Some((behind, at)));
+        if let Some(after) = rest.strip_prefix('*') {
+            (rest, star) = (after, Some((after, at)));
             continue;
         }
         let next = match name.get(at) {
             None if rest.is_empty() => return true,
             None => return false,
             Some(_) if rest.is_empty() => None,
-            Some(character) => match takes(rest, *character) {
+            Some(character) => match match_element(rest, *character) {
                 None => return false,
-                Some((fits, behind)) => fits.then_some(behind),
+                Some((fits, after)) => fits.then_some(after),
             },
         };
         match (next, star) {
-            (Some(behind), _) => (rest, at) = (behind, at + 1),
-            (None, Some((behind, tried))) => {
-                (rest, at) = (behind, tried + 1);
-                star = Some((behind, at));
+            (Some(after), _) => (rest, at) = (after, at + 1),
+            (None, Some((after, tried))) => {
+                (rest, at) = (after, tried + 1);
+                star = Some((after, at));
             }
             (None, None) => return false,
         }
@@ -142,7 +143,7 @@ fn characters(name: &[u8]) -> Vec<char> {
 
 /// Matches `character` against the pattern's first element, which must not be `*`. Returns the result and the rest of
 /// the pattern, or `None` if the element is malformed.
-fn takes(pattern: &str, character: char) -> Option<(bool, &str)> {
+fn match_element(pattern: &str, character: char) -> Option<(bool, &str)> {
     let mut rest = pattern.chars();
     let taken = match rest.next()? {
         '?' => true,
@@ -257,14 +258,14 @@ mod tests {
     fn an_entry_is_found_at_a_path_and_below_it_and_not_above() {
         let entries = entries(&["/", "/a/b", "/in*", "/x*/y"]);
         for (path, wanted) in [
-            ("/a", Some(Named::ByItsPath)),
-            ("/a/b", Some(Named::ByItsPath)),
+            ("/a", Some(PathMatch::Exact)),
+            ("/a/b", Some(PathMatch::Exact)),
             ("/a/b/c", None),
             ("/ab", None),
-            ("/inbox", Some(Named::ByPattern)),
+            ("/inbox", Some(PathMatch::Pattern)),
             ("/inbox/x", None),
-            ("/in*", Some(Named::ByItsPath)),
-            ("/xx", Some(Named::ByPattern)),
+            ("/in*", Some(PathMatch::Exact)),
+            ("/xx", Some(PathMatch::Pattern)),
             ("/xx/z", None),
         ] {
             assert_eq!(entry_from(&entries, path.as_bytes()), wanted, "{path}");

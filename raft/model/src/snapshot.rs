@@ -12,7 +12,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Changes, EventsBefore, LeftHome};
+use crate::history::{Changes, EventsBefore, FormerHome};
 use crate::state::Meta;
 use crate::table::{self, Row};
 use crate::*;
@@ -114,7 +114,7 @@ impl State {
         rows[usize::from(Folder::TABLE)] = self.folders.len() as u64;
         rows[usize::from(Role::TABLE)] = self.roles.len() as u64;
         rows[usize::from(Uploads::TABLE)] = self.uploads.len() as u64;
-        rows[usize::from(OwedAction::TABLE)] = self.owed_actions.len() as u64;
+        rows[usize::from(PendingAction::TABLE)] = self.pending_actions.len() as u64;
         rows[usize::from(Source::TABLE)] = self.sources.len() as u64;
         rows[usize::from(Origin::TABLE)] = self.origins.len() as u64;
         rows[usize::from(EVENTS)] = self.history.window.len() as u64;
@@ -148,7 +148,7 @@ impl State {
             .chain(events)
             .chain(rows_of::<Source>(self))
             .chain(rows_of::<Origin>(self))
-            .chain(rows_of::<OwedAction>(self))
+            .chain(rows_of::<PendingAction>(self))
             .chain(rows_of::<MarkedRequest>(self))
             .chain(before)
             .chain(changes)
@@ -220,10 +220,10 @@ impl Restore {
                 let changes = changes.ok_or(SnapshotError::Misplaced("changes come before their start marker"))?;
                 each(rows, |event: Event| _ = changes.rows.insert(event.number, Arc::new(event)))
             }
-            HOMES => each(rows, |row: LeftHome| self.state.history.homes.put(row)),
+            HOMES => each(rows, |row: FormerHome| self.state.history.homes.put(row)),
             MarkedRequest::TABLE => self.table::<MarkedRequest>(rows),
             Uploads::TABLE => self.table::<Uploads>(rows),
-            OwedAction::TABLE => self.table::<OwedAction>(rows),
+            PendingAction::TABLE => self.table::<PendingAction>(rows),
             Source::TABLE => self.table::<Source>(rows),
             Origin::TABLE => self.table::<Origin>(rows),
             Admin::TABLE => self.table::<Admin>(rows),

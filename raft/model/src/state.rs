@@ -32,7 +32,7 @@ pub struct State {
     pub(crate) sources: Table<Source>,
     pub(crate) origins: Table<Origin>,
     pub(crate) uploads: Table<Uploads>,
-    pub(crate) owed_actions: Table<OwedAction>,
+    pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
@@ -54,7 +54,7 @@ pub(crate) struct Meta {
 
 /// The result of applying one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
+pub struct ApplyOutput {
     pub index: LogIndex,
     /// One reply per command of the entry, in order.
     pub replies: Vec<Reply>,

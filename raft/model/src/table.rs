@@ -168,6 +168,6 @@ row!(DeadEpoch, 10, dead_epochs, Epoch, |row| row.epoch);
 row!(crate::Uploads, 11, uploads, AccountId, |row| row.account);
 row!(Source, 13, sources, Name, |row| row.name.clone());
 row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indices::origin, 1);
-row!(crate::OwedAction, 15, owed_actions, u64, |row| row.number);
+row!(crate::PendingAction, 15, pending_actions, u64, |row| row.number);
 row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);
 row!(crate::Move, 24, moves, Username, |row| row.username.clone());

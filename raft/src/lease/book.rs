@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_cluster::lease::RHO_PERCENT;
 use flotilla_cluster::{Clock, Clocks, Lease};
 use flotilla_model::command::Renew;
-use flotilla_model::{Command, Done, Entry, Epoch, NodeId, Reply, State};
+use flotilla_model::{Command, CommandOutput, Entry, Epoch, NodeId, Reply, State};
 pub use frozen::{Frozen, FrozenLease};
 use tokio::sync::watch;
 
@@ -119,7 +119,7 @@ impl LeaseBook {
     pub fn observe(&mut self, entry: &Entry, replies: &[Reply], state: &State) {
         for (envelope, reply) in entry.commands.iter().zip(replies) {
             match (&envelope.command, reply) {
-                (Command::RegisterNode(command), Ok(Done::Registered { epoch })) => {
+                (Command::RegisterNode(command), Ok(CommandOutput::Registered { epoch })) => {
                     self.take_note(command.node, state);
                     if command.node == self.node && command.start == self.start {
                         self.registered(*epoch, command.replaces);

@@ -16,12 +16,12 @@ pub struct EntrySize {
 impl EntrySize {
     /// Starts an entry with its first command, which is always accepted.
     pub fn of(first: &Envelope) -> Self {
-        EntrySize { commands: 1, bytes: size_of(first), rows: first.rows_at_most(), registers: is_registration(first) }
+        EntrySize { commands: 1, bytes: size_of(first), rows: first.max_rows(), registers: is_registration(first) }
     }
 
     /// Adds a command if it fits, and returns whether it did.
     pub fn takes(&mut self, next: &Envelope) -> bool {
-        let (bytes, rows) = (self.bytes + size_of(next), self.rows + next.rows_at_most());
+        let (bytes, rows) = (self.bytes + size_of(next), self.rows + next.max_rows());
         // An epoch is its entry's index, so an entry takes one registration.
         let second = self.registers && is_registration(next);
         if self.commands == GROUP_COMMANDS || bytes > GROUP_BYTES || rows > ENTRY_ROWS || second {
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(filled(&small()).0, 256);
         let (deletions, entry) = filled(&deletion());
         assert_eq!(deletions, 10);
-        assert_eq!(entry.commands.iter().map(Envelope::rows_at_most).sum::<u64>(), ENTRY_ROWS);
+        assert_eq!(entry.commands.iter().map(Envelope::max_rows).sum::<u64>(), ENTRY_ROWS);
         let (tokens, entry) = filled(&token(100_000));
         assert_eq!(tokens, 10);
         assert!((1_000_000..GROUP_BYTES + 64).contains(&entry.encode().len()));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_cluster::{Cluster, SubmitError};
-use flotilla_model::Done;
+use flotilla_model::CommandOutput;
 
 use crate::cluster::{LONG, Testbed, leader, put_token, request};
 
@@ -56,7 +56,7 @@ async fn a_repeat_under_the_same_id_answers_the_same_and_does_nothing_twice() {
     let id = request();
     let first = nodes[0].handle.submit(id, "test", put_token("once"), LONG).await.expect("an answer");
     let again = nodes[1].handle.submit(id, "test", put_token("once"), LONG).await.expect("an answer");
-    assert_eq!(first.reply, Ok(Done::Revision(first.index)));
+    assert_eq!(first.reply, Ok(CommandOutput::Revision(first.index)));
     assert_eq!(again.reply, first.reply, "broken promise P4");
     let other = nodes[2].handle.submit(request(), "test", put_token("once"), LONG).await.expect("an answer");
     assert!(other.reply.is_err(), "broken promise P4: under another id it is another command, and the name is taken");

@@ -52,7 +52,7 @@ async fn an_entry_that_a_new_leader_overwrites_is_unknown_to_its_proposer_and_a_
     let third = 3 - old - new;
     let once = nodes[third].handle.submit(id, "test", put_token("lost"), LONG).await.expect("an answer");
     let again = handle.submit(id, "test", put_token("lost"), LONG).await.expect("an answer");
-    assert_eq!(once.reply, Ok(flotilla_model::Done::Revision(once.index)));
+    assert_eq!(once.reply, Ok(flotilla_model::CommandOutput::Revision(once.index)));
     assert_eq!(again.reply, once.reply, "broken promise P4: the same answer through another node");
     assert_eq!(handle.state().tokens().filter(|token| token.name == "lost").count(), 1, "broken promise P4");
 }
@@ -154,7 +154,7 @@ async fn an_answer_that_is_lost_on_the_way_is_unknown_and_a_repeat_through_anoth
     let again = nodes[other].handle.submit(id, "test", put_token(&name), LONG).await.expect("an answer");
     assert_eq!(
         again.reply,
-        Ok(flotilla_model::Done::Revision(there)),
+        Ok(flotilla_model::CommandOutput::Revision(there)),
         "broken promise P4: the answer of the first time"
     );
 }

@@ -12,7 +12,9 @@ use async_trait::async_trait;
 use flotilla_cluster::lease::is_over;
 use flotilla_cluster::{Agent, Changed, Clocks, Lease, ProbeAnswer, SubmitError};
 use flotilla_model::command::{CloseSession, OpenSession};
-use flotilla_model::{Amount, Command, CommandId, Done, LogIndex, NodeId, Reply, SessionId, State, User, Username};
+use flotilla_model::{
+    Amount, Command, CommandId, CommandOutput, LogIndex, NodeId, Reply, SessionId, State, User, Username,
+};
 use flotilla_raft::testing::simulation::Core;
 use tokio::time::sleep;
 
@@ -168,7 +170,7 @@ impl Sessions {
             });
         }
         let answer = self.submit(&core, &lease, id, Command::OpenSession(command)).await;
-        let opened = matches!(answer, Some(Ok(Done::Opened { .. })));
+        let opened = matches!(answer, Some(Ok(CommandOutput::Opened { .. })));
         let state = core.shared.state();
         let there = state.epoch_alive(session.node, session.epoch) && state.session(session).is_some();
         let mut all = self.held();

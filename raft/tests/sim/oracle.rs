@@ -5,7 +5,9 @@ mod promises;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use flotilla_model::{Command, CommandId, Done, Entry, Envelope, Epoch, LogIndex, NodeId, Reply, State, invariant};
+use flotilla_model::{
+    Command, CommandId, CommandOutput, Entry, Envelope, Epoch, LogIndex, NodeId, Reply, State, invariant,
+};
 use flotilla_raft::testing::LogId;
 use flotilla_raft::testing::simulation::Witness;
 use serde::{Deserialize, Serialize};
@@ -228,7 +230,7 @@ impl Inner {
         };
         self.check(commands.len() == replies.len(), || format!("entry {index} has not one reply per command"));
         let expired = |(one, reply): &(&Envelope, &Reply)| {
-            matches!((&one.command, reply), (Command::Expire(_), Ok(Done::Revision(_))))
+            matches!((&one.command, reply), (Command::Expire(_), Ok(CommandOutput::Revision(_))))
         };
         self.counts.expired += commands.iter().zip(replies).filter(expired).count() as u64;
         for (envelope, reply) in commands.iter().zip(replies) {

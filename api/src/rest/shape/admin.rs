@@ -1,6 +1,6 @@
 //! The JSON representation of an admin.
 
-use flotilla_model::{AdminSpec, Kept, State, Status};
+use flotilla_model::{AdminSpec, Record, State, Status};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -149,7 +149,7 @@ impl Shape for AdminSpec {
         self.status = stored.status;
     }
 
-    fn show(_caller: &Caller, _state: &State, row: &Kept<Self>) -> AdminShown {
+    fn show(_caller: &Caller, _state: &State, row: &Record<Self>) -> AdminShown {
         let spec = &row.spec;
         AdminShown {
             base: Base::of(row),

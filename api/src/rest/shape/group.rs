@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{FolderSpec, GroupSpec, Kept, Mount, RecordKind, State};
+use flotilla_model::{FolderSpec, GroupSpec, Mount, Record, RecordKind, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -171,7 +171,7 @@ impl Shape for GroupSpec {
         Ok((body.name, group_spec(input)?))
     }
 
-    fn show(caller: &Caller, state: &State, row: &Kept<Self>) -> GroupShown {
+    fn show(caller: &Caller, state: &State, row: &Record<Self>) -> GroupShown {
         let settings = &row.spec.settings;
         GroupShown {
             base: super::Base::of(row),
@@ -199,7 +199,7 @@ impl Shape for GroupSpec {
 }
 
 fn mounted(caller: &Caller, state: &State, mount: &Mount) -> MountShown {
-    let folder = match state.kept::<FolderSpec>(&mount.folder) {
+    let folder = match state.record::<FolderSpec>(&mount.folder) {
         Some(folder) => Mounted::Folder(Box::new(FolderSpec::show(caller, state, folder))),
         None => Mounted::Name { name: mount.folder.to_string() },
     };

@@ -1,7 +1,7 @@
 //! Filters events by user, path and time.
 
 use flotilla_model::Event;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 
 use super::told::Told;
 
@@ -24,8 +24,8 @@ impl Search {
             && (self.username.is_empty() || self.is_of_user(&event.fact))
     }
 
-    fn is_at_path(&self, fact: &Fact) -> bool {
-        let Fact::File(file) = fact else { return false };
+    fn is_at_path(&self, fact: &EventKind) -> bool {
+        let EventKind::File(file) = fact else { return false };
         let is_below = |path: &[u8]| {
             let mut names = path.split(|byte| *byte == b'/').skip(1);
             self.path.split('/').filter(|name| !name.is_empty()).all(|name| names.next() == Some(name.as_bytes()))
@@ -33,7 +33,7 @@ impl Search {
         is_below(&file.path) || is_below(&file.target)
     }
 
-    fn is_of_user(&self, fact: &Fact) -> bool {
+    fn is_of_user(&self, fact: &EventKind) -> bool {
         let told = Told::of(fact);
         let is_object = told.object_type == "user" && told.object_name == self.username;
         is_object || told.details.iter().any(|(name, value)| *name == "username" && *value == self.username)

@@ -2,7 +2,7 @@
 
 use flotilla_model::FieldChange;
 use flotilla_model::command::Note;
-use flotilla_model::event::{Fact, MoveMoment, RunMoment};
+use flotilla_model::event::{EventKind, MoveTransition, RunTransition};
 
 /// The text fields that describe an event.
 pub(super) struct Told {
@@ -14,8 +14,8 @@ pub(super) struct Told {
 }
 
 impl Told {
-    pub fn of(fact: &Fact) -> Told {
-        use Fact::*;
+    pub fn of(fact: &EventKind) -> Told {
+        use EventKind::*;
         let told = |kind: &str, object_type, name: &dyn ToString, details: Vec<(&'static str, String)>| Told {
             kind: kind.to_owned(),
             object_type,
@@ -94,28 +94,28 @@ impl Told {
             Noted(Note::AddressReleased { range }) => told("address_released", "address", range, vec![]),
             Import { source, moment, counts } => {
                 let (kind, counts): (_, &[_]) = match moment {
-                    RunMoment::Begun => ("import_begun", &[]),
-                    RunMoment::Shown => ("import_shown", &[("created", counts.created)]),
-                    RunMoment::Finished => {
+                    RunTransition::Begun => ("import_begun", &[]),
+                    RunTransition::Shown => ("import_shown", &[("created", counts.created)]),
+                    RunTransition::Finished => {
                         ("import_finished", &[("created", counts.created), ("changed", counts.changed)])
                     }
-                    RunMoment::Undone => ("import_undone", &[("undone", counts.undone), ("left", counts.left)]),
+                    RunTransition::Undone => ("import_undone", &[("undone", counts.undone), ("left", counts.left)]),
                 };
                 told(kind, "import", source, counts.iter().map(|(what, count)| (*what, count.to_string())).collect())
             }
             Move { username, moment, from, to } => {
                 let mut details = vec![("from", from.clone()), ("to", to.clone())];
                 let kind = match moment {
-                    MoveMoment::Begun => "move_begun",
-                    MoveMoment::Paused => "move_paused",
-                    MoveMoment::Resumed => "move_resumed",
-                    MoveMoment::Cancelled => "move_cancelled",
-                    MoveMoment::Failed(error) => {
+                    MoveTransition::Begun => "move_begun",
+                    MoveTransition::Paused => "move_paused",
+                    MoveTransition::Resumed => "move_resumed",
+                    MoveTransition::Cancelled => "move_cancelled",
+                    MoveTransition::Failed(error) => {
                         details.push(("error", error.clone()));
                         "move_failed"
                     }
-                    MoveMoment::Switched => "move_switched",
-                    MoveMoment::Ended => "move_ended",
+                    MoveTransition::Switched => "move_switched",
+                    MoveTransition::Ended => "move_ended",
                 };
                 told(kind, "user", username, details)
             }

@@ -2,7 +2,9 @@
 
 use flotilla_auth::name;
 use flotilla_model::command::ImportedUser;
-use flotilla_model::{Difference, ImportRefusal, LogIndex, Name, Refusal, Source, Standing, State, Username, WallTime};
+use flotilla_model::{
+    Difference, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
+};
 
 use super::{PlanBase, cluster_id, plan_anew};
 use crate::error::ApiError;
@@ -27,7 +29,7 @@ impl Service {
         let sealed_key = self.vault()?.sealed_key(&key_name, state.secret(&key_name).map(|key| &key.sealed[..]));
         Ok(PlanBase {
             cluster_id: cluster_id(state).to_owned(),
-            follows: last.map_or(0, |last| last.standing_run()),
+            follows: last.map_or(0, |last| last.effective_run()),
             sealed_key: sealed_key?,
             source,
         })
@@ -40,15 +42,15 @@ impl Service {
 
 /// Decides how importing `user` would change the state. With `overwrite`, the row overrides manual edits.
 pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
-    let standing = state.standing(source, &user.username);
-    let wins = overwrite && !matches!(standing, Standing::OfSource(_));
+    let standing = state.import_state(source, &user.username);
+    let wins = overwrite && !matches!(standing, ImportState::OfSource(_));
     if let Some(why) = standing.conflict().filter(|_| !wins) {
         return Ok(Verdict::Conflict(why));
     }
-    let difference = state.judge_import(user, WallTime(wall_ms()))?;
+    let difference = state.preview_import(user, WallTime(wall_ms()))?;
     Ok(match state.user(&user.username) {
         None => twin_in_the_way(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
-        Some(_) if difference.fields.is_empty() && standing == Standing::InStep => Verdict::Unchanged,
+        Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
 }
@@ -57,6 +59,6 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
 /// no conflict, because it was renamed there.
 pub(super) fn twin_in_the_way(state: &State, source: &Name, username: &Username) -> Option<String> {
     let mut twins = name::twins(state, username).into_iter();
-    let twin = twins.find(|twin| state.standing(source, &twin.username) != Standing::InStep)?;
+    let twin = twins.find(|twin| state.import_state(source, &twin.username) != ImportState::InStep)?;
     Some(format!("user {} is here, and the names differ only by case", twin.username))
 }

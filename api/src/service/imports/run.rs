@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::Submitted;
-use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, RunStep, STAGED_AT_ONCE};
-use flotilla_model::{Command, CommandId, Done, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime};
+use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep};
+use flotilla_model::{
+    Command, CommandId, CommandOutput, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime,
+};
 use futures::{StreamExt, TryStreamExt};
 
 use super::plan::twin_in_the_way;
@@ -46,7 +48,7 @@ impl Service {
     pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<ImportedUser>) -> Vec<RunStep> {
         let state = self.local_state();
         users.retain(|user| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
-        users.chunks(STAGED_AT_ONCE).map(|users| RunStep::Stage(users.to_vec())).collect()
+        users.chunks(MAX_STAGED_USERS).map(|users| RunStep::Stage(users.to_vec())).collect()
     }
 
     /// Proposes steps concurrently, and waits for the nodes that must cut sessions.
@@ -71,8 +73,8 @@ impl Service {
         while let Some(answer) = answers.try_next().await? {
             nodes.extend(answer.0.iter().flat_map(|username| self.local_state().nodes_to_confirm(username)));
             match answer {
-                (_, Ok(Done::Revoked { nodes: cut, .. })) => nodes.extend(cut),
-                (_, Ok(Done::StagedUpTo { username, why })) => _ = misfits.insert(username.into(), why),
+                (_, Ok(CommandOutput::Revoked { nodes: cut, .. })) => nodes.extend(cut),
+                (_, Ok(CommandOutput::StagedUpTo { username, why })) => _ = misfits.insert(username.into(), why),
                 (_, Ok(_)) => {}
                 (None, Err(refusal)) | (_, Err(refusal @ Refusal::Import(_))) => return Err(refusal.into()),
                 (Some(username), Err(Refusal::RevisionMismatch { .. })) => {
@@ -110,7 +112,7 @@ pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
     let why = match step {
         _ if state.user(username).is_none_or(|user| user.revision != revision) => CHANGED.to_owned(),
-        RunStep::Change { user, .. } => state.judge_import(user, WallTime(wall_ms())).err()?.to_string(),
+        RunStep::Change { user, .. } => state.preview_import(user, WallTime(wall_ms())).err()?.to_string(),
         _ => return None,
     };
     Some((username.to_string(), why))

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use flotilla_model::command::{AccountCommand, Grant, WaitOver};
-use flotilla_model::reply::{AccountDone, AccountRefusal};
-use flotilla_model::{Account, Amount, Done, Limits, LogIndex, Refusal, Reply, Shortage, State, WaiterId, WaiterState};
+use flotilla_model::command::{AccountCommand, Grant, WaiterUpdate};
+use flotilla_model::reply::{AccountOutput, AccountRefusal};
+use flotilla_model::{
+    Account, Amount, CommandOutput, Limits, LogIndex, Refusal, Reply, Shortage, State, WaiterId, WaiterState,
+};
 
 use super::Book;
 use crate::event::{Action, Errand, QuotaRefused, Spender, Want};
@@ -157,7 +159,7 @@ impl Book {
         let Some(sent) = self.asks.on_the_way.take() else { return };
         let asker = if let Sent::Need { upload, .. } = sent { Some(upload) } else { None };
         match (reply, sent) {
-            (Some(Ok(Done::Account(AccountDone::Granted { index, limits, amount }))), _) => {
+            (Some(Ok(CommandOutput::Account(AccountOutput::Granted { index, limits, amount }))), _) => {
                 self.deliver(asker, (*limits, *index), *amount, out);
             }
             (Some(Ok(_)), Sent::Need { upload, number }) => self.waits(upload, number, out),
@@ -178,7 +180,7 @@ impl Book {
         match self.asks.open.get_mut(&upload) {
             Some(ask) => ask.urged = Some((false, false)),
             None if self.asks.taken.contains(&number) => {}
-            None => out.push(word(WaitOver { gone: true, ..self.about(number) })),
+            None => out.push(word(WaiterUpdate { gone: true, ..self.about(number) })),
         }
     }
 
@@ -235,7 +237,7 @@ impl Book {
         let Some(Ask { number, urged: Some(urged), .. }) = self.asks.open.get_mut(&upload) else { return };
         let (number, now) = (*number, (urged.0 || time_over, urged.1 || buffer_full));
         if std::mem::replace(urged, now) != now {
-            out.push(word(WaitOver { time_over, buffer_full, ..self.about(number) }));
+            out.push(word(WaiterUpdate { time_over, buffer_full, ..self.about(number) }));
         }
     }
 
@@ -244,7 +246,7 @@ impl Book {
         self.asks.queue.retain(|(queued, ..)| *queued != upload);
         if let Some(ask) = self.asks.open.remove(&upload) {
             self.free(upload, ask.found);
-            out.extend(ask.urged.map(|_| word(WaitOver { gone: true, ..self.about(ask.number) })));
+            out.extend(ask.urged.map(|_| word(WaiterUpdate { gone: true, ..self.about(ask.number) })));
         }
     }
 
@@ -261,12 +263,12 @@ impl Book {
         }
     }
 
-    fn about(&self, number: u64) -> WaitOver {
-        WaitOver { account: self.key.account, number, time_over: false, buffer_full: false, gone: false }
+    fn about(&self, number: u64) -> WaiterUpdate {
+        WaiterUpdate { account: self.key.account, number, time_over: false, buffer_full: false, gone: false }
     }
 }
 
-fn word(word: WaitOver) -> Action {
+fn word(word: WaiterUpdate) -> Action {
     Action::Send(Errand::Word, AccountCommand::WaitOver(word))
 }
 

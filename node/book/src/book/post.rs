@@ -3,7 +3,7 @@
 //! Only one settlement is in flight at a time. Otherwise a recall answer, which states that all room is returned, could
 //! overtake a settlement that returns some of it.
 
-use flotilla_model::command::{AccountCommand, AccountSettlement, ConfirmLimited, RecallAnswer, ScanWord};
+use flotilla_model::command::{AccountCommand, AccountSettlement, ConfirmLimited, RecallAnswer, ScanSettlement};
 use flotilla_model::{Account, Amount, Holder, LoanStage, LogIndex, State};
 
 use super::Book;
@@ -191,13 +191,13 @@ impl Book {
 
     /// Builds a scan confirmation or report. A report also covers operations in progress, which the walk may have
     /// missed.
-    pub(super) fn say(&mut self, word: Word, applied: LogIndex) -> ScanWord {
+    pub(super) fn say(&mut self, word: Word, applied: LogIndex) -> ScanSettlement {
         if word.is_report {
             self.room.doubt_all();
         } else {
             self.unseen.forget_moves();
         }
-        ScanWord { begun: word.begun, settlement: self.pack(Purpose::Scan(word), applied) }
+        ScanSettlement { begun: word.begun, settlement: self.pack(Purpose::Scan(word), applied) }
     }
 
     fn may_settle_through(&self, applied: LogIndex) -> LogIndex {

@@ -5,8 +5,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use flotilla_model::command::{LoanStep, UploadCommand};
-use flotilla_model::reply::AccountDone;
-use flotilla_model::{Amount, CreditedInode, Done, State};
+use flotilla_model::reply::AccountOutput;
+use flotilla_model::{Amount, CommandOutput, CreditedInode, State};
 use flotilla_vfs::{FileKind, FileStat, Staged};
 use tokio::sync::Mutex;
 
@@ -108,7 +108,7 @@ impl UploadRoom {
                 let lent = tell(LoanStep::Borrow { size: Amount::of(size, 1), holds: self.charge.held() }).await;
                 // After an error the loan may still have been applied, so none of the held quota may be released.
                 let lent = lent.inspect_err(|_| self.write_off(mount))?;
-                if let Ok(Done::Account(AccountDone::Granted { index, limits, amount })) = lent.reply {
+                if let Ok(CommandOutput::Account(AccountOutput::Granted { index, limits, amount })) = lent.reply {
                     self.has_borrowed.store(true, Ordering::Release);
                     self.charge.take_loan(limits, amount, index);
                     return Ok(Some((file, size)));

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_model::command::{AccountCommand, Fenced, SettleDead};
+use flotilla_model::command::{AccountCommand, FenceReport, SettleDead};
 use flotilla_model::{Account, Amount, Epoch, NodeId, Root, State, Username};
 use flotilla_vfs::{GuardRef, Storage, VfsError, VfsResult};
 use tokio::task::JoinHandle;
@@ -89,7 +89,7 @@ impl Inner {
             super::parts::rescue(storage, state, row.id, epoch, guard).await?;
             storage.fence(row.root.path(), row.id.0, epoch.0, guard).await?;
             tracing::info!(sender = "fence", account = row.id.0, node = node.0, epoch = epoch.0, "dead epoch fenced");
-            let command = AccountCommand::Fenced(Fenced { account: row.id, node, epoch });
+            let command = AccountCommand::Fenced(FenceReport { account: row.id, node, epoch });
             let inner = Arc::clone(self);
             told.push(self.runtime.spawn(async move { inner.submit_plain(command).await }));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::command::{AccountCommand, Inspected};
+use flotilla_model::command::{AccountCommand, RootInspection};
 use flotilla_model::{Account, AccountId, Amount};
 use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError, VfsResult};
 use tokio::time::{Instant, timeout_at};
@@ -38,7 +38,7 @@ impl Inner {
         let state = self.cluster.state();
         let Some(row) = state.account(account).filter(|row| !row.inspected) else { return Ok(()) };
         let found = self.count_soon(row).await.map_err(|error| EnterRefused::Unavailable(error.to_string()))?;
-        let command = Inspected { account, found: found.unwrap_or_default(), uncounted: found.is_none() };
+        let command = RootInspection { account, found: found.unwrap_or_default(), uncounted: found.is_none() };
         match self.submit_plain(AccountCommand::Inspected(command)).await {
             Some(_) => Ok(()),
             None => Err(EnterRefused::Unavailable("no quorum".into())),

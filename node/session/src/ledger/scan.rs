@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use flotilla_cluster::Lease;
 use flotilla_model::command::{AccountCommand, RecountCause, ScanBegin, ScanCommit};
-use flotilla_model::reply::{AccountDone, AccountRefusal};
-use flotilla_model::{Account, AccountId, Amount, Done, State};
+use flotilla_model::reply::{AccountOutput, AccountRefusal};
+use flotilla_model::{Account, AccountId, Amount, CommandOutput, State};
 use flotilla_vfs::{Guard, GuardRef, NoGuard, Stopped, VfsError, VfsResult};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -64,7 +64,7 @@ impl Guard for LeaseGuard {
 fn has_to_wait(state: &State, row: &Account) -> bool {
     match state.scan_obstacle(row, row.forced) {
         None => false,
-        Some(AccountRefusal::InUse) => !state.scan_is_pressing(row),
+        Some(AccountRefusal::InUse) => !state.scan_is_urgent(row),
         Some(_) => true,
     }
 }
@@ -233,7 +233,7 @@ impl Inner {
         let begin =
             ScanBegin { account: row.id, node: lease.node(), epoch: lease.epoch(), force: row.forced, live: false };
         let begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
-            Some(Ok(Done::Account(AccountDone::ScanBegun { begun }))) => begun,
+            Some(Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun }))) => begun,
             _ => return Err(VfsError::Invalid("scan was not begun")),
         };
         let counted = async {

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use flotilla_cluster::Lease;
 use flotilla_model::command::{AccountCommand, MAX_REASON, ScanBegin, ScanGiveUp, ScanWalked};
-use flotilla_model::reply::{AccountDone, AccountRefusal};
-use flotilla_model::{Account, AccountId, Amount, Done, LogIndex, NodeId, Refusal, Scan, State, Walked};
+use flotilla_model::reply::{AccountOutput, AccountRefusal};
+use flotilla_model::{Account, AccountId, Amount, CommandOutput, LogIndex, NodeId, Refusal, Scan, State, WalkTotals};
 use flotilla_vfs::{GuardRef, Usage, VfsError};
 use tokio::time::{Instant, timeout_at};
 
@@ -93,7 +93,7 @@ impl Inner {
         let (node, epoch) = (lease.node(), lease.epoch());
         let begin = ScanBegin { account, node, epoch, force: row.forced, live: true };
         *begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
-            Some(Ok(Done::Account(AccountDone::ScanBegun { begun }))) => begun,
+            Some(Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun }))) => begun,
             Some(Err(Refusal::Account(AccountRefusal::MayStillWrite { .. } | AccountRefusal::ScanUnderWay { .. }))) => {
                 return Ok(Tried::Later);
             }
@@ -110,7 +110,7 @@ impl Inner {
         // Verify the storage again, because its folder may have been swapped during the walk.
         self.storage_of(row).await?;
         let amount = |usage: Usage| Amount::of(usage.bytes, usage.files);
-        let walked = Walked { found: amount(found.all), staged: amount(found.staged) };
+        let walked = WalkTotals { found: amount(found.all), staged: amount(found.staged) };
         let walked = ScanWalked { account, begun: *begun, walked };
         match self.submit_plain(AccountCommand::ScanWalked(walked)).await {
             Some(Ok(_)) => {}

@@ -371,7 +371,7 @@ impl FleetNode {
     /// Opens a session that does not enter its account.
     pub async fn open_only(self: &Arc<Self>, username: &str) -> SessionId {
         let submitted = self.until_known(self.lease().unwrap().number(), self.opening(username)).await;
-        let Ok(Done::Opened { session }) = submitted.reply else { panic!("not opened: {submitted:?}") };
+        let Ok(CommandOutput::Opened { session }) = submitted.reply else { panic!("not opened: {submitted:?}") };
         session
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::*;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 use flotilla_model::{UserPatch, UserSpec};
 use flotilla_session::{Core, CoreConfig};
 use flotilla_ssh::*;
@@ -111,7 +111,7 @@ impl World {
     pub fn close_reasons(&self) -> Vec<String> {
         let state = self.cluster.state();
         let closed = state.events_after(0).unwrap().filter_map(|event| match &event.fact {
-            Fact::SessionClosed { reason, .. } => Some(reason.clone()),
+            EventKind::SessionClosed { reason, .. } => Some(reason.clone()),
             _ => None,
         });
         closed.collect()

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use flotilla_book::{Errand, Event};
 use flotilla_model::command::{AccountCommand, SettleDead};
-use flotilla_model::reply::AccountDone;
-use flotilla_model::{Amount, Done, Epoch, FirstGrant, Limits, NodeId, State};
+use flotilla_model::reply::AccountOutput;
+use flotilla_model::{Amount, CommandOutput, Epoch, FirstGrant, Limits, NodeId, State};
 
 use super::{Escrow, Phase, S, Step, Upload, Variant};
 use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
@@ -153,8 +153,9 @@ fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
         }
         (Variant::SpendsWhatItAskedFor, Some(AccountCommand::Grant(grant))) => {
             process.flights[flight].errand = Errand::Word;
-            let given = AccountDone::Granted { index: 0, limits: limits(&model.logs.base().state), amount: grant.need };
-            process.on(Event::Heard(Errand::Grant, Some(&Ok(Done::Account(given)))));
+            let given =
+                AccountOutput::Granted { index: 0, limits: limits(&model.logs.base().state), amount: grant.need };
+            process.on(Event::Heard(Errand::Grant, Some(&Ok(CommandOutput::Account(given)))));
         }
         _ => {}
     }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use flotilla_book::{Action, Book, Errand, Event};
-use flotilla_model::command::{AccountCommand, AccountSettlement, Fenced, ScanBegin, ScanWalked, Settle};
-use flotilla_model::reply::{AccountDone, AccountRefusal};
-use flotilla_model::{Amount, Done, Epoch, LiveScan, NodeId, State, Walked};
+use flotilla_model::command::{AccountCommand, AccountSettlement, FenceReport, ScanBegin, ScanWalked, Settle};
+use flotilla_model::reply::{AccountOutput, AccountRefusal};
+use flotilla_model::{Amount, CommandOutput, Epoch, LiveScan, NodeId, State, WalkTotals};
 
 use super::{FOUND, Fate, File, Known, Live, Operation, Phase, Place, S, Scanner, Step, Variant, Walk, What};
 use crate::quota::{ACCOUNT, E, Process, row};
@@ -176,7 +176,7 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
             s.scans -= 1;
             let begin = ScanBegin { account: ACCOUNT, node: SCANNER, epoch: SCANNER_EPOCH, force: false, live: true };
             plain(&mut s, AccountCommand::ScanBegin(begin), again);
-            if let Ok(Done::Account(AccountDone::ScanBegun { begun })) = *model.logs.at(&s.log).reply() {
+            if let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) = *model.logs.at(&s.log).reply() {
                 s.scanner = Scanner::Walks { begun, walk: Walk::default() };
             }
         }
@@ -193,7 +193,7 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
                 *file = File { place: Place::Nowhere, size: 0 };
             }
             s.fenced = true;
-            let fenced = Fenced { account: ACCOUNT, node: FIRST, epoch: EPOCH };
+            let fenced = FenceReport { account: ACCOUNT, node: FIRST, epoch: EPOCH };
             s.log.push(E::Plain(AccountCommand::Fenced(fenced)));
         }
         Step::SettleDead => settle_dead(model, &mut s),
@@ -245,7 +245,7 @@ fn tamper(variant: Variant, process: &mut Process, before: &Process) {
 
 /// Returns whether an ordinary settlement would report a disturbance. It covers only finished operations.
 fn was_disturbed(mut book: Book) -> bool {
-    book.on(Event::Heard(Errand::Parcel, Some(&Ok(Done::Nothing))));
+    book.on(Event::Heard(Errand::Parcel, Some(&Ok(CommandOutput::Nothing))));
     book.on(Event::Mark);
     book.on(Event::Settle(0)).iter().any(|action| matches!(action, Action::Settle(told) if told.disturbed))
 }
@@ -276,7 +276,7 @@ fn walk(model: &Live, s: &mut S) {
 fn walked(model: &Live, s: &mut S, again: bool) {
     let Scanner::Walks { begun, walk } = s.scanner else { return };
     let sum = |sizes: [i64; 2]| Amount::new(sizes.iter().sum(), sizes.iter().filter(|size| **size > 0).count() as i64);
-    let walked = Walked { found: sum(walk.seen), staged: sum(walk.staged) };
+    let walked = WalkTotals { found: sum(walk.seen), staged: sum(walk.staged) };
     plain(s, AccountCommand::ScanWalked(ScanWalked { account: ACCOUNT, begun, walked }), again);
     let taken = model.logs.at(&s.log).reply().is_ok();
     s.scanner = if taken { Scanner::Waits { begun } } else { Scanner::Idle };

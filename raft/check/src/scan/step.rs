@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use flotilla_book::{Errand, Event};
-use flotilla_model::command::{AccountCommand, CreditItem, Fenced, ScanBegin, ScanCommit, SettleDead};
-use flotilla_model::reply::AccountDone;
-use flotilla_model::{Amount, CreditedInode, Done, Epoch, NodeId, State};
+use flotilla_model::command::{AccountCommand, CreditItem, FenceReport, ScanBegin, ScanCommit, SettleDead};
+use flotilla_model::reply::AccountOutput;
+use flotilla_model::{Amount, CommandOutput, CreditedInode, Epoch, NodeId, State};
 
 use super::{FOUND, Fate, Guest, Job, REMOVED, ROOM, Removal, S, Scan, Scanner, Step, Variant};
 use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
@@ -181,7 +181,7 @@ pub fn take(model: &Scan, before: &S, step: Step) -> S {
                 s.fenced = model.variant != Variant::FenceLeavesTheFolder;
             }
             s.told = true;
-            let fenced = Fenced { account: ACCOUNT, node: FIRST, epoch: EPOCH };
+            let fenced = FenceReport { account: ACCOUNT, node: FIRST, epoch: EPOCH };
             s.plain.push(E::Plain(AccountCommand::Fenced(fenced)));
         }
         Step::Begin => begin_scan(model, &mut s),
@@ -336,7 +336,7 @@ fn begin_scan(model: &Scan, s: &mut S) {
     s.log.push(E::Plain(AccountCommand::ScanBegin(begin)));
     s.applied = s.log.len();
     let reply = model.logs.at(&s.log).reply().clone();
-    let Ok(Done::Account(AccountDone::ScanBegun { begun })) = reply else {
+    let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) = reply else {
         s.scanner = Scanner::Idle;
         return;
     };

@@ -18,16 +18,16 @@ mod noted;
 mod presence;
 mod scan;
 mod scan_live;
-mod scan_wish;
+mod scan_schedule;
 mod settle;
 mod settle_dead;
-mod sheet;
+mod update;
 mod wait_over;
 
-pub(super) use moved::{check_left_alone, hand_over};
+pub(super) use moved::{check_idle_and_fenced, hand_over};
 pub(crate) use presence::MAX_ENDED;
 pub(super) use presence::{may_open, session_closed, session_opened, session_swept, user_changed};
-use sheet::{Sender, edit};
+use update::{Sender, edit};
 
 use super::Scope;
 use crate::command::{AccountCommand, UploadCommand};
@@ -60,8 +60,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountComma
 fn upload(scope: &mut Scope<'_>, Sender { node, epoch, .. }: Sender, number: u64, command: &UploadCommand) -> Reply {
     let session = scope.get::<Session>(&SessionId { node, epoch, number });
     let session = session.ok_or(Refusal::Account(AccountRefusal::NoSession))?;
-    edit(scope, session.account, |sheet| match command {
-        UploadCommand::Note { file, step } => noted::apply(sheet, &session, file, step),
-        UploadCommand::Loan { file, step } => loan::apply(sheet, &session, *file, *step),
+    edit(scope, session.account, |update| match command {
+        UploadCommand::Note { file, step } => noted::apply(update, &session, file, step),
+        UploadCommand::Loan { file, step } => loan::apply(update, &session, *file, *step),
     })
 }

@@ -2,7 +2,7 @@
 
 use super::{Scope, open_session};
 use crate::command::AddSlot;
-use crate::{CommandId, Done, Effect, Refusal, Reply, Session, User};
+use crate::{CommandId, CommandOutput, Effect, Refusal, Reply, Session, User};
 
 /// The maximum number of slots of one connection.
 const MAX_SLOTS: u32 = 1_024;
@@ -16,11 +16,11 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AddSlot) -> 
     let row = scope.state.live_session(session).cloned();
     let row = row.filter(|row| scope.state.session_cut(row).is_none()).ok_or(Refusal::SessionNotFound { session })?;
     let user = scope.get::<User>(&row.username).ok_or(Refusal::SessionNotFound { session })?;
-    open_session::has_room(scope.state, &user)?;
+    open_session::check_session_limit(scope.state, &user)?;
     if row.slots >= MAX_SLOTS {
         return Err(Refusal::Invalid(format!("slots: more than {MAX_SLOTS} in one session")));
     }
     scope.put(Session { slots: row.slots + 1, ..Session::clone(&row) });
     scope.effect(Effect::Session(session));
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -3,11 +3,11 @@
 use super::put_node::unregistered;
 use super::{Scope, validate};
 use crate::command::AdmitNode;
-use crate::event::Fact;
-use crate::{Done, Effect, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
 
 /// The maximum number of nodes. Only a few need to vote. The rest serve sessions as learners.
-pub(crate) const MOST_NODES: usize = 64;
+pub(crate) const MAX_NODES: usize = 64;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
     validate::text("name", &command.name, 1, 64)?;
@@ -35,12 +35,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
     scope.put_settings(settings);
     scope.effect(Effect::Node(node));
     scope.effect(Effect::Settings);
-    Ok(Done::Admitted { node })
+    Ok(CommandOutput::Admitted { node })
 }
 
 fn new_node(scope: &mut Scope<'_>, command: &AdmitNode) -> Result<NodeId, Refusal> {
-    if scope.state.nodes.len() >= MOST_NODES {
-        return Err(Not::TooManyNodes { most: MOST_NODES as u32 }.into());
+    if scope.state.nodes.len() >= MAX_NODES {
+        return Err(Not::TooManyNodes { most: MAX_NODES as u32 }.into());
     }
     for row in scope.state.nodes.rows() {
         if row.name == command.name {
@@ -64,6 +64,6 @@ fn new_node(scope: &mut Scope<'_>, command: &AdmitNode) -> Result<NodeId, Refusa
         sftp_address: command.sftp_address.clone(),
         ..unregistered(id)
     });
-    scope.event(Fact::NodeAdded { node: id, name: command.name.clone() });
+    scope.event(EventKind::NodeAdded { node: id, name: command.name.clone() });
     Ok(id)
 }

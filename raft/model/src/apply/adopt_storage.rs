@@ -2,8 +2,8 @@
 
 use super::{Scope, validate};
 use crate::command::AdoptStorage;
-use crate::event::Fact;
-use crate::{Done, Effect, Node, NodeId, Refusal, Reply, Storage};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, Node, NodeId, Refusal, Reply, Storage};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &AdoptStorage) -> Reply {
     let (name, node) = (command.name.clone(), command.node);
@@ -17,12 +17,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdoptStorage) -> Reply {
         Some(row) if row.storage_id != command.storage_id => {
             Err(Refusal::StorageKnown { name, storage_id: row.storage_id.clone() })
         }
-        Some(row) if row.marker_written || row.marker_by == node => Ok(Done::Revision(row.revision)),
+        Some(row) if row.marker_written || row.marker_by == node => Ok(CommandOutput::Revision(row.revision)),
         // The chosen node is not alive, so another one writes the same marker.
         Some(row) if !is_alive(scope, row.marker_by) => {
             scope.put(Storage { marker_by: node, revision: scope.index, ..Storage::clone(&row) });
             scope.effect(Effect::Storage(name));
-            Ok(Done::Revision(scope.index))
+            Ok(CommandOutput::Revision(scope.index))
         }
         Some(row) => Err(Refusal::StorageKnown { name, storage_id: row.storage_id.clone() }),
     }
@@ -37,9 +37,9 @@ fn adopt(scope: &mut Scope<'_>, command: &AdoptStorage) -> Reply {
         marker_written: false,
         revision,
     });
-    scope.event(Fact::StorageAdopted { storage: name.clone(), storage_id });
+    scope.event(EventKind::StorageAdopted { storage: name.clone(), storage_id });
     scope.effect(Effect::Storage(name));
-    Ok(Done::Revision(revision))
+    Ok(CommandOutput::Revision(revision))
 }
 
 fn is_alive(scope: &Scope<'_>, node: NodeId) -> bool {

@@ -1,6 +1,6 @@
 //! Validation that does not depend on the state. Proposers run it first, to keep invalid commands out of the log.
 
-use super::kept::Rules;
+use super::named::RecordRules;
 use super::{put_api_key, put_token, validate};
 use crate::command::UserChange;
 use crate::{Command, Refusal};

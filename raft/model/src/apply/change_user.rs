@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use super::cut::{self, Surplus};
 use super::{Scope, account, narrowing, root, validate};
-use crate::event::Fact;
-use crate::{CutReason, Done, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username, change};
+use crate::event::EventKind;
+use crate::{
+    CommandOutput, CutReason, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username, change,
+};
 
 /// Returns the user, after checking its revision if `expected` is set.
 pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<LogIndex>) -> Result<Arc<User>, Refusal> {
@@ -41,7 +43,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
     let mut nodes = cut(scope, before, &mut after);
     scope.put(after.clone());
     nodes.extend(account::user_changed(scope, Some(before), Some(&after)));
-    scope.event(Fact::UserUpdated { username: after.username.clone(), changes });
+    scope.event(EventKind::UserUpdated { username: after.username.clone(), changes });
     scope.effect(Effect::User(after.username.clone()));
     Ok(answer(scope, &after, nodes))
 }
@@ -90,10 +92,10 @@ pub(super) fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason
 
 /// Builds the reply, adding every node with sessions cut by `User::sessions_cut_through`. Cuts by earlier commands
 /// count too, because a caller that repeats a change wants to know that those sessions are gone.
-fn answer(scope: &Scope<'_>, user: &User, mut nodes: BTreeSet<NodeId>) -> Done {
+fn answer(scope: &Scope<'_>, user: &User, mut nodes: BTreeSet<NodeId>) -> CommandOutput {
     nodes.extend(scope.state.nodes_with_cuts(&user.username));
     if nodes.is_empty() {
-        return Done::Revision(user.revision);
+        return CommandOutput::Revision(user.revision);
     }
-    Done::Revoked { revision: user.revision, nodes: nodes.into_iter().collect() }
+    CommandOutput::Revoked { revision: user.revision, nodes: nodes.into_iter().collect() }
 }

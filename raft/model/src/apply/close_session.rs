@@ -2,8 +2,8 @@
 
 use super::{Scope, account, validate};
 use crate::command::CloseSession;
-use crate::event::Fact;
-use crate::{AnsweredNumber, CommandId, Done, Effect, Node, Refusal, Reply, Session};
+use crate::event::EventKind;
+use crate::{AnsweredNumber, CommandId, CommandOutput, Effect, Node, Refusal, Reply, Session};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &CloseSession) -> Reply {
     let session = command.session;
@@ -14,23 +14,23 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &CloseSession
     }
     #[cfg(feature = "planted-bugs")]
     if crate::planted::is("slot-leak") && session.number.is_multiple_of(8) {
-        return Ok(Done::Nothing);
+        return Ok(CommandOutput::Nothing);
     }
     match scope.remove::<Session>(&session) {
         Some(row) => {
             closed(scope, &row, command);
-            Ok(Done::Revision(scope.index))
+            Ok(CommandOutput::Revision(scope.index))
         }
         None => {
             remember(scope, command);
-            Ok(Done::Nothing)
+            Ok(CommandOutput::Nothing)
         }
     }
 }
 
 fn closed(scope: &mut Scope<'_>, row: &Session, command: &CloseSession) {
     account::session_closed(scope, row);
-    scope.event(Fact::SessionClosed {
+    scope.event(EventKind::SessionClosed {
         session: row.id,
         username: row.username.clone(),
         reason: validate::shortened(&command.reason, 256),

@@ -2,16 +2,16 @@
 
 use super::{Scope, account, change_user, root};
 use crate::command::CreateUser;
-use crate::event::Fact;
-use crate::{Done, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username, change};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username, change};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &CreateUser) -> Reply {
     let username = command.username.clone();
     write(scope, &username, command.spec.clone())?;
     let changes = change::changes(None, Some(&command.spec.fields()));
-    scope.event(Fact::UserCreated { username: username.clone(), changes });
+    scope.event(EventKind::UserCreated { username: username.clone(), changes });
     scope.effect(Effect::User(username));
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) -> Result<(), Refusal> {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Scope;
-use super::narrowing::Taken;
-use crate::event::Fact;
+use super::narrowing::RevokedCredentials;
+use crate::event::EventKind;
 use crate::{CutReason, Effect, NodeId, Session, User, Username};
 
 /// The maximum number of sessions that one command marks or reports individually. Beyond it, all of the user's sessions
@@ -21,7 +21,7 @@ pub(super) fn mark(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
 }
 
 fn report(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
-    scope.event(Fact::SessionCut { session: row.id, username: row.username.clone(), reason });
+    scope.event(EventKind::SessionCut { session: row.id, username: row.username.clone(), reason });
     scope.effect(Effect::Session(row.id));
 }
 
@@ -99,7 +99,11 @@ pub(super) fn mark_all(scope: &mut Scope<'_>, rows: &[Arc<Session>], reason: Cut
 }
 
 /// Returns the sessions opened with the revoked credentials, or `None` if there are too many to examine.
-pub(super) fn opened_by(scope: &mut Scope<'_>, username: &Username, taken: &Taken<'_>) -> Option<Vec<Arc<Session>>> {
+pub(super) fn opened_by(
+    scope: &mut Scope<'_>,
+    username: &Username,
+    taken: &RevokedCredentials<'_>,
+) -> Option<Vec<Arc<Session>>> {
     let mut sessions = few_uncut(scope, username)?;
     sessions.retain(|row| row.is_opened_by(taken.password, &taken.keys));
     Some(sessions)

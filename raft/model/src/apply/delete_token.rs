@@ -3,8 +3,8 @@
 use super::Scope;
 use crate::change::changes;
 use crate::command::DeleteToken;
-use crate::event::Fact;
-use crate::{Done, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteToken) -> Reply {
     let name = command.name.clone();
@@ -20,7 +20,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteToken) -> Reply {
         TokenKind::ApiKey { id, .. } => (RecordKind::ApiKey, id.to_string()),
         _ => (RecordKind::Token, name),
     };
-    scope.event(Fact::RecordDeleted { kind, name, changes: changes(Some(&row.fields()), None) });
+    scope.event(EventKind::RecordDeleted { kind, name, changes: changes(Some(&row.fields()), None) });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -2,14 +2,14 @@
 
 use super::{Scope, remove_node};
 use crate::command::Expire;
-use crate::event::Fact;
-use crate::{DeadEpoch, Done, Effect, EpochEnd, Node, Refusal, Reply};
+use crate::event::EventKind;
+use crate::{CommandOutput, DeadEpoch, Effect, EpochEnd, Node, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &Expire) -> Reply {
     let node = command.node;
     let Some(row) = scope.get::<Node>(&node) else { return Err(Refusal::NodeNotFound { node }) };
     if !row.alive || row.last_epoch != command.epoch || row.renewal > command.last_renewal {
-        return Ok(Done::Nothing);
+        return Ok(CommandOutput::Nothing);
     }
     end_epoch(scope, &row, EpochEnd::LeaseExpired);
     if row.leaving {
@@ -17,12 +17,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Expire) -> Reply {
     } else {
         scope.put(Node { alive: false, ..Node::clone(&row) });
     }
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 /// Records the end of an epoch. The caller's update of the node's row frees the slots. Session rows are swept later.
 pub(super) fn end_epoch(scope: &mut Scope<'_>, row: &Node, end: EpochEnd) {
     scope.put(DeadEpoch { epoch: row.last_epoch, node: row.id, end });
-    scope.event(Fact::NodeDown { node: row.id, epoch: row.last_epoch });
+    scope.event(EventKind::NodeDown { node: row.id, epoch: row.last_epoch });
     scope.effect(Effect::Node(row.id));
 }

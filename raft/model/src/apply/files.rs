@@ -1,40 +1,40 @@
 //! Appends file events to the history, and assigns each pending action one live runner (protocol section 12).
 
 use super::Scope;
-use crate::command::{FilesCommand, MAX_FILE_EVENTS, MAX_OWED_ACTIONS};
-use crate::event::Fact;
-use crate::{Done, FileEvent, OwedAction, Refusal, Reply};
+use crate::command::{FilesCommand, MAX_FILE_EVENTS, MAX_PENDING_ACTIONS};
+use crate::event::EventKind;
+use crate::{CommandOutput, FileEvent, PendingAction, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &FilesCommand) -> Reply {
     match command {
         FilesCommand::Tell { events, lost } => {
-            events.iter().take(MAX_FILE_EVENTS).for_each(|event| tell(scope, event));
+            events.iter().take(MAX_FILE_EVENTS).for_each(|event| emit_event(scope, event));
             if *lost > 0 {
-                scope.event(Fact::FileEventsLost { count: *lost });
+                scope.event(EventKind::FileEventsLost { count: *lost });
             }
         }
-        FilesCommand::Owe(_) if scope.state.owed_actions.len() >= MAX_OWED_ACTIONS => {
-            return Err(Refusal::Invalid(format!("actions: {MAX_OWED_ACTIONS} are waiting already")));
+        FilesCommand::Owe(_) if scope.state.pending_actions.len() >= MAX_PENDING_ACTIONS => {
+            return Err(Refusal::Invalid(format!("actions: {MAX_PENDING_ACTIONS} are waiting already")));
         }
         FilesCommand::Owe(event) => {
-            tell(scope, event);
+            emit_event(scope, event);
             let (number, runner) = (scope.state.last_event_number(), (event.session.node, event.session.epoch));
-            scope.put(OwedAction { number, runner, event: (**event).clone() });
+            scope.put(PendingAction { number, runner, event: (**event).clone() });
         }
         FilesCommand::Adopt { action, runner } => {
-            let is_orphan = |owed: &OwedAction| !scope.state.epoch_alive(owed.runner.0, owed.runner.1);
-            if let Some(owed) = scope.get::<OwedAction>(action).filter(|owed| is_orphan(owed)) {
-                scope.put(OwedAction { runner: *runner, ..OwedAction::clone(&owed) });
+            let is_orphan = |pending: &PendingAction| !scope.state.epoch_alive(pending.runner.0, pending.runner.1);
+            if let Some(pending) = scope.get::<PendingAction>(action).filter(|pending| is_orphan(pending)) {
+                scope.put(PendingAction { runner: *runner, ..PendingAction::clone(&pending) });
             }
         }
-        FilesCommand::Done { action } => _ = scope.remove::<OwedAction>(action),
+        FilesCommand::Done { action } => _ = scope.remove::<PendingAction>(action),
     }
-    Ok(Done::Nothing)
+    Ok(CommandOutput::Nothing)
 }
 
 /// Appends a file event. Its actor is the user, not the reporting node.
-fn tell(scope: &mut Scope<'_>, event: &FileEvent) {
+fn emit_event(scope: &mut Scope<'_>, event: &FileEvent) {
     let node = std::mem::replace(&mut scope.actor, format!("user {} from {}", event.username, event.address));
-    scope.event(Fact::File(Box::new(event.clone())));
+    scope.event(EventKind::File(Box::new(event.clone())));
     scope.actor = node;
 }

@@ -4,8 +4,8 @@
 
 use super::{Scope, change_user, create_user, replace_user, update_user, validate};
 use crate::command::{UserChange, WithFilesystem};
-use crate::event::Fact;
-use crate::{Done, Reply, SealedSecret, User};
+use crate::event::EventKind;
+use crate::{CommandOutput, Reply, SealedSecret, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &WithFilesystem) -> Reply {
     validate::sealed(sealed)?;
@@ -20,9 +20,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &W
     let user = change_user::expect(scope, change.username(), None)?;
     scope.put(User { revision, updated_at: scope.wall.0, ..User::clone(&user) });
     scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision });
-    scope.event(Fact::SecretChanged { name });
+    scope.event(EventKind::SecretChanged { name });
     Ok(match done {
-        Done::Revoked { nodes, .. } => Done::Revoked { revision, nodes },
-        _ => Done::Revision(revision),
+        CommandOutput::Revoked { nodes, .. } => CommandOutput::Revoked { revision, nodes },
+        _ => CommandOutput::Revision(revision),
     })
 }

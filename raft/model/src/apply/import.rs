@@ -5,28 +5,28 @@
 //! needs no file. It also has a keyed digest of the source's password, so an upgraded hash does not count as a change.
 
 mod change;
-mod judge;
+mod preview;
 mod stage;
 mod undo;
 
-pub use self::judge::Difference;
+pub use self::preview::Difference;
 use super::{Scope, put_secret};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep};
-use crate::event::{Fact, RunMoment};
-use crate::{Done, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
+use crate::event::{EventKind, RunTransition};
+use crate::{CommandOutput, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
 
 /// The maximum number of sources. Each has a secret, and one command must reseal all of the cluster's secrets.
-const MOST_SOURCES: usize = super::MOST_SECRETS / 2;
+const MAX_SOURCES: usize = super::MAX_SECRETS / 2;
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     let name = command.source.clone();
     let last = scope.get::<Source>(&name);
     match &last {
         Some(last) if last.plan == command.plan && !matches!(last.phase, Phase::Undoing { .. } | Phase::Undone) => {
-            return Ok(Done::Revision(last.run));
+            return Ok(CommandOutput::Revision(last.run));
         }
         Some(last) if last.is_open() => return Err(ImportRefusal::RunOpen { name }.into()),
-        _ if last.as_ref().map_or(0, |last| last.standing_run()) != command.follows => {
+        _ if last.as_ref().map_or(0, |last| last.effective_run()) != command.follows => {
             return Err(ImportRefusal::Overtaken { name }.into());
         }
         Some(_) => {}
@@ -44,16 +44,16 @@ pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
         to_create: command.to_create,
         counts: RunCounts::default(),
     };
-    tell(scope, source, RunMoment::Begun)
+    store_and_report(scope, source, RunTransition::Begun)
 }
 
 /// Removes a source without users if the limit of sources is reached.
 fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
-    if scope.state.sources.len() < MOST_SOURCES {
+    if scope.state.sources.len() < MAX_SOURCES {
         return Ok(());
     }
     let unused = scope.state.sources().find(|row| !row.is_open() && scope.state.imported_count(&row.name) == 0);
-    let name = unused.ok_or(ImportRefusal::TooManySources { most: MOST_SOURCES as u32 })?.name.clone();
+    let name = unused.ok_or(ImportRefusal::TooManySources { most: MAX_SOURCES as u32 })?.name.clone();
     scope.remove::<SealedSecret>(&Source::key_name(&name));
     scope.remove::<Source>(&name);
     Ok(())
@@ -69,21 +69,23 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (Phase::Staging, RunStep::Stage(users)) => stage::users(scope, source, users),
         (Phase::Staging, RunStep::Show) if row.counts.created == row.to_create => {
             let counts = RunCounts { hidden: 0, ..row.counts };
-            tell(scope, Source { phase: Phase::Changing, counts, ..source }, RunMoment::Shown)
+            store_and_report(scope, Source { phase: Phase::Changing, counts, ..source }, RunTransition::Shown)
         }
         (Phase::Staging, _) => Err(ImportRefusal::NotShown { staged: row.counts.created, of: row.to_create }.into()),
         (Phase::Changing, RunStep::Change { user, revision }) => change::user(scope, source, user, *revision),
         (Phase::Changing, RunStep::Disable { username, revision }) => {
             change::disable(scope, source, username, *revision)
         }
-        (Phase::Changing, RunStep::Finish) => tell(scope, Source { phase: Phase::Done, ..source }, RunMoment::Finished),
-        (Phase::Changing, RunStep::Stage(_) | RunStep::Show) | (Phase::Done, _) => Ok(Done::Nothing),
+        (Phase::Changing, RunStep::Finish) => {
+            store_and_report(scope, Source { phase: Phase::Done, ..source }, RunTransition::Finished)
+        }
+        (Phase::Changing, RunStep::Stage(_) | RunStep::Show) | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
 }
 
 /// Stores the source, and emits one event for the whole run. An event per user would flood the history.
-fn tell(scope: &mut Scope<'_>, source: Source, moment: RunMoment) -> Reply {
-    scope.event(Fact::Import { source: source.name.clone(), moment, counts: source.counts });
+fn store_and_report(scope: &mut Scope<'_>, source: Source, moment: RunTransition) -> Reply {
+    scope.event(EventKind::Import { source: source.name.clone(), moment, counts: source.counts });
     scope.put(source);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

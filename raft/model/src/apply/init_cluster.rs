@@ -2,9 +2,9 @@
 
 use super::{Scope, validate};
 use crate::command::InitCluster;
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::level::INITIAL_LEVEL;
-use crate::{Done, Effect, NodeId, Refusal, Reply, Settings};
+use crate::{CommandOutput, Effect, NodeId, Refusal, Reply, Settings};
 
 const EVENT_WINDOW: u64 = 10_000;
 const REQUEST_WINDOW: u64 = 10_000;
@@ -23,7 +23,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &InitCluster) -> Reply {
         join_tokens: Vec::new(),
         revision: scope.index,
     });
-    scope.event(Fact::ClusterInitialised { cluster_id: command.cluster_id.clone() });
+    scope.event(EventKind::ClusterInitialised { cluster_id: command.cluster_id.clone() });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -2,8 +2,8 @@
 
 use super::{Scope, tokens, validate};
 use crate::command::IssueToken;
-use crate::event::Fact;
-use crate::{Admin, Done, Effect, Refusal, Reply, Status, Token, TokenKind};
+use crate::event::EventKind;
+use crate::{Admin, CommandOutput, Effect, Refusal, Reply, Status, Token, TokenKind};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &IssueToken) -> Reply {
     let admin = command.admin.clone();
@@ -25,7 +25,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &IssueToken) -> Reply {
         updated_at: now,
         revision,
     });
-    scope.event(Fact::AdminLoggedIn { admin: admin.to_string(), expires_at: command.expires_at });
+    scope.event(EventKind::AdminLoggedIn { admin: admin.to_string(), expires_at: command.expires_at });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(revision))
+    Ok(CommandOutput::Revision(revision))
 }

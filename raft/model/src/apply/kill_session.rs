@@ -2,7 +2,7 @@
 
 use super::{Scope, cut};
 use crate::command::KillSession;
-use crate::{CutReason, Done, Refusal, Reply};
+use crate::{CommandOutput, CutReason, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &KillSession) -> Reply {
     let session = command.session;
@@ -10,5 +10,5 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &KillSession) -> Reply {
     if scope.state.session_cut(&row).is_none() {
         cut::mark(scope, &row, CutReason::Killed);
     }
-    Ok(Done::Revoked { revision: scope.index, nodes: vec![session.node] })
+    Ok(CommandOutput::Revoked { revision: scope.index, nodes: vec![session.node] })
 }

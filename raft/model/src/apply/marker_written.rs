@@ -2,7 +2,7 @@
 
 use super::Scope;
 use crate::command::MarkerWritten;
-use crate::{Done, Effect, Refusal, Reply, Storage};
+use crate::{CommandOutput, Effect, Refusal, Reply, Storage};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &MarkerWritten) -> Reply {
     let name = command.name.clone();
@@ -11,9 +11,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &MarkerWritten) -> Reply {
         return Err(Refusal::StorageKnown { name, storage_id: row.storage_id.clone() });
     }
     if row.marker_written {
-        return Ok(Done::Nothing);
+        return Ok(CommandOutput::Nothing);
     }
     scope.put(Storage { marker_written: true, revision: scope.index, ..Storage::clone(&row) });
     scope.effect(Effect::Storage(name));
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -5,9 +5,11 @@ mod run;
 
 use super::Scope;
 use crate::command::{MoveCommand, MoveStep};
-use crate::event::{Fact, MoveMoment};
+use crate::event::{EventKind, MoveTransition};
 use crate::{CommandId, Username, rights};
-use crate::{Done, LogTime, Move, MoveRefusal, MoveStage, Refusal, Reply, Root, Runner, State, User, UserSpec};
+use crate::{
+    CommandOutput, LogTime, Move, MoveRefusal, MoveStage, Refusal, Reply, Root, Runner, State, User, UserSpec,
+};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, MoveCommand { username, step }: &MoveCommand) -> Reply {
     let (row, moment) = match step {
@@ -15,11 +17,13 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, MoveCommand { username
             return begin::apply(scope, username, to, sealed.as_deref(), *options);
         }
         MoveStep::Run(step) => return run::apply(scope, id, open(scope, username)?, step),
-        MoveStep::Pause => (Move { is_paused: true, ..recalled(open(scope, username)?) }, MoveMoment::Paused),
-        MoveStep::Resume { bandwidth } => (resumed(open(scope, username)?, *bandwidth), MoveMoment::Resumed),
-        MoveStep::Cancel { keeps_files } => (cancelled(open(scope, username)?, *keeps_files)?, MoveMoment::Cancelled),
+        MoveStep::Pause => (Move { is_paused: true, ..recalled(open(scope, username)?) }, MoveTransition::Paused),
+        MoveStep::Resume { bandwidth } => (resumed(open(scope, username)?, *bandwidth), MoveTransition::Resumed),
+        MoveStep::Cancel { keeps_files } => {
+            (cancelled(open(scope, username)?, *keeps_files)?, MoveTransition::Cancelled)
+        }
     };
-    tell(scope, &row, moment);
+    emit_event(scope, &row, moment);
     store(scope, row)
 }
 
@@ -30,12 +34,12 @@ fn open(scope: &Scope<'_>, username: &Username) -> Result<Move, Refusal> {
 
 fn store(scope: &mut Scope<'_>, row: Move) -> Reply {
     scope.put(Move { revision: scope.index, ..row });
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
-fn tell(scope: &mut Scope<'_>, row: &Move, moment: MoveMoment) {
+fn emit_event(scope: &mut Scope<'_>, row: &Move, moment: MoveTransition) {
     let (username, from, to) = (row.username.clone(), row.from.to_string(), row.to.to_string());
-    scope.event(Fact::Move { username, moment, from, to });
+    scope.event(EventKind::Move { username, moment, from, to });
 }
 
 fn unlocked(row: Move) -> Move {

@@ -15,7 +15,7 @@ pub(super) fn concerns_logins(before: &User, after: &User) -> bool {
 }
 
 /// The credentials that a change revokes.
-pub(super) struct Taken<'a> {
+pub(super) struct RevokedCredentials<'a> {
     pub password: bool,
     /// Lines of `authorized_keys`.
     pub keys: Vec<&'a str>,
@@ -28,7 +28,7 @@ pub(super) fn credentials_alone<'a>(
     after: &User,
     wall: WallTime,
     feature_level: u32,
-) -> Option<Taken<'a>> {
+) -> Option<RevokedCredentials<'a>> {
     let (password_hash, public_keys) = (before.password_hash.clone(), before.public_keys.clone());
     let all_else = User { password_hash, public_keys, ..after.clone() };
     let takes_more = lowers_sessions(before, after) || reason(before, &all_else, wall, feature_level).is_some();
@@ -36,7 +36,7 @@ pub(super) fn credentials_alone<'a>(
         return None;
     }
     let is_left = |line: &str| after.public_keys.iter().any(|left| key_text(left) == key_text(line));
-    Some(Taken {
+    Some(RevokedCredentials {
         password: before.password_hash.is_some() && before.password_hash != after.password_hash,
         keys: before.public_keys.iter().map(String::as_str).filter(|line| !is_left(line)).collect(),
     })
@@ -47,7 +47,7 @@ pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level:
     if before.status == Status::Enabled && after.status == Status::Disabled {
         return Some(CutReason::UserDisabled);
     }
-    if takes_credentials(before, after) {
+    if revokes_credentials(before, after) {
         return Some(CutReason::CredentialChanged);
     }
     let expires = before.expiration_date != after.expiration_date && after.expired(wall);
@@ -71,7 +71,7 @@ fn lowers(before: u64, after: u64) -> bool {
     after != 0 && (before == 0 || after < before)
 }
 
-fn takes_credentials(before: &User, after: &User) -> bool {
+fn revokes_credentials(before: &User, after: &User) -> bool {
     let password = before.password_hash.is_some() && before.password_hash != after.password_hash;
     password || lacks(&after.public_keys, &before.public_keys)
 }

@@ -2,10 +2,10 @@
 
 use super::Scope;
 use crate::command::Note;
-use crate::event::Fact;
-use crate::{Done, Reply};
+use crate::event::EventKind;
+use crate::{CommandOutput, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &Note) -> Reply {
-    scope.event(Fact::Noted(command.clone()));
-    Ok(Done::Revision(scope.index))
+    scope.event(EventKind::Noted(command.clone()));
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -2,8 +2,8 @@
 
 use super::{Scope, dispatch};
 use crate::{
-    AnsweredNumber, AnsweredRequest, Command, CommandId, Done, Envelope, Epoch, MarkedRequest, Node, NodeId, Refusal,
-    Reply, RequestId, RequestMark, State, WallTime,
+    AnsweredNumber, AnsweredRequest, Command, CommandId, CommandOutput, Envelope, Epoch, MarkedRequest, Node, NodeId,
+    Refusal, Reply, RequestDigest, RequestId, State, WallTime,
 };
 
 /// How far a request id's timestamp may be ahead of the entry's wall clock.
@@ -13,32 +13,32 @@ pub(crate) const NUMBER_WINDOW: u64 = 4_096;
 /// The maximum number of replies at or below the floor that one command removes. It is more than one, so that a backlog
 /// shrinks.
 const MAX_CLEARED: usize = 64;
-/// How long request replies are retained even beyond the window, by the time in their ids. [`MOST_ANSWERED`] still
+/// How long request replies are retained even beyond the window, by the time in their ids. [`MAX_ANSWERED`] still
 /// applies.
 const ANSWERED_MS: u64 = 10 * 60 * 1_000;
 /// The maximum number of retained request replies. At 250 bytes each, they take 64 MB.
-pub(crate) const MOST_ANSWERED: u64 = 250_000;
+pub(crate) const MAX_ANSWERED: u64 = 250_000;
 /// The maximum number of request replies that one command evicts.
 const MAX_EVICTED: usize = 4;
 
 pub(super) fn apply(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
     match envelope.id {
         CommandId::Unnumbered => dispatch(scope, envelope.id, &envelope.command),
-        CommandId::Request(id) => of_request(scope, id, None, envelope),
-        CommandId::Marked { request, mark } => of_request(scope, request, Some(mark), envelope),
+        CommandId::Request(id) => apply_request(scope, id, None, envelope),
+        CommandId::Marked { request, mark } => apply_request(scope, request, Some(mark), envelope),
         CommandId::Node { node, epoch, number, answered_below } => {
-            of_node(scope, (node, epoch), number, answered_below, envelope)
+            apply_numbered(scope, (node, epoch), number, answered_below, envelope)
         }
     }
 }
 
-fn of_request(scope: &mut Scope<'_>, id: RequestId, mark: Option<RequestMark>, envelope: &Envelope) -> Reply {
+fn apply_request(scope: &mut Scope<'_>, id: RequestId, mark: Option<RequestDigest>, envelope: &Envelope) -> Reply {
     #[cfg(feature = "planted-bugs")]
     if crate::planted::is("double-apply") {
         return dispatch(scope, envelope.id, &envelope.command);
     }
     if let Some(answered) = scope.get::<AnsweredRequest>(&id) {
-        let before = scope.state.mark_of(id);
+        let before = scope.state.digest_of(id);
         let is_another = before.zip(mark).is_some_and(|(before, mark)| before != mark);
         return if is_another { Err(Refusal::RequestReused) } else { answered.reply.clone() };
     }
@@ -62,7 +62,7 @@ fn of_request(scope: &mut Scope<'_>, id: RequestId, mark: Option<RequestMark>, e
 fn evict_requests(scope: &mut Scope<'_>) {
     for _ in 0..MAX_EVICTED {
         let Some(smallest) = scope.state.answered_requests.first().map(|row| row.id) else { return };
-        if stays(scope.state, smallest, scope.wall) {
+        if is_retained(scope.state, smallest, scope.wall) {
             return;
         }
         scope.remove::<AnsweredRequest>(&smallest);
@@ -72,14 +72,14 @@ fn evict_requests(scope: &mut Scope<'_>) {
 }
 
 /// Returns whether the oldest reply must still be retained.
-fn stays(state: &State, oldest: RequestId, wall: WallTime) -> bool {
+fn is_retained(state: &State, oldest: RequestId, wall: WallTime) -> bool {
     let kept = state.answered_requests.len() as u64;
     let window = state.settings.as_ref().map_or(1, |settings| settings.request_window.max(1));
     let is_young = state.marks_requests() && oldest.unix_ms().saturating_add(ANSWERED_MS) > wall.0;
-    kept <= window || is_young && kept <= MOST_ANSWERED
+    kept <= window || is_young && kept <= MAX_ANSWERED
 }
 
-fn of_node(
+fn apply_numbered(
     scope: &mut Scope<'_>,
     (node, epoch): (NodeId, Epoch),
     number: u64,
@@ -90,7 +90,7 @@ fn of_node(
     if !scope.state.epoch_alive(node, epoch) {
         // The epoch's end has closed the session already.
         let closed = matches!(envelope.command, Command::CloseSession(_));
-        return if closed { Ok(Done::Nothing) } else { Err(Refusal::StaleEpoch { node, epoch }) };
+        return if closed { Ok(CommandOutput::Nothing) } else { Err(Refusal::StaleEpoch { node, epoch }) };
     }
     if number <= row.floor {
         return Err(Refusal::NumberForgotten { number });

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{Scope, account, validate};
 use crate::command::OpenSession;
-use crate::event::Fact;
-use crate::{CommandId, Done, Effect, Refusal, Reply, Session, SessionId, State, User};
+use crate::event::EventKind;
+use crate::{CommandId, CommandOutput, Effect, Refusal, Reply, Session, SessionId, State, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession) -> Reply {
     let CommandId::Node { node, epoch, number, .. } = id else {
@@ -21,7 +21,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession)
     match admit(scope, session, command) {
         Ok(user) => {
             open(scope, session, command, &user);
-            Ok(Done::Opened { session })
+            Ok(CommandOutput::Opened { session })
         }
         Err(refusal) => Err(refused(scope, command, refusal)),
     }
@@ -31,7 +31,7 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     let username = &command.username;
     let user =
         scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
-    if moved(&user, command, scope.index) {
+    if is_stale(&user, command, scope.index) {
         return Err(Refusal::UserChanged { username: username.clone() });
     }
     if user.status == crate::Status::Disabled {
@@ -43,7 +43,7 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     if scope.state.move_of(username).is_some_and(|row| scope.state.move_locks(row)) {
         return Err(crate::MoveRefusal::Locked.into());
     }
-    has_room(scope.state, &user)?;
+    check_session_limit(scope.state, &user)?;
     account::may_open(scope.state, user.account, session.node, session.epoch)?;
     Ok(user)
 }
@@ -52,7 +52,7 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
 ///
 /// A user changed in the current entry counts as another version. No node has seen it, and `User::sessions_cut_through`
 /// could not distinguish opens before the change from opens after it.
-fn moved(user: &User, command: &OpenSession, index: u64) -> bool {
+fn is_stale(user: &User, command: &OpenSession, index: u64) -> bool {
     user.incarnation != command.incarnation
         || user.credential_revision != command.credential_revision
         || user.incarnation == index
@@ -61,7 +61,7 @@ fn moved(user: &User, command: &OpenSession, index: u64) -> bool {
 }
 
 /// Checks that one more slot fits the user's limit.
-pub(super) fn has_room(state: &State, user: &User) -> Result<(), Refusal> {
+pub(super) fn check_session_limit(state: &State, user: &User) -> Result<(), Refusal> {
     if user.max_sessions == 0 {
         return Ok(());
     }
@@ -98,7 +98,7 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());
-    scope.event(Fact::SessionOpened { session: id, username, remote });
+    scope.event(EventKind::SessionOpened { session: id, username, remote });
     scope.effect(Effect::Session(id));
 }
 
@@ -111,6 +111,6 @@ fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Re
         _ => return refusal,
     };
     let (username, remote) = (command.username.clone(), command.remote.clone());
-    scope.event(Fact::SessionRefused { username, remote, reason });
+    scope.event(EventKind::SessionRefused { username, remote, reason });
     refusal
 }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::kept::called;
+use super::named::display_name;
 use super::{Scope, tokens, validate};
 use crate::change::changes;
-use crate::command::{Expected, PutApiKey};
-use crate::event::Fact;
-use crate::{Admin, Done, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
+use crate::command::{PutApiKey, WriteCondition};
+use crate::event::EventKind;
+use crate::{Admin, CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
 
 pub(super) fn bounds(command: &PutApiKey) -> Result<(), Refusal> {
     validate::text("name", &command.label, 0, 256)?;
@@ -15,17 +15,17 @@ pub(super) fn bounds(command: &PutApiKey) -> Result<(), Refusal> {
 }
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &PutApiKey) -> Reply {
-    let name = called(RecordKind::ApiKey, command.id.as_str());
+    let name = display_name(RecordKind::ApiKey, command.id.as_str());
     let before = scope.get::<Token>(&Token::api_key_name(&command.id));
     let hash = match (command.expected, &before, command.hash) {
-        (Expected::Absent, Some(_), _) => return Err(Refusal::NameExists { name }),
-        (Expected::Absent, None, None) => return Err(validate::invalid("hash", "it is missing")),
-        (Expected::Absent, None, Some(hash)) => {
+        (WriteCondition::Absent, Some(_), _) => return Err(Refusal::NameExists { name }),
+        (WriteCondition::Absent, None, None) => return Err(validate::invalid("hash", "it is missing")),
+        (WriteCondition::Absent, None, Some(hash)) => {
             validate::new_hash(scope, &hash)?;
             hash
         }
         (_, None, _) => return Err(Refusal::NameNotFound { name }),
-        (Expected::Revision(expected), Some(row), _) if expected != row.revision => {
+        (WriteCondition::Revision(expected), Some(row), _) if expected != row.revision => {
             return Err(Refusal::RevisionMismatch { expected, actual: row.revision });
         }
         (_, Some(row), _) => row.hash,
@@ -67,18 +67,18 @@ fn write(scope: &mut Scope<'_>, command: &PutApiKey, hash: [u8; 32], before: Opt
         updated_at: now,
         revision,
     };
-    let told = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
-    if told.is_empty()
+    let field_changes = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
+    if field_changes.is_empty()
         && let Some(before) = before
     {
-        return Ok(Done::Revision(before.revision));
+        return Ok(CommandOutput::Revision(before.revision));
     }
     scope.put(after);
     let name = command.id.to_string();
     scope.event(match before {
-        Some(_) => Fact::RecordUpdated { kind, name, changes: told },
-        None => Fact::RecordCreated { kind, name, changes: told },
+        Some(_) => EventKind::RecordUpdated { kind, name, changes: field_changes },
+        None => EventKind::RecordCreated { kind, name, changes: field_changes },
     });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(revision))
+    Ok(CommandOutput::Revision(revision))
 }

@@ -2,8 +2,8 @@
 
 use super::{Scope, validate};
 use crate::command::PutNode;
-use crate::event::Fact;
-use crate::{Done, Effect, Epoch, LogTime, MembershipRefusal, Node, NodeId, Refusal, Reply, Settings};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, Epoch, LogTime, MembershipRefusal, Node, NodeId, Refusal, Reply, Settings};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &PutNode) -> Reply {
     if command.node == NodeId(0) {
@@ -36,10 +36,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutNode) -> Reply {
             let last_node = settings.last_node.max(command.node);
             scope.put_settings(Settings { last_node, ..Settings::clone(&settings) });
         }
-        scope.event(Fact::NodeAdded { node: command.node, name: command.name.clone() });
+        scope.event(EventKind::NodeAdded { node: command.node, name: command.name.clone() });
     }
     scope.effect(Effect::Node(command.node));
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 pub(super) fn unregistered(id: NodeId) -> Node {

@@ -2,8 +2,8 @@
 
 use super::{Scope, validate};
 use crate::command::PutSecret;
-use crate::event::Fact;
-use crate::{Done, Effect, Refusal, Reply, SealedSecret};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, Refusal, Reply, SealedSecret};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &PutSecret) -> Reply {
     validate::text("name", &command.name, 1, 128)?;
@@ -14,7 +14,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutSecret) -> Reply {
     }
     let (name, revision) = (command.name.clone(), scope.index);
     scope.put(SealedSecret { name: name.clone(), sealed: command.sealed.clone(), revision });
-    scope.event(Fact::SecretChanged { name });
+    scope.event(EventKind::SecretChanged { name });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(revision))
+    Ok(CommandOutput::Revision(revision))
 }

@@ -3,13 +3,13 @@
 use super::{Scope, validate};
 use crate::change::changes;
 use crate::command::PutToken;
-use crate::event::Fact;
-use crate::{Done, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
 
 pub(super) fn bounds(command: &PutToken) -> Result<(), Refusal> {
     validate::text("name", &command.name, 1, 128)?;
     validate::list("permissions", &command.permissions, 64, 64)?;
-    if Token::is_made_name(&command.name) {
+    if Token::is_generated_name(&command.name) {
         return Err(validate::invalid("name", "login: and key: begin the names of other tokens"));
     }
     Ok(())
@@ -35,12 +35,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutToken) -> Reply {
         updated_at: now,
         revision,
     };
-    let told = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
+    let field_changes = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
     scope.put(after);
     scope.event(match before {
-        Some(_) => Fact::RecordUpdated { kind, name, changes: told },
-        None => Fact::RecordCreated { kind, name, changes: told },
+        Some(_) => EventKind::RecordUpdated { kind, name, changes: field_changes },
+        None => EventKind::RecordCreated { kind, name, changes: field_changes },
     });
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(revision))
+    Ok(CommandOutput::Revision(revision))
 }

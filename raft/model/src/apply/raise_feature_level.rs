@@ -4,19 +4,19 @@
 
 use super::Scope;
 use crate::level::REMEMBERS;
-use crate::{Done, Effect, Refusal, Reply, Settings, State};
+use crate::{CommandOutput, Effect, Refusal, Reply, Settings, State};
 
 pub(super) fn apply(scope: &mut Scope<'_>, to: u32) -> Reply {
     let settings = scope.state.settings.clone().ok_or(Refusal::NotInitialised)?;
     if settings.feature_level >= to {
-        return Ok(Done::Nothing);
+        return Ok(CommandOutput::Nothing);
     }
     scope.put_settings(Settings { feature_level: to, revision: scope.index, ..Settings::clone(&settings) });
     if remembers(scope.state) {
         scope.state.history.keep_changes();
     }
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 pub(super) fn remembers(state: &State) -> bool {

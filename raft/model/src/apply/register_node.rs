@@ -2,8 +2,8 @@
 
 use super::{Scope, expire, validate};
 use crate::command::RegisterNode;
-use crate::event::Fact;
-use crate::{Done, Effect, Epoch, EpochEnd, MembershipRefusal, Node, Refusal, Reply};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, Epoch, EpochEnd, MembershipRefusal, Node, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &RegisterNode) -> Reply {
     let node = command.node;
@@ -43,7 +43,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &RegisterNode) -> Reply {
         version: command.version.clone(),
         ..Node::clone(&row)
     });
-    scope.event(Fact::NodeUp { node, epoch });
+    scope.event(EventKind::NodeUp { node, epoch });
     scope.effect(Effect::Node(node));
-    Ok(Done::Registered { epoch })
+    Ok(CommandOutput::Registered { epoch })
 }

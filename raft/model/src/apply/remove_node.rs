@@ -2,36 +2,40 @@
 
 use super::{Scope, expire};
 use crate::command::RemoveNode;
-use crate::event::Fact;
-use crate::{Done, Effect, EpochEnd, MembershipRefusal as Not, Node, NodeId, Refusal, Reply};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, EpochEnd, MembershipRefusal as Not, Node, NodeId, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &RemoveNode) -> Reply {
     let node = command.node;
     let Some(row) = scope.get::<Node>(&node) else {
         // Removing a node again succeeds, because the caller's goal is already met.
-        return if scope.state.was_removed(node) { Ok(Done::Nothing) } else { Err(Refusal::NodeNotFound { node }) };
+        return if scope.state.was_removed(node) {
+            Ok(CommandOutput::Nothing)
+        } else {
+            Err(Refusal::NodeNotFound { node })
+        };
     };
     if !row.leaving {
-        may_go(scope, &row, command.lost)?;
-        scope.event(Fact::NodeRemoved { node, name: row.name.clone() });
+        check_quorum_remains(scope, &row, command.lost)?;
+        scope.event(EventKind::NodeRemoved { node, name: row.name.clone() });
     }
     scope.effect(Effect::Node(node));
     if row.alive && !command.lost {
         scope.put(Node { leaving: true, ..Node::clone(&row) });
-        return Ok(Done::Revision(scope.index));
+        return Ok(CommandOutput::Revision(scope.index));
     }
     if row.alive {
         expire::end_epoch(scope, &row, EpochEnd::NodeRemoved);
     }
     forget(scope, node);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 /// Checks that the remaining nodes have a quorum.
 ///
 /// Peers refuse a node as soon as it is removed, while Raft still counts it as a voter. A leaving node counts as a
 /// member until its row is deleted, so that concurrent removals cannot add up to a lost quorum.
-fn may_go(scope: &Scope<'_>, row: &Node, lost: bool) -> Result<(), Refusal> {
+fn check_quorum_remains(scope: &Scope<'_>, row: &Node, lost: bool) -> Result<(), Refusal> {
     let node = row.id;
     let stays = |other: &Node| other.id != node && !other.leaving;
     if !scope.state.nodes().any(|other| stays(other)) {

@@ -2,7 +2,7 @@
 
 use super::Scope;
 use crate::command::Renew;
-use crate::{Done, Node, Refusal, Reply};
+use crate::{CommandOutput, Node, Refusal, Reply};
 
 const MAX_RENEWALS: usize = 256;
 
@@ -19,5 +19,5 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Renew) -> Reply {
             renewed = true;
         }
     }
-    Ok(if renewed { Done::Revision(scope.index) } else { Done::Nothing })
+    Ok(if renewed { CommandOutput::Revision(scope.index) } else { CommandOutput::Nothing })
 }

@@ -2,13 +2,13 @@
 
 use super::{Scope, validate};
 use crate::command::ResealSecrets;
-use crate::event::Fact;
-use crate::{Done, Effect, Refusal, Reply, SealedSecret};
+use crate::event::EventKind;
+use crate::{CommandOutput, Effect, Refusal, Reply, SealedSecret};
 
-pub(crate) const MOST: usize = 256;
+pub(crate) const MAX_RESEALED: usize = 256;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &ResealSecrets) -> Reply {
-    if command.secrets.len() > MOST {
+    if command.secrets.len() > MAX_RESEALED {
         return Err(validate::invalid("secrets", "more than 256"));
     }
     let of_users = command.secrets.iter().filter(|(name, ..)| name.starts_with(SealedSecret::OF_USERS)).count();
@@ -24,8 +24,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &ResealSecrets) -> Reply {
     }
     for (name, _, sealed) in &command.secrets {
         scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision: scope.index });
-        scope.event(Fact::SecretChanged { name: name.clone() });
+        scope.event(EventKind::SecretChanged { name: name.clone() });
     }
     scope.effect(Effect::Settings);
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -6,7 +6,7 @@
 use imbl::OrdMap;
 
 use super::{Scope, moves, raise_feature_level};
-use crate::history::LeftHome;
+use crate::history::FormerHome;
 use crate::index::AccountUsers;
 use crate::level::IMPORTS;
 use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username, rights};
@@ -73,7 +73,7 @@ fn inside<'a>(roots: &'a OrdMap<Root, AccountId>, root: &'a Root) -> impl Iterat
 }
 
 /// The maximum number of nested homes that are examined. A home that contains more is refused.
-const MOST_INSIDE: usize = 2_000;
+const MAX_NESTED_HOMES: usize = 2_000;
 
 /// Checks that an admin with `role` may assign `home`.
 ///
@@ -88,7 +88,7 @@ pub(super) fn check_own(
     role: &Name,
     username: &Username,
     home: &Root,
-    look: Look,
+    inspection: HomeInspection,
 ) -> Result<(), Refusal> {
     let refuse = |why: &str| Err(Refusal::HomeOfOthers { role: role.clone(), home: home.to_string(), why: why.into() });
     let used = |root: &Root| state.indices.used_roots.get(root).copied();
@@ -104,7 +104,7 @@ pub(super) fn check_own(
         is_own = true;
     }
     let mut inside = inside(&state.indices.used_roots, home);
-    if inside.by_ref().take(MOST_INSIDE).any(|(_, account)| is_shared(state, role, *account)) {
+    if inside.by_ref().take(MAX_NESTED_HOMES).any(|(_, account)| is_shared(state, role, *account)) {
         return refuse("it contains homes of users whom you do not administer: give another folder");
     }
     if inside.next().is_some() {
@@ -116,34 +116,42 @@ pub(super) fn check_own(
     if home.path() != username.as_str() {
         return refuse("give the folder of the user's name at the top of a storage, or one in a home of your users");
     }
-    check_left(state, role, home, look).or_else(refuse)
+    check_leftover_files(state, role, home, inspection).or_else(refuse)
 }
 
 /// The result of inspecting a folder that is no user's home.
 #[derive(Clone, Copy)]
-pub(super) enum Look {
+pub(super) enum HomeInspection {
     /// The folder was not inspected.
     None,
     /// A node inspected the folder. If it was missing or empty, `free_at` is the index that the node had applied.
-    Taken { free_at: Option<LogIndex> },
+    Inspected { free_at: Option<LogIndex> },
 }
 
 /// Checks that an unused folder holds no files from outside `role`. The error is the reason why it may.
 ///
 /// Files that the last user left belong to that user's role. The log knows nothing about other files. For those it
 /// relies on a node's inspection, provided that no user can have written there since.
-fn check_left(state: &State, role: &Name, home: &Root, look: Look) -> Result<(), &'static str> {
+fn check_leftover_files(
+    state: &State,
+    role: &Name,
+    home: &Root,
+    inspection: HomeInspection,
+) -> Result<(), &'static str> {
     const OTHERS: &str = "files of others may lie there: ask an admin without a role";
     let homes = &state.history.homes;
-    let left: Vec<&LeftHome> = homes.get(home).into_iter().chain(homes.inside(home).take(MOST_INSIDE + 1)).collect();
-    let is_ours = left.len() <= MOST_INSIDE && left.iter().all(|row| row.role.as_ref() == Some(role));
-    match look {
+    let left: Vec<&FormerHome> =
+        homes.get(home).into_iter().chain(homes.inside(home).take(MAX_NESTED_HOMES + 1)).collect();
+    let is_ours = left.len() <= MAX_NESTED_HOMES && left.iter().all(|row| row.role.as_ref() == Some(role));
+    match inspection {
         _ if is_ours && homes.get(home).is_some() => Ok(()),
-        Look::None if is_ours => Ok(()),
-        Look::None | Look::Taken { free_at: None } => Err(OTHERS),
-        Look::Taken { free_at: Some(seen) } if left.iter().any(|row| row.index > seen) => Err(OTHERS),
-        Look::Taken { .. } if is_written(state, home) => Err("transfers of an earlier user there end: try again soon"),
-        Look::Taken { .. } => Ok(()),
+        HomeInspection::None if is_ours => Ok(()),
+        HomeInspection::None | HomeInspection::Inspected { free_at: None } => Err(OTHERS),
+        HomeInspection::Inspected { free_at: Some(seen) } if left.iter().any(|row| row.index > seen) => Err(OTHERS),
+        HomeInspection::Inspected { .. } if is_written(state, home) => {
+            Err("transfers of an earlier user there end: try again soon")
+        }
+        HomeInspection::Inspected { .. } => Ok(()),
     }
 }
 
@@ -151,13 +159,13 @@ fn check_left(state: &State, role: &Name, home: &Root, look: Look) -> Result<(),
 fn is_written(state: &State, home: &Root) -> bool {
     let inside = inside(&state.indices.accounts_by_root, home).map(|(_, account)| account);
     let accounts = state.indices.accounts_by_root.get(home).into_iter().chain(inside);
-    accounts.take(MOST_INSIDE).any(|account| state.account(*account).is_some_and(|row| !row.holders.is_empty()))
+    accounts.take(MAX_NESTED_HOMES).any(|account| state.account(*account).is_some_and(|row| !row.holders.is_empty()))
 }
 
 /// Records the home that a user leaves, with the user's role.
-pub(super) fn left(scope: &mut Scope<'_>, user: &User) {
+pub(super) fn record_former_home(scope: &mut Scope<'_>, user: &User) {
     if raise_feature_level::remembers(scope.state) {
-        let row = LeftHome { root: user.home.clone(), role: user.role.clone(), index: scope.index };
+        let row = FormerHome { root: user.home.clone(), role: user.role.clone(), index: scope.index };
         scope.meter.write(crate::snapshot::HOMES, &row.root, Some(&row));
         scope.state.history.homes.put(row);
     }

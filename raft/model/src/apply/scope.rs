@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::table::{self, Meter, Row};
-use crate::{Applied, Effect, Entry, Event, LogIndex, LogTime, Reply, Settings, State, WallTime};
+use crate::{ApplyOutput, Effect, Entry, Event, LogIndex, LogTime, Reply, Settings, State, WallTime};
 
 /// The number of touched rows from which an entry's commands take the cheap path. They cut all of a user's sessions
 /// together instead of marking each.
@@ -34,12 +34,12 @@ impl<'a> Scope<'a> {
         Scope { state, meter, index, time, wall: entry.wall, actor: String::new(), is_quiet: false, events, effects }
     }
 
-    pub fn finish(mut self, replies: Vec<Reply>, most_rows_by_a_command: u64) -> Applied {
+    pub fn finish(mut self, replies: Vec<Reply>, most_rows_by_a_command: u64) -> ApplyOutput {
         let rows_touched = self.meter.rows();
         self.meter.write(0, &(), Some(&self.time));
         self.state.meta.hash = self.meter.finish();
         let (events, effects) = (self.events, self.effects);
-        Applied { index: self.index, replies, events, effects, rows_touched, most_rows_by_a_command }
+        ApplyOutput { index: self.index, replies, events, effects, rows_touched, most_rows_by_a_command }
     }
 
     pub fn get<R: Row>(&self, key: &R::Key) -> Option<Arc<R>> {
@@ -68,7 +68,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Appends an event to the public history.
-    pub fn event(&mut self, fact: Fact) {
+    pub fn event(&mut self, fact: EventKind) {
         if self.is_quiet {
             return;
         }

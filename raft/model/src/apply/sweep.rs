@@ -3,7 +3,7 @@
 //! This is only cleanup. The rows lost their meaning when the epoch ended.
 
 use super::{Scope, account, once};
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::{DeadEpoch, Session, SessionId};
 
 /// The maximum number of sessions swept after one entry. Each touches up to eight rows.
@@ -40,7 +40,7 @@ fn sweep_sessions(scope: &mut Scope<'_>, dead: &DeadEpoch, at_most: usize) -> us
 
 fn closed(scope: &mut Scope<'_>, dead: &DeadEpoch, row: &Session) {
     account::session_swept(scope, row);
-    scope.event(Fact::SessionClosed {
+    scope.event(EventKind::SessionClosed {
         session: row.id,
         username: row.username.clone(),
         reason: dead.end.text().to_owned(),

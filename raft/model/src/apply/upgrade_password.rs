@@ -4,7 +4,7 @@
 
 use super::{Scope, validate};
 use crate::command::{PasswordOwner, UpgradePassword};
-use crate::{Admin, AdminSpec, Done, Reply, User};
+use crate::{Admin, AdminSpec, CommandOutput, Reply, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &UpgradePassword) -> Reply {
     validate::password(Some(&command.now))?;
@@ -23,5 +23,5 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpgradePassword) -> Reply {
             }
         }
     }
-    Ok(Done::Nothing)
+    Ok(CommandOutput::Nothing)
 }

@@ -18,7 +18,7 @@ pub(super) const MAX_LIST: usize = 256;
 pub(super) const MAX_TEXT: usize = 4_096;
 const MAX_SEALED: usize = 64 * 1024;
 /// The prefixes of the known password hash formats.
-const HASHES: [&str; 25] = [
+const HASH_PREFIXES: [&str; 25] = [
     "$argon2",
     "$2",
     "$1$",
@@ -46,19 +46,19 @@ const HASHES: [&str; 25] = [
     "{SSHA",
 ];
 
-type Checked = Result<(), Refusal>;
+type CheckResult = Result<(), Refusal>;
 
 pub(super) fn invalid(field: &str, why: impl std::fmt::Display) -> Refusal {
     Refusal::Invalid(format!("{field}: {why}"))
 }
 
 /// Checks that `text` is within the length bounds, in bytes, and contains no NUL.
-pub(super) fn text(field: &str, text: &str, least: usize, most: usize) -> Checked {
-    if text.len() < least {
+pub(super) fn text(field: &str, text: &str, min: usize, max: usize) -> CheckResult {
+    if text.len() < min {
         return Err(invalid(field, "it is empty"));
     }
-    if text.len() > most {
-        return Err(invalid(field, format_args!("it is longer than {most} bytes")));
+    if text.len() > max {
+        return Err(invalid(field, format_args!("it is longer than {max} bytes")));
     }
     if text.contains('\0') {
         return Err(invalid(field, "it contains NUL"));
@@ -72,32 +72,32 @@ pub(super) fn text(field: &str, text: &str, least: usize, most: usize) -> Checke
 
 fn is_hash(text: &str) -> bool {
     let of_mysql = |digits: &str| digits.len() == 40 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    HASHES.iter().any(|head| text.starts_with(head)) || text.strip_prefix('*').is_some_and(of_mysql)
+    HASH_PREFIXES.iter().any(|head| text.starts_with(head)) || text.strip_prefix('*').is_some_and(of_mysql)
 }
 
-/// Truncates `text` to at most `most` bytes, at a character boundary.
-pub(super) fn shortened(text: &str, most: usize) -> String {
-    text[..text.floor_char_boundary(most)].to_owned()
+/// Truncates `text` to at most `max` bytes, at a character boundary.
+pub(super) fn shortened(text: &str, max: usize) -> String {
+    text[..text.floor_char_boundary(max)].to_owned()
 }
 
 /// Checks the size of a sealed secret.
-pub(super) fn sealed(sealed: &[u8]) -> Checked {
+pub(super) fn sealed(sealed: &[u8]) -> CheckResult {
     if sealed.len() > MAX_SEALED { Err(invalid("sealed", "it is longer than 64 KiB")) } else { Ok(()) }
 }
 
 /// Validates an actor, which holds an admin's name and address.
-pub(super) fn actor(actor: &str, feature_level: u32) -> Checked {
+pub(super) fn actor(actor: &str, feature_level: u32) -> CheckResult {
     text("actor", actor, 0, if feature_level >= IMPORTS { 512 } else { 256 })
 }
 
-pub(super) fn list(field: &str, items: &[String], most: usize, longest: usize) -> Checked {
-    if items.len() > most {
-        return Err(invalid(field, format_args!("more than {most} entries")));
+pub(super) fn list(field: &str, items: &[String], max: usize, longest: usize) -> CheckResult {
+    if items.len() > max {
+        return Err(invalid(field, format_args!("more than {max} entries")));
     }
     items.iter().try_for_each(|item| text(field, item, 1, longest))
 }
 
-pub(super) fn user(spec: &UserSpec) -> Checked {
+pub(super) fn user(spec: &UserSpec) -> CheckResult {
     password(spec.password_hash.as_deref())?;
     public_keys(&spec.public_keys)?;
     permissions(&spec.permissions)?;
@@ -107,7 +107,7 @@ pub(super) fn user(spec: &UserSpec) -> Checked {
 }
 
 /// Validates the fields that a patch sets, as [`user`] does.
-pub(super) fn patch(patch: &UserPatch) -> Checked {
+pub(super) fn patch(patch: &UserPatch) -> CheckResult {
     patch.password_hash.as_ref().map_or(Ok(()), |hash| password(hash.as_deref()))?;
     patch.public_keys.as_deref().map_or(Ok(()), public_keys)?;
     patch.permissions.as_ref().map_or(Ok(()), permissions)?;
@@ -118,11 +118,11 @@ pub(super) fn patch(patch: &UserPatch) -> Checked {
 }
 
 /// Validates a password hash.
-pub(super) fn password(hash: Option<&str>) -> Checked {
+pub(super) fn password(hash: Option<&str>) -> CheckResult {
     hash.map_or(Ok(()), |hash| text("password", hash, 1, 512))
 }
 
-fn public_keys(keys: &[String]) -> Checked {
+fn public_keys(keys: &[String]) -> CheckResult {
     list("public_keys", keys, MAX_KEYS, MAX_KEY)?;
     if keys.iter().any(|key| key.contains('\n')) {
         return Err(invalid("public_keys", "one key per entry"));
@@ -130,13 +130,13 @@ fn public_keys(keys: &[String]) -> Checked {
     Ok(())
 }
 
-pub(super) fn descriptions(email: &str, description: &str, additional_info: &str) -> Checked {
+pub(super) fn descriptions(email: &str, description: &str, additional_info: &str) -> CheckResult {
     text("email", email, 0, 320)?;
     text("description", description, 0, MAX_TEXT)?;
     text("additional_info", additional_info, 0, MAX_TEXT)
 }
 
-fn groups(groups: &[MemberOf]) -> Checked {
+fn groups(groups: &[MemberOf]) -> CheckResult {
     if groups.len() > MAX_GROUPS {
         return Err(invalid("groups", format_args!("more than {MAX_GROUPS} entries")));
     }
@@ -151,7 +151,7 @@ fn groups(groups: &[MemberOf]) -> Checked {
 }
 
 /// Checks that a user's groups and role exist.
-pub(super) fn references(state: &State, spec: &UserSpec) -> Checked {
+pub(super) fn references(state: &State, spec: &UserSpec) -> CheckResult {
     if let Some(one) = spec.groups.iter().find(|one| state.groups.get(&one.group).is_none()) {
         return Err(invalid("groups", format_args!("group {} does not exist", one.group)));
     }
@@ -162,28 +162,28 @@ pub(super) fn references(state: &State, spec: &UserSpec) -> Checked {
 }
 
 /// Checks that no token has this hash. Two tokens with the same text could not be distinguished.
-pub(super) fn new_hash(scope: &Scope<'_>, hash: &[u8; 32]) -> Checked {
+pub(super) fn new_hash(scope: &Scope<'_>, hash: &[u8; 32]) -> CheckResult {
     match scope.state.token_by_hash(hash) {
         Some(_) => Err(invalid("hash", "another token has it")),
         None => Ok(()),
     }
 }
 
-pub(super) fn filters(filters: &Filters) -> Checked {
+pub(super) fn filters(filters: &Filters) -> CheckResult {
     list("allowed_ip", &filters.allowed_ip, MAX_LIST, 64)?;
     list("denied_ip", &filters.denied_ip, MAX_LIST, 64)?;
     list("denied_login_methods", &filters.denied_login_methods, 16, 64)?;
     list("denied_protocols", &filters.denied_protocols, 16, 64)
 }
 
-fn permissions(permissions: &BTreeMap<String, Vec<Permission>>) -> Checked {
+fn permissions(permissions: &BTreeMap<String, Vec<Permission>>) -> CheckResult {
     if !permissions.contains_key("/") {
         return Err(invalid("permissions", "/ is missing"));
     }
     permission_paths("permissions", permissions)
 }
 
-pub(super) fn permission_paths(field: &str, permissions: &BTreeMap<String, Vec<Permission>>) -> Checked {
+pub(super) fn permission_paths(field: &str, permissions: &BTreeMap<String, Vec<Permission>>) -> CheckResult {
     if permissions.len() > MAX_PERMISSION_PATHS {
         return Err(invalid(field, format_args!("more than {MAX_PERMISSION_PATHS} paths")));
     }

@@ -3,28 +3,28 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AccountId, Amount, CreditedInode, Epoch, Limits, LogIndex, NodeId, OpenUpload, UploadOrder, Username, Walked,
+    AccountId, Amount, CreditedInode, Epoch, Limits, LogIndex, NodeId, OpenUpload, UploadOrder, Username, WalkTotals,
 };
 
 /// A command on a quota account.
 ///
-/// `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` need a
+/// `Grant`, `Settle`, `Answer`, `WaiterUpdate`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` need a
 /// `CommandId::Node`, and act for that node's epoch. The others are conditional or idempotent by themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AccountCommand {
     Grant(Grant),
     Settle(Settle),
     Answer(RecallAnswer),
-    WaitOver(WaitOver),
+    WaitOver(WaiterUpdate),
     Confirm(ConfirmLimited),
     SettleDead(SettleDead),
-    Fenced(Fenced),
-    Inspected(Inspected),
+    Fenced(FenceReport),
+    Inspected(RootInspection),
     ScanBegin(ScanBegin),
     ScanCommit(ScanCommit),
-    ScanConfirm(ScanWord),
+    ScanConfirm(ScanSettlement),
     ScanWalked(ScanWalked),
-    ScanReport(ScanWord),
+    ScanReport(ScanSettlement),
     ScanGiveUp(ScanGiveUp),
     /// An administrator's request for a scan.
     WantScan {
@@ -135,7 +135,7 @@ pub struct RecallAnswer {
 /// A node's update about one of its waiters. It also makes apply re-evaluate all waiters, as is needed after an epoch
 /// ends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct WaitOver {
+pub struct WaiterUpdate {
     pub account: AccountId,
     /// The number of the `Grant` command.
     pub number: u64,
@@ -173,7 +173,7 @@ pub struct SettleDead {
 
 /// Reports that a dead epoch's staging folder is permanently removed (protocol rule 8.5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Fenced {
+pub struct FenceReport {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
@@ -181,7 +181,7 @@ pub struct Fenced {
 
 /// Reports the usage that a root had before its first use. Only the first report counts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Inspected {
+pub struct RootInspection {
     pub account: AccountId,
     pub found: Amount,
     /// The files were not counted, because the account has no limit. It needs a scan.
@@ -203,7 +203,7 @@ pub struct ScanBegin {
 /// A node's settlement for a live scan. It either confirms the scan, or reports all usage stored since the
 /// confirmation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct ScanWord {
+pub struct ScanSettlement {
     /// Index of the `ScanBegin`.
     pub begun: LogIndex,
     pub settlement: AccountSettlement,
@@ -216,7 +216,7 @@ pub struct ScanWalked {
     pub account: AccountId,
     /// Index of the `ScanBegin`.
     pub begun: LogIndex,
-    pub walked: Walked,
+    pub walked: WalkTotals,
 }
 
 /// Abandons a scan without a result. The scanning node sends it.

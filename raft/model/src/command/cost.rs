@@ -1,7 +1,7 @@
 //! Upper bounds on the rows that a command touches, computed from the command alone. Proposers split entries by them.
 
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
-use crate::apply::{MOST_NODES, MOST_SECRETS};
+use crate::apply::{MAX_NODES, MAX_SECRETS};
 
 /// The maximum number of rows that any command may touch.
 pub const COMMAND_ROWS: u64 = 2_000;
@@ -18,7 +18,7 @@ const ONCE: u64 = 66;
 /// Rows for a request's reply and digest, and those that they evict.
 const REQUEST: u64 = 10;
 /// Rows for an admin, group, folder or role, and its references.
-const KEPT: u64 = 66;
+const RECORD: u64 = 66;
 /// Rows for an admin's tokens and API keys, with their indices.
 const TOKENS: u64 = 3 * 128;
 /// An allowance for a few rows of any kind, each with indices and an event.
@@ -26,23 +26,23 @@ const FEW: u64 = 40;
 
 // The most expensive commands whose cost grows with their item count.
 const _: () = assert!(ONCE + ACCOUNT * MAX_SETTLED_ACCOUNTS as u64 <= COMMAND_ROWS);
-const _: () = assert!(ONCE + FEW + SECRET * MOST_SECRETS as u64 <= COMMAND_ROWS);
+const _: () = assert!(ONCE + FEW + SECRET * MAX_SECRETS as u64 <= COMMAND_ROWS);
 
 impl Envelope {
     /// Returns an upper bound on the rows that the command touches in any state. `State::apply` asserts it in debug
     /// builds.
-    pub fn rows_at_most(&self) -> u64 {
+    pub fn max_rows(&self) -> u64 {
         let once = match self.id {
             CommandId::Request(_) | CommandId::Marked { .. } => REQUEST,
             CommandId::Node { .. } => ONCE,
             CommandId::Unnumbered => 0,
         };
-        (once + self.command.rows_at_most()).min(COMMAND_ROWS)
+        (once + self.command.max_rows()).min(COMMAND_ROWS)
     }
 }
 
 impl Command {
-    fn rows_at_most(&self) -> u64 {
+    fn max_rows(&self) -> u64 {
         match self {
             // These may mark the sessions of a user or end those of a node.
             Command::RegisterNode(_)
@@ -58,18 +58,18 @@ impl Command {
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
             Command::Account(AccountCommand::Settle(settle)) => ACCOUNT * settle.accounts.len() as u64,
             // These may revoke all tokens of an admin.
-            Command::PutAdmin(_) | Command::DeleteAdmin(_) | Command::IssueToken(_) => FEW + KEPT + TOKENS,
+            Command::PutAdmin(_) | Command::DeleteAdmin(_) | Command::IssueToken(_) => FEW + RECORD + TOKENS,
             Command::PutGroup(_)
             | Command::DeleteGroup(_)
             | Command::PutFolder(_)
             | Command::DeleteFolder(_)
             | Command::UpgradePassword(_)
             | Command::PutRole(_)
-            | Command::DeleteRole(_) => FEW + KEPT,
+            | Command::DeleteRole(_) => FEW + RECORD,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,
             Command::Files(super::FilesCommand::Tell { events, .. }) => FEW + EVENT * events.len() as u64,
             // This reads every node.
-            Command::AdmitNode(_) => FEW + MOST_NODES as u64,
+            Command::AdmitNode(_) => FEW + MAX_NODES as u64,
             _ => FEW,
         }
     }

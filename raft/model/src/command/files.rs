@@ -7,7 +7,7 @@ use crate::{Epoch, FileEvent, NodeId};
 /// The maximum number of events in one command.
 pub const MAX_FILE_EVENTS: usize = 25;
 /// The maximum number of pending actions in the cluster.
-pub const MAX_OWED_ACTIONS: usize = 10_000;
+pub const MAX_PENDING_ACTIONS: usize = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FilesCommand {

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, Name, PasswordMark, UserSpec, Username};
+use crate::{LogIndex, Name, PasswordDigest, UserSpec, Username};
 
 /// The maximum number of users in one [`RunStep::Stage`]. Each touches 19 rows.
-pub const STAGED_AT_ONCE: usize = 100;
+pub const MAX_STAGED_USERS: usize = 100;
 
 /// Begins an import run, or returns the existing run of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,5 +57,5 @@ pub struct ImportedUser {
     /// The user's fields. The hash may be omitted if `password` matches the stored password's digest.
     pub spec: UserSpec,
     /// The password's digest, or `None` if the user has no password.
-    pub password: Option<PasswordMark>,
+    pub password: Option<PasswordDigest>,
 }

@@ -73,15 +73,15 @@ pub struct WithFilesystem {
 
 /// A user change by an admin with a role. It is limited to that role's users, and to homes that the role owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeOfRole {
+pub struct TenantChange {
     pub role: Name,
     pub change: UserChange,
 }
 
-/// A [`ChangeOfRole`] with the proposing node's inspection of the new home. Apply cannot read the folder itself.
+/// A [`TenantChange`] with the proposing node's inspection of the new home. Apply cannot read the folder itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeOfRoleSeen {
-    pub change: ChangeOfRole,
+pub struct InspectedTenantChange {
+    pub change: TenantChange,
     /// The node's applied index before it found the folder missing or empty. `None` if the folder has content or could
     /// not be inspected.
     pub free_at: Option<LogIndex>,

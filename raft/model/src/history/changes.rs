@@ -5,14 +5,14 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::EventsBefore;
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::{CutReason, Event, RecordKind, Token, WallTime};
 
 /// The maximum number of changes retained beyond the window. It is large, so that loading many users does not evict all
 /// other changes.
-const MOST: usize = 50_000;
+const MAX_CHANGES: usize = 50_000;
 /// How long a change is retained, by the leaders' wall clocks: a year, plus time to notice.
-const KEPT_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
+const RETENTION_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 
 /// The change events that have left the window, by number.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,9 +31,9 @@ impl Changes {
     }
 
     /// Evicts the oldest change if it has expired or there are too many. Returns whether it did.
-    pub fn forget_one(&mut self, now: WallTime) -> bool {
+    pub fn evict_one(&mut self, now: WallTime) -> bool {
         let Some((number, event)) = self.rows.get_min() else { return false };
-        if self.rows.len() <= MOST && now.0.saturating_sub(event.wall.0) < KEPT_MS {
+        if self.rows.len() <= MAX_CHANGES && now.0.saturating_sub(event.wall.0) < RETENTION_MS {
             return false;
         }
         let number = *number;
@@ -43,10 +43,10 @@ impl Changes {
     }
 }
 
-impl Fact {
+impl EventKind {
     /// Returns whether the event records an administrative change, as opposed to a login or automatic activity.
     pub fn is_change(&self) -> bool {
-        use Fact::*;
+        use EventKind::*;
         match self {
             ClusterInitialised { .. }
             | NodeAdded { .. }
@@ -63,7 +63,7 @@ impl Fact {
             | Move { .. }
             | Noted(_) => true,
             // A logout is not a change, because any admin can cause one per login.
-            RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_made_name(name),
+            RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_generated_name(name),
             SessionCut { reason, .. } => *reason == CutReason::Killed,
             NodeUp { .. }
             | NodeDown { .. }

@@ -2,11 +2,11 @@
 
 use super::{Violation, holds};
 use crate::State;
-use crate::apply::{MOST_ANSWERED, NUMBER_WINDOW};
+use crate::apply::{MAX_ANSWERED, NUMBER_WINDOW};
 
 pub fn answers_bounded(state: &State) -> Result<(), Violation> {
     let window = state.settings().map_or(0, |settings| settings.request_window);
-    let window = if state.marks_requests() { window.max(MOST_ANSWERED) } else { window };
+    let window = if state.marks_requests() { window.max(MAX_ANSWERED) } else { window };
     let kept = state.answered_requests.len() as u64;
     holds("answers_bounded", kept <= window, || format!("{kept} requests are kept, the window is {window}"))?;
     let smallest = state.answered_requests.first().map(|row| row.id);

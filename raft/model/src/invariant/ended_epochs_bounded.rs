@@ -6,9 +6,9 @@ use crate::apply::MAX_ENDED;
 
 /// Checks the bound. It allows one more per node, because epochs that are alive at the limit may end too.
 pub fn ended_epochs_bounded(state: &State) -> Result<(), Violation> {
-    let most = MAX_ENDED + state.nodes().count();
+    let max = MAX_ENDED + state.nodes().count();
     state.accounts().try_for_each(|row| {
         let ended = state.dead_holders(row).count();
-        holds("ended_epochs_bounded", ended <= most, || format!("account {}: {ended} ended epochs of {most}", row.id))
+        holds("ended_epochs_bounded", ended <= max, || format!("account {}: {ended} ended epochs of {max}", row.id))
     })
 }

@@ -307,12 +307,12 @@ pub struct LiveScan {
     pub credited: Amount,
     /// A file was renamed or shrunk in place, so the walk may have missed stored data.
     pub disturbed: bool,
-    pub walked: Option<Walked>,
+    pub walked: Option<WalkTotals>,
 }
 
 /// The totals of a walk of staging, the tree and staging again. Each inode counts once, with its largest size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Walked {
+pub struct WalkTotals {
     pub found: Amount,
     /// The part of `found` in staging: uploads that still hold their quota, and files whose credit is in flight.
     pub staged: Amount,

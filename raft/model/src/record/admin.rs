@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::change::Shown;
+use super::change::JsonText;
 use crate::command::{Command, Delete, Put};
 use crate::index::Referrer;
 use crate::table::Table;
-use crate::{Kept, Name, RecordKind, Spec, State, Status};
+use crate::{Name, Record, RecordKind, Spec, State, Status};
 
-pub type Admin = Kept<AdminSpec>;
+pub type Admin = Record<AdminSpec>;
 
 /// The caller-supplied fields of an admin.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Epoch, NodeId, Reply, RequestId, RequestMark};
+use crate::{Epoch, NodeId, Reply, RequestDigest, RequestId};
 
 /// The reply to an external caller's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct AnsweredRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedRequest {
     pub id: RequestId,
-    pub mark: RequestMark,
+    pub mark: RequestDigest,
 }
 
 /// The reply to a node's own command, by its number within the epoch.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Filters, MemberOf, Membership, Mount, Name, Permission, Root, Status, Username};
 
 /// The length in bytes at which a value is truncated.
-const LONGEST: usize = 512;
+const MAX_VALUE_BYTES: usize = 512;
 const REDACTED: &str = "\"[redacted";
 
 /// A field's value before and after a change. An empty string means that the record did not exist.
@@ -27,13 +27,14 @@ pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>) -> Vec<Fi
     let value = |fields: Option<&Fields>, at: usize| fields.map_or_else(String::new, |fields| fields[at].1.clone());
     let named = before.or(after).into_iter().flatten().enumerate();
     let rows = named.map(|(at, (field, _))| (field, value(before, at), value(after, at)));
-    let told = rows.filter(|(_, before, after)| before != after && !(is_unset(before) && is_unset(after)));
-    told.map(|(field, before, after)| FieldChange {
-        field: (*field).to_owned(),
-        before: shortened(before),
-        after: shortened(after),
-    })
-    .collect()
+    let differing = rows.filter(|(_, before, after)| before != after && !(is_unset(before) && is_unset(after)));
+    differing
+        .map(|(field, before, after)| FieldChange {
+            field: (*field).to_owned(),
+            before: shortened(before),
+            after: shortened(after),
+        })
+        .collect()
 }
 
 /// Returns whether a JSON value is an empty default.
@@ -45,10 +46,10 @@ fn shortened(text: String) -> String {
     if text.starts_with(REDACTED) {
         return format!("{REDACTED}]\"");
     }
-    if text.len() <= LONGEST {
+    if text.len() <= MAX_VALUE_BYTES {
         return text;
     }
-    format!("{}…", &text[..text.floor_char_boundary(LONGEST)])
+    format!("{}…", &text[..text.floor_char_boundary(MAX_VALUE_BYTES)])
 }
 
 /// Encodes a secret so that [`changes`] can compare it, and then redacts it.
@@ -57,13 +58,13 @@ pub(crate) fn secret(hash: &Option<String>) -> String {
 }
 
 /// Formats a value as JSON text.
-pub(crate) trait Shown {
+pub(crate) trait JsonText {
     fn shown(&self) -> String;
 }
 
 macro_rules! plain {
     ($($kind:ty),+) => {
-        $(impl Shown for $kind {
+        $(impl JsonText for $kind {
             fn shown(&self) -> String {
                 self.to_string()
             }
@@ -72,7 +73,7 @@ macro_rules! plain {
 }
 plain!(bool, u32, u64, i64);
 
-impl Shown for str {
+impl JsonText for str {
     fn shown(&self) -> String {
         let mut text = String::with_capacity(self.len() + 2);
         text.push('"');
@@ -90,63 +91,63 @@ impl Shown for str {
     }
 }
 
-impl Shown for String {
+impl JsonText for String {
     fn shown(&self) -> String {
         self.as_str().shown()
     }
 }
 
-impl Shown for Name {
+impl JsonText for Name {
     fn shown(&self) -> String {
         self.as_str().shown()
     }
 }
 
-impl Shown for Username {
+impl JsonText for Username {
     fn shown(&self) -> String {
         self.as_str().shown()
     }
 }
 
-impl Shown for Root {
+impl JsonText for Root {
     fn shown(&self) -> String {
         self.to_string().shown()
     }
 }
 
-impl Shown for Permission {
+impl JsonText for Permission {
     fn shown(&self) -> String {
         self.name().shown()
     }
 }
 
-impl Shown for Status {
+impl JsonText for Status {
     fn shown(&self) -> String {
         u32::from(*self == Status::Enabled).shown()
     }
 }
 
-impl<T: Shown> Shown for Option<T> {
+impl<T: JsonText> JsonText for Option<T> {
     fn shown(&self) -> String {
-        self.as_ref().map_or_else(|| "null".to_owned(), Shown::shown)
+        self.as_ref().map_or_else(|| "null".to_owned(), JsonText::shown)
     }
 }
 
-impl<T: Shown> Shown for Vec<T> {
+impl<T: JsonText> JsonText for Vec<T> {
     fn shown(&self) -> String {
-        let items: Vec<String> = self.iter().map(Shown::shown).collect();
+        let items: Vec<String> = self.iter().map(JsonText::shown).collect();
         format!("[{}]", items.join(","))
     }
 }
 
-impl<K: Shown, V: Shown> Shown for BTreeMap<K, V> {
+impl<K: JsonText, V: JsonText> JsonText for BTreeMap<K, V> {
     fn shown(&self) -> String {
         let items: Vec<String> = self.iter().map(|(key, value)| format!("{}:{}", key.shown(), value.shown())).collect();
         format!("{{{}}}", items.join(","))
     }
 }
 
-impl Shown for Filters {
+impl JsonText for Filters {
     fn shown(&self) -> String {
         let lists = [
             ("allowed_ip", self.allowed_ip.shown()),
@@ -159,7 +160,7 @@ impl Shown for Filters {
     }
 }
 
-impl Shown for MemberOf {
+impl JsonText for MemberOf {
     fn shown(&self) -> String {
         let kind = match self.membership {
             Membership::Primary => 1_u32,
@@ -170,7 +171,7 @@ impl Shown for MemberOf {
     }
 }
 
-impl Shown for Mount {
+impl JsonText for Mount {
     fn shown(&self) -> String {
         object([
             ("name", self.folder.shown()),

@@ -26,7 +26,7 @@ impl CreditedInode {
 
 /// Whether a file has been credited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Credited {
+pub enum CreditStatus {
     No,
     Yes,
     /// Either this file or an earlier one with the same inode number was credited.
@@ -36,12 +36,12 @@ pub enum Credited {
 impl Account {
     /// Returns whether `file` has been credited. One node may identify a file by its handle, and another, which may not
     /// request handles, by its birth time.
-    pub fn was_credited(&self, file: CreditedInode) -> Credited {
+    pub fn was_credited(&self, file: CreditedInode) -> CreditStatus {
         if self.credited.contains_key(&file) {
-            return if file.birth_ns == 0 { Credited::Perhaps } else { Credited::Yes };
+            return if file.birth_ns == 0 { CreditStatus::Perhaps } else { CreditStatus::Yes };
         }
         let born = |birth_ns| CreditedInode { birth_ns, ..file };
         let named_otherwise = if file.birth_ns < 0 { born(0)..=born(i64::MAX) } else { born(i64::MIN)..=born(-1) };
-        if self.credited.range(named_otherwise).next().is_some() { Credited::Perhaps } else { Credited::No }
+        if self.credited.range(named_otherwise).next().is_some() { CreditStatus::Perhaps } else { CreditStatus::No }
     }
 }

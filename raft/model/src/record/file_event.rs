@@ -68,7 +68,7 @@ pub struct FileEvent {
 
 /// A hook call that has not completed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedAction {
+pub struct PendingAction {
     /// The number of its event in the history.
     pub number: u64,
     pub runner: (NodeId, Epoch),
@@ -77,7 +77,7 @@ pub struct OwedAction {
 
 impl State {
     /// Returns the pending actions, oldest first.
-    pub fn owed_actions(&self) -> impl ExactSizeIterator<Item = &Arc<OwedAction>> {
-        self.owed_actions.rows()
+    pub fn pending_actions(&self) -> impl ExactSizeIterator<Item = &Arc<PendingAction>> {
+        self.pending_actions.rows()
     }
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::change::Shown;
+use super::change::JsonText;
 use crate::command::{Command, Delete, Put};
 use crate::index::Referrer;
 use crate::table::Table;
-use crate::{Filters, Kept, Name, Permission, RecordKind, Spec, State};
+use crate::{Filters, Name, Permission, Record, RecordKind, Spec, State};
 
-pub type Group = Kept<GroupSpec>;
-pub type Folder = Kept<FolderSpec>;
-pub type Role = Kept<RoleSpec>;
+pub type Group = Record<GroupSpec>;
+pub type Folder = Record<FolderSpec>;
+pub type Role = Record<RoleSpec>;
 
 /// The kind of a group membership. These are SFTPGo's `type` 1, 2 and 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -101,10 +101,10 @@ macro_rules! kept {
             fn delete(delete: Delete) -> Command {
                 Command::$delete(delete)
             }
-            fn table(state: &State) -> &Table<Kept<Self>> {
+            fn table(state: &State) -> &Table<Record<Self>> {
                 &state.$rows
             }
-            fn table_mut(state: &mut State) -> &mut Table<Kept<Self>> {
+            fn table_mut(state: &mut State) -> &mut Table<Record<Self>> {
                 &mut state.$rows
             }
         }

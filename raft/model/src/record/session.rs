@@ -55,7 +55,7 @@ pub struct FirstGrant {
 }
 
 /// The length of the suffix that identifies a key: 32 bytes in base64.
-const MARK: usize = 43;
+const KEY_SUFFIX_LEN: usize = 43;
 
 impl Session {
     /// Returns the login method, as filters name it.
@@ -67,7 +67,7 @@ impl Session {
     /// credential, any may have.
     pub(crate) fn is_opened_by(&self, password: bool, keys: &[&str]) -> bool {
         match self.method.split_once(':') {
-            Some(("publickey", mark)) => keys.iter().any(|line| key_mark(line).is_none_or(|taken| taken == mark)),
+            Some(("publickey", mark)) => keys.iter().any(|line| key_suffix(line).is_none_or(|taken| taken == mark)),
             _ if self.method == "password" => password,
             _ if self.method == "publickey" => !keys.is_empty(),
             _ => true,
@@ -77,13 +77,13 @@ impl Session {
 
 /// Returns the [`Session::method`] for a login with the key in this `authorized_keys` line.
 pub fn method_of_key(line: &str) -> String {
-    key_mark(line).map_or_else(|| "publickey".into(), |mark| format!("publickey:{mark}"))
+    key_suffix(line).map_or_else(|| "publickey".into(), |mark| format!("publickey:{mark}"))
 }
 
 /// Returns the suffix of a key's base64 text. A key crafted to have the same suffix is treated as the same key.
-fn key_mark(line: &str) -> Option<&str> {
+fn key_suffix(line: &str) -> Option<&str> {
     let text = key_text(line).trim_end_matches('=');
-    text.get(text.len().checked_sub(MARK)?..)
+    text.get(text.len().checked_sub(KEY_SUFFIX_LEN)?..)
 }
 
 /// Returns the base64 text of an `authorized_keys` line, without the type and the comment.

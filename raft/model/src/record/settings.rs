@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::change::{self, Fields, Shown};
+use super::change::{self, Fields, JsonText};
 use crate::{LogIndex, LogTime, Name, NodeId, StorageName};
 
 /// The cluster's identity and settings. They exist from the first entry on.
@@ -122,7 +122,7 @@ impl Token {
     }
 
     /// Returns whether `name` is a generated name of a login token or an API key.
-    pub(crate) fn is_made_name(name: &str) -> bool {
+    pub(crate) fn is_generated_name(name: &str) -> bool {
         name.starts_with(LOGIN) || name.starts_with(API_KEY)
     }
 

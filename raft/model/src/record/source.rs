@@ -56,7 +56,7 @@ impl Source {
     }
 
     /// Returns the run whose result is in effect. A plan is valid for only one such run.
-    pub fn standing_run(&self) -> LogIndex {
+    pub fn effective_run(&self) -> LogIndex {
         if self.phase == Phase::Undone { self.follows } else { self.run }
     }
 
@@ -70,7 +70,7 @@ impl Source {
 ///
 /// It detects a change of that text even after the stored hash was upgraded. An unkeyed digest could be brute-forced as
 /// fast as the weak hash that it stands for.
-pub type PasswordMark = [u8; 16];
+pub type PasswordDigest = [u8; 16];
 
 /// The record of a user's last import. It outlives a manual deletion, so that no run recreates the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,27 +83,27 @@ pub struct Origin {
     pub created: LogIndex,
     /// The user's revision after the import. Any other revision means a manual edit.
     pub revision: LogIndex,
-    pub password: Option<PasswordMark>,
+    pub password: Option<PasswordDigest>,
     /// The undo record, or `None` if the run created the user.
-    pub before: Option<Box<Before>>,
+    pub before: Option<Box<UndoRecord>>,
 }
 
 /// A user's state before an import run, which an undo restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Before {
+pub struct UndoRecord {
     /// The former fields. The hash is omitted if the run did not change the password.
     pub spec: UserSpec,
     pub kept_password: bool,
-    pub password: Option<PasswordMark>,
-    pub standing: Standing,
+    pub password: Option<PasswordDigest>,
+    pub standing: ImportState,
 }
 
-impl Before {
+impl UndoRecord {
     /// Returns the manually created record that the source took over, if there was one.
-    pub(crate) fn made_by_hand(&self) -> Option<&Before> {
+    pub(crate) fn made_by_hand(&self) -> Option<&UndoRecord> {
         match &self.standing {
-            Standing::MadeByHand => Some(self),
-            Standing::TakenOver(first) => Some(first),
+            ImportState::MadeByHand => Some(self),
+            ImportState::TakenOver(first) => Some(first),
             _ => None,
         }
     }
@@ -111,7 +111,7 @@ impl Before {
 
 /// The state of a user name in relation to an import source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum ImportState {
     Free,
     /// The user is unchanged since the source last wrote it.
     InStep,
@@ -119,19 +119,19 @@ pub enum Standing {
     DeletedByHand,
     MadeByHand,
     OfSource(Name),
-    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a [`Before`].
-    TakenOver(Box<Before>),
+    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a [`UndoRecord`].
+    TakenOver(Box<UndoRecord>),
 }
 
-impl Standing {
+impl ImportState {
     /// Returns the reason why an import must skip the user, if there is one.
     pub fn conflict(&self) -> Option<String> {
         match self {
-            Standing::Free | Standing::InStep | Standing::TakenOver(_) => None,
-            Standing::EditedByHand => Some("edited here since the last import".into()),
-            Standing::DeletedByHand => Some("deleted here since the last import".into()),
-            Standing::MadeByHand => Some("a user of this name was made here".into()),
-            Standing::OfSource(other) => Some(format!("a user of this name comes from the source {other}")),
+            ImportState::Free | ImportState::InStep | ImportState::TakenOver(_) => None,
+            ImportState::EditedByHand => Some("edited here since the last import".into()),
+            ImportState::DeletedByHand => Some("deleted here since the last import".into()),
+            ImportState::MadeByHand => Some("a user of this name was made here".into()),
+            ImportState::OfSource(other) => Some(format!("a user of this name comes from the source {other}")),
         }
     }
 }

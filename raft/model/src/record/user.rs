@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::change::{self, Fields, Shown};
+use super::change::{self, Fields, JsonText};
 use super::user_fields::fields;
 use crate::{AccountId, LogIndex, MemberOf, Name, RecordKind, Root, Username, WallTime};
 

@@ -23,7 +23,7 @@ impl Desk {
         world.create("demo", UserSpec { quota_size: 100, ..spec("demo") });
         let account = world.state.user(&name("demo")).unwrap().account;
         let mut desk = Desk { world, account };
-        desk.say(AccountCommand::Inspected(Inspected { account, found: Amount::ZERO, uncounted: false })).unwrap();
+        desk.say(AccountCommand::Inspected(RootInspection { account, found: Amount::ZERO, uncounted: false })).unwrap();
         desk.world.open(1, "demo").unwrap();
         desk.world.open(2, "demo").unwrap();
         desk
@@ -82,7 +82,7 @@ impl Desk {
 
 fn granted(reply: Reply) -> i64 {
     match reply {
-        Ok(Done::Account(AccountDone::Granted { amount, .. })) => amount.bytes,
+        Ok(CommandOutput::Account(AccountOutput::Granted { amount, .. })) => amount.bytes,
         other => panic!("not granted: {other:?}"),
     }
 }
@@ -91,7 +91,7 @@ fn granted(reply: Reply) -> i64 {
 fn room_is_granted_to_the_last_byte_and_no_further() {
     let mut desk = Desk::new();
     assert_eq!(granted(desk.ask(1, 60, 1000)), 100);
-    assert_eq!(desk.ask(2, 1, 0), Ok(Done::Account(AccountDone::Waiting)));
+    assert_eq!(desk.ask(2, 1, 0), Ok(CommandOutput::Account(AccountOutput::Waiting)));
     desk.answer(1, 40);
     let row = desk.row();
     let waiter = row.waiters.values().next().unwrap();
@@ -200,7 +200,7 @@ fn a_new_limit_gives_nothing_before_every_holder_confirmed() {
     desk.world.update("demo", quota(0)).unwrap();
     desk.world.update("demo", quota(100)).unwrap();
     let limited_since = desk.row().limited_since;
-    assert_eq!(desk.ask(1, 10, 0), Ok(Done::Account(AccountDone::Waiting)));
+    assert_eq!(desk.ask(1, 10, 0), Ok(CommandOutput::Account(AccountOutput::Waiting)));
     for (node, reported) in [(1, 0), (2, 70)] {
         assert!(desk.row().has_waiting());
         let settlement = AccountSettlement { reported: bytes(reported), ..desk.part(node) };
@@ -219,7 +219,7 @@ fn a_waiter_does_not_wait_for_a_node_whose_epoch_ended() {
     desk.answer(2, 0);
     desk.world.expire(1).unwrap();
     let (account, number) = (desk.account, 3);
-    let word = WaitOver { account, number, time_over: false, buffer_full: false, gone: false };
+    let word = WaiterUpdate { account, number, time_over: false, buffer_full: false, gone: false };
     desk.as_node(2, AccountCommand::WaitOver(word)).unwrap();
     let row = desk.row();
     let WaiterState::Refused(shortage) = &row.waiters.values().next().unwrap().state else { panic!("{row:?}") };
@@ -323,7 +323,8 @@ fn a_credit_measured_before_a_scan_is_dropped() {
     }
     let begin =
         ScanBegin { account: desk.account, node: NodeId(1), epoch: desk.world.epoch(1), force: false, live: false };
-    let Ok(Done::Account(AccountDone::ScanBegun { begun })) = desk.say(AccountCommand::ScanBegin(begin)) else {
+    let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) = desk.say(AccountCommand::ScanBegin(begin))
+    else {
         panic!("not begun")
     };
     let commit = ScanCommit { account: desk.account, begun, found: bytes(30) };
@@ -352,7 +353,7 @@ fn a_scan_is_refused_when_a_session_came_and_went_since_it_began() {
         desk.world.close(session).unwrap();
     }
     let command = begin(&desk);
-    let Ok(Done::Account(AccountDone::ScanBegun { begun })) = desk.say(command) else { panic!("not begun") };
+    let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) = desk.say(command) else { panic!("not begun") };
     let session = desk.world.open(1, "demo").unwrap();
     desk.world.close(session).unwrap();
     let commit = ScanCommit { account: desk.account, begun, found: bytes(1) };
@@ -375,7 +376,7 @@ fn a_scan_waits_for_fences_and_for_processes_that_may_still_write() {
     assert_eq!(desk.say(AccountCommand::ScanBegin(forced)), Err(unfenced));
     for (node, epoch) in [(1, one), (2, two)] {
         let account = desk.account;
-        desk.say(AccountCommand::Fenced(Fenced { account, node: NodeId(node), epoch })).unwrap();
+        desk.say(AccountCommand::Fenced(FenceReport { account, node: NodeId(node), epoch })).unwrap();
         desk.world.register(node);
     }
     assert_eq!(desk.row().taken(), bytes(10), "fencing gives nothing back");
@@ -404,9 +405,9 @@ fn a_lowered_limit_recalls_and_names_the_nodes_that_hold_the_account() {
     let patch = UserPatch { quota_size: Some(20), ..UserPatch::default() };
     let reply = desk.world.update("demo", patch);
     let revision = desk.world.index;
-    assert_eq!(reply, Ok(Done::Revoked { revision, nodes: vec![NodeId(1), NodeId(2)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision, nodes: vec![NodeId(1), NodeId(2)] }));
     assert_eq!(desk.row().recall, revision);
-    assert_eq!(desk.ask(2, 1, 0), Ok(Done::Account(AccountDone::Waiting)), "60 are out under the old limit");
+    assert_eq!(desk.ask(2, 1, 0), Ok(CommandOutput::Account(AccountOutput::Waiting)), "60 are out under the old limit");
     desk.answer(1, 50);
     assert!(matches!(desk.row().waiters.values().next().unwrap().state, WaiterState::Granted { .. }));
 }
@@ -430,7 +431,9 @@ fn an_empty_file_fits_where_a_lowered_limit_of_bytes_is_exceeded_already() {
         order: None,
     };
     let reply = desk.as_node(1, AccountCommand::Grant(grant));
-    let Ok(Done::Account(AccountDone::Granted { amount, .. })) = reply else { panic!("not granted: {reply:?}") };
+    let Ok(CommandOutput::Account(AccountOutput::Granted { amount, .. })) = reply else {
+        panic!("not granted: {reply:?}")
+    };
     assert_eq!((amount, desk.row().taken()), (Amount::new(0, 1), Amount::new(60, 1)));
     invariant::check_all(&desk.world.state).unwrap();
 }
@@ -440,7 +443,7 @@ fn absurd_and_negative_amounts_never_fit_and_overflow_nothing() {
     let mut desk = Desk::new();
     let absurd = Amount::of(u64::MAX, u64::MAX);
     assert_eq!((absurd + absurd, absurd - -absurd), (absurd, absurd), "they saturate");
-    assert_eq!(desk.ask(1, i64::MAX, i64::MAX), Ok(Done::Account(AccountDone::Waiting)));
+    assert_eq!(desk.ask(1, i64::MAX, i64::MAX), Ok(CommandOutput::Account(AccountOutput::Waiting)));
     let negative = Err(Refusal::Account(AccountRefusal::Negative));
     assert_eq!(desk.ask(1, -1, 0), negative);
     assert_eq!(desk.ask(1, 0, -1), negative);

@@ -37,7 +37,9 @@ fn no_command_touches_more_rows_than_its_bound_among_a_hundred_thousand_users() 
     assert!(matches!(world.open(1, "crowd"), Err(Refusal::SessionLimitReached { in_use: 10_000, .. })));
     assert_bounded(&world, "refused open");
     let delete = DeleteUser { username: name("crowd"), expected_revision: None };
-    assert!(matches!(world.run(Command::DeleteUser(delete)), Ok(Done::Revoked { nodes, .. }) if nodes.len() == 3));
+    assert!(
+        matches!(world.run(Command::DeleteUser(delete)), Ok(CommandOutput::Revoked { nodes, .. }) if nodes.len() == 3)
+    );
     assert_bounded(&world, "deletion");
     for node in 1..=3 {
         world.expire(node).unwrap();
@@ -98,7 +100,7 @@ fn fill_the_window(world: &mut World) {
 /// Applies a command of maximum size in its own entry, and checks the touched rows against its estimate.
 fn widest(world: &mut World, id: CommandId, command: Command, least: u64) {
     let one = Envelope { id, actor: "test".into(), command };
-    let judged = one.rows_at_most();
+    let judged = one.max_rows();
     let reply = world.entry(vec![one]).remove(0);
     assert!(reply.is_ok(), "{reply:?}");
     let touched = world.last.most_rows_by_a_command;
@@ -140,7 +142,7 @@ fn a_settlement_that_marks_and_ends_all_its_accounts_stays_within_its_bound() {
         world.create(&username, UserSpec { quota_size: 100, ..spec(&username) });
         let (account, incarnation) =
             world.state.user(&name(&username)).map(|row| (row.account, row.incarnation)).unwrap();
-        let inspected = Inspected { account, found: Amount::ZERO, uncounted: false };
+        let inspected = RootInspection { account, found: Amount::ZERO, uncounted: false };
         world.run(Command::Account(AccountCommand::Inspected(inspected))).unwrap();
         let session = world.open(1, &username).unwrap();
         let since = world.index;

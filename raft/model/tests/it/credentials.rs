@@ -22,7 +22,7 @@ fn open_by(world: &mut World, node: u64, method: String) -> SessionId {
     let id = world.id(node);
     let Command::OpenSession(open) = world.open_command("demo") else { panic!("an open") };
     match world.run_as(id, Command::OpenSession(OpenSession { method, ..open })) {
-        Ok(Done::Opened { session }) => session,
+        Ok(CommandOutput::Opened { session }) => session,
         other => panic!("an open answered {other:?}"),
     }
 }
@@ -57,7 +57,7 @@ fn a_removed_key_ends_what_it_opened_and_a_new_password_what_the_old_one_did() {
     world.update("demo", keys(&[&KEY.replace("ann", "Ann"), OTHER])).unwrap();
     assert_eq!(cuts(&world, sessions), [false; 4], "a comment opens nothing");
     let reply = world.update("demo", keys(&[OTHER]));
-    assert_eq!(reply, Ok(Done::Revoked { revision: world.index, nodes: vec![NodeId(1)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision: world.index, nodes: vec![NodeId(1)] }));
     assert_eq!(cuts(&world, sessions), [true, false, false, true]);
     world.update("demo", password("$argon2id$2")).unwrap();
     assert_eq!(cuts(&world, sessions), [true, false, true, true]);

@@ -17,7 +17,7 @@ impl Home {
         world.create("demo", UserSpec { quota_size: 1_000, ..spec("demo") });
         let account = world.state.user(&name("demo")).unwrap().account;
         let mut home = Home { world, account };
-        home.say(AccountCommand::Inspected(Inspected { account, found: Amount::ZERO, uncounted: false })).unwrap();
+        home.say(AccountCommand::Inspected(RootInspection { account, found: Amount::ZERO, uncounted: false })).unwrap();
         home
     }
     fn say(&mut self, command: AccountCommand) -> Reply {
@@ -55,7 +55,7 @@ impl Home {
     }
     fn fence(&mut self, node: u64, epoch: Epoch) {
         let (account, node) = (self.account, NodeId(node));
-        self.say(AccountCommand::Fenced(Fenced { account, node, epoch })).unwrap();
+        self.say(AccountCommand::Fenced(FenceReport { account, node, epoch })).unwrap();
     }
 }
 
@@ -127,8 +127,8 @@ fn what_happened_to_an_account_is_told_before_its_end() {
     home.fence(1, crashed);
     assert!(home.world.state.account(account).is_none());
     let facts: Vec<_> = home.world.last.events.iter().map(|event| event.fact.clone()).collect();
-    let fenced = event::Fact::EpochFenced { account, epoch: crashed };
-    let removed = event::Fact::AccountRemoved { account, root: root("demo").to_string() };
+    let fenced = event::EventKind::EpochFenced { account, epoch: crashed };
+    let removed = event::EventKind::AccountRemoved { account, root: root("demo").to_string() };
     assert_eq!(facts, [fenced, removed]);
 }
 
@@ -156,7 +156,7 @@ fn an_account_goes_with_its_last_user_once_nobody_holds_anything_of_it() {
     home.say(AccountCommand::SettleDead(late.clone())).unwrap();
     assert!(home.world.state.account(home.account).is_none(), "settled and fenced");
     let events = &home.world.last.events;
-    assert!(events.iter().any(|event| matches!(&event.fact, event::Fact::AccountRemoved { .. })), "{events:?}");
+    assert!(events.iter().any(|event| matches!(&event.fact, event::EventKind::AccountRemoved { .. })), "{events:?}");
     assert_eq!(home.say(AccountCommand::SettleDead(late)), Err(Refusal::Account(AccountRefusal::NotFound)));
     invariant::check_all(&home.world.state).unwrap();
 }
@@ -172,9 +172,13 @@ fn a_new_user_of_a_forgotten_root_begins_with_what_lies_there() {
     assert!(account > home.account && !home.world.state.account(account).unwrap().inspected);
     home.account = account;
     home.world.open(1, "demo").unwrap();
-    assert_eq!(home.grant(1, 1), Ok(Done::Account(AccountDone::Waiting)), "nothing before somebody has looked");
+    assert_eq!(
+        home.grant(1, 1),
+        Ok(CommandOutput::Account(AccountOutput::Waiting)),
+        "nothing before somebody has looked"
+    );
     let found = Amount::new(990, 3);
-    home.say(AccountCommand::Inspected(Inspected { account, found, uncounted: false })).unwrap();
+    home.say(AccountCommand::Inspected(RootInspection { account, found, uncounted: false })).unwrap();
     assert_eq!(home.row().used, found);
     // A user that gets another home leaves its account too.
     let moved = UserPatch { home: Some(root("elsewhere")), ..UserPatch::default() };
@@ -214,7 +218,9 @@ fn limited_accounts_short_of_room_are_scanned_first() {
         world.create(user, UserSpec { quota_size, ..spec(user) });
         let account = world.state.user(&name(user)).unwrap().account;
         let found = Amount::new(used, 1);
-        world.run(Command::Account(AccountCommand::Inspected(Inspected { account, found, uncounted: false }))).unwrap();
+        world
+            .run(Command::Account(AccountCommand::Inspected(RootInspection { account, found, uncounted: false })))
+            .unwrap();
         account
     };
     let free = account("free", 0, 1 << 40);

@@ -94,7 +94,7 @@ fn samples_of_users_and_nodes() -> Vec<(&'static str, Command)> {
         ("remove_node", Command::RemoveNode(RemoveNode { node: NodeId(2), lost: true })),
         (
             "change_of_role",
-            Command::ChangeOfRole(ChangeOfRole {
+            Command::ChangeOfRole(TenantChange {
                 role: kept("r"),
                 change: UserChange::Delete(DeleteUser { username: username(), expected_revision: Some(2) }),
             }),
@@ -102,19 +102,26 @@ fn samples_of_users_and_nodes() -> Vec<(&'static str, Command)> {
         ("note", Command::Note(Note::NodeDrains { node: NodeId(3) })),
         ("reseal_secrets", Command::ResealSecrets(ResealSecrets { secrets: vec![(text("s"), 4, vec![1])] })),
         ("marker_written", Command::MarkerWritten(MarkerWritten { name: storage(), storage_id: text("i") })),
-        ("put_admin", Command::PutAdmin(Put { name: kept("a"), expected: Expected::Absent, spec: admin_spec() })),
+        ("put_admin", Command::PutAdmin(Put { name: kept("a"), expected: WriteCondition::Absent, spec: admin_spec() })),
         ("delete_admin", Command::DeleteAdmin(Delete { name: kept("a"), expected_revision: Some(7) })),
         (
             "put_group",
-            Command::PutGroup(Put { name: kept("g"), expected: Expected::Present, spec: group_spec(&["f"]) }),
+            Command::PutGroup(Put { name: kept("g"), expected: WriteCondition::Present, spec: group_spec(&["f"]) }),
         ),
         ("delete_group", Command::DeleteGroup(Delete { name: kept("g"), expected_revision: None })),
         (
             "put_folder",
-            Command::PutFolder(Put { name: kept("f"), expected: Expected::Revision(3), spec: folder_spec("/srv/f") }),
+            Command::PutFolder(Put {
+                name: kept("f"),
+                expected: WriteCondition::Revision(3),
+                spec: folder_spec("/srv/f"),
+            }),
         ),
         ("delete_folder", Command::DeleteFolder(Delete { name: kept("f"), expected_revision: None })),
-        ("put_role", Command::PutRole(Put { name: kept("r"), expected: Expected::Absent, spec: RoleSpec::default() })),
+        (
+            "put_role",
+            Command::PutRole(Put { name: kept("r"), expected: WriteCondition::Absent, spec: RoleSpec::default() }),
+        ),
         ("delete_role", Command::DeleteRole(Delete { name: kept("r"), expected_revision: None })),
         (
             "issue_token",
@@ -124,7 +131,7 @@ fn samples_of_users_and_nodes() -> Vec<(&'static str, Command)> {
             "put_api_key",
             Command::PutApiKey(PutApiKey {
                 id: kept("k"),
-                expected: Expected::Absent,
+                expected: WriteCondition::Absent,
                 hash: Some([7; 32]),
                 label: text("l"),
                 description: text("d"),

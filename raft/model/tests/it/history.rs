@@ -1,7 +1,7 @@
 //! Tests that the event history is gapless, chained, bounded and resumable.
 
 use flotilla_model::command::*;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 
@@ -17,8 +17,8 @@ fn watching_resumes_behind_the_last_number_seen() {
     let mut world = World::new(1);
     let seen = world.state.last_event_number();
     world.create("demo", spec("demo"));
-    let facts: Vec<Fact> = world.state.events_after(seen).unwrap().map(|event| event.fact.clone()).collect();
-    assert!(matches!(&facts[..], [Fact::UserCreated { username, .. }] if *username == name("demo")), "{facts:?}");
+    let facts: Vec<EventKind> = world.state.events_after(seen).unwrap().map(|event| event.fact.clone()).collect();
+    assert!(matches!(&facts[..], [EventKind::UserCreated { username, .. }] if *username == name("demo")), "{facts:?}");
     assert_eq!(world.state.events_after(seen + 1).unwrap().count(), 0);
     let ahead = world.state.events_after(seen + 2).err();
     assert_eq!(ahead, Some(EventsError::Ahead { number: seen + 2, last: seen + 1 }));
@@ -52,7 +52,7 @@ fn an_update_s_event_tells_the_fields_before_and_after_and_holds_no_hash() {
         after: after.into(),
     };
     let changes = vec![change("password", "\"[redacted]\"", "\"[redacted]\""), change("max_sessions", "0", "3")];
-    assert_eq!(event.fact, Fact::UserUpdated { username: name("demo"), changes });
+    assert_eq!(event.fact, EventKind::UserUpdated { username: name("demo"), changes });
     assert!(!format!("{event:?}").contains("secret"));
 }
 
@@ -62,7 +62,7 @@ fn a_refused_login_is_told_but_a_stale_one_is_not() {
     world.create("demo", UserSpec { max_sessions: 1, ..spec("demo") });
     world.open(1, "demo").unwrap();
     world.open(1, "demo").unwrap_err();
-    assert!(matches!(&world.last.events[..], [Event { fact: Fact::SessionRefused { .. }, .. }]));
+    assert!(matches!(&world.last.events[..], [Event { fact: EventKind::SessionRefused { .. }, .. }]));
     let (id, stale) = (world.id(1), world.open_command("demo"));
     world.update("demo", UserPatch { public_keys: Some(vec![]), ..UserPatch::default() }).unwrap();
     assert!(matches!(world.run_as(id, stale), Err(Refusal::UserChanged { .. })));
@@ -75,22 +75,22 @@ fn sessions_of_an_ended_epoch_are_told_closed_with_the_reason() {
     world.create("demo", spec("demo"));
     let session = world.open(1, "demo").unwrap();
     world.expire(1).unwrap();
-    let facts: Vec<&Fact> = world.last.events.iter().map(|event| &event.fact).collect();
-    let closed = Fact::SessionClosed {
+    let facts: Vec<&EventKind> = world.last.events.iter().map(|event| &event.fact).collect();
+    let closed = EventKind::SessionClosed {
         session,
         username: name("demo"),
         reason: "lease expired".into(),
         bytes_uploaded: 0,
         bytes_downloaded: 0,
     };
-    assert_eq!(facts, [&Fact::NodeDown { node: NodeId(1), epoch: session.epoch }, &closed]);
+    assert_eq!(facts, [&EventKind::NodeDown { node: NodeId(1), epoch: session.epoch }, &closed]);
     let session = {
         world.register(1);
         world.open(1, "demo").unwrap()
     };
     world.register(1);
     let told = world.last.events.iter().any(|event| {
-        matches!(&event.fact, Fact::SessionClosed { session: s, reason, .. } if *s == session && reason == "node registered again")
+        matches!(&event.fact, EventKind::SessionClosed { session: s, reason, .. } if *s == session && reason == "node registered again")
     });
     assert!(told);
 }
@@ -109,7 +109,7 @@ fn what_an_entry_without_commands_sweeps_is_dated_like_the_last_event() {
 }
 
 fn dated(event: &std::sync::Arc<Event>) -> (WallTime, bool) {
-    (event.wall, matches!(event.fact, Fact::SessionClosed { .. }))
+    (event.wall, matches!(event.fact, EventKind::SessionClosed { .. }))
 }
 
 fn changes(world: &World, after: u64) -> Vec<u64> {
@@ -166,7 +166,7 @@ fn changes_end_by_age_and_by_count_and_that_is_told() {
 #[test]
 fn a_login_that_is_ended_is_no_change() {
     let mut world = World::new(1);
-    let put = Put { name: kept("a"), expected: Expected::Absent, spec: admin_spec() };
+    let put = Put { name: kept("a"), expected: WriteCondition::Absent, spec: admin_spec() };
     world.run(Command::PutAdmin(put)).unwrap();
     let made = world.state.last_event_number();
     let revision = world.index;

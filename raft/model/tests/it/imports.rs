@@ -20,7 +20,7 @@ fn user(username: &str) -> ImportedUser {
 }
 
 fn batch(number: usize) -> RunStep {
-    RunStep::Stage((0..STAGED_AT_ONCE).map(|at| user(&format!("u{number}-{at}"))).collect())
+    RunStep::Stage((0..MAX_STAGED_USERS).map(|at| user(&format!("u{number}-{at}"))).collect())
 }
 
 impl World {
@@ -29,7 +29,7 @@ impl World {
     }
 
     fn begin(&mut self, plan: u8, to_create: u64) -> Reply {
-        let follows = self.state.source(&kept("old")).map_or(0, |source| source.standing_run());
+        let follows = self.state.source(&kept("old")).map_or(0, |source| source.effective_run());
         self.run(Command::BeginRun(BeginRun {
             source: kept("old"),
             plan: [plan; 32],
@@ -55,13 +55,13 @@ impl World {
             let revision = self.state.user(&user.username).unwrap().revision;
             let change = RunStep::Change { user: Box::new(user), revision };
             self.step(change.clone()).unwrap();
-            assert_eq!(self.step(change), Ok(Done::Nothing));
+            assert_eq!(self.step(change), Ok(CommandOutput::Nothing));
         }
         self.step(RunStep::Finish).unwrap();
     }
 
     fn undo(&mut self, all: bool) {
-        assert!((0..20).any(|_| self.step(RunStep::Undo { all }) == Ok(Done::Nothing)), "it ends");
+        assert!((0..20).any(|_| self.step(RunStep::Undo { all }) == Ok(CommandOutput::Nothing)), "it ends");
     }
 
     fn specs(&self) -> Vec<(Username, UserSpec)> {
@@ -102,7 +102,7 @@ fn a_staged_user_holds_its_name_and_is_nobody_yet() {
     world.create("taken", spec("elsewhere"));
     world.begin(1, 2).unwrap();
     let staged = world.step(RunStep::Stage(vec![user("ann"), user("taken")]));
-    assert!(matches!(staged, Ok(Done::StagedUpTo { username, .. }) if username == name("taken")));
+    assert!(matches!(staged, Ok(CommandOutput::StagedUpTo { username, .. }) if username == name("taken")));
     let (Command::OpenSession(open), at) = (world.open_command("taken"), world.index) else { unreachable!() };
     let (id, open) =
         (world.id(1), OpenSession { username: name("ann"), incarnation: at, credential_revision: at, ..open });
@@ -126,13 +126,13 @@ fn an_upgraded_password_is_no_change_to_sessions_revisions_or_the_next_run() {
     world.upgrade("ann", OLD_HASH, "$argon2id$second");
     let password_hash = Some("$argon2id$first".to_owned());
     assert_eq!(**world.state.user(&name("ann")).unwrap(), User { password_hash: password_hash.clone(), ..before });
-    assert_eq!(world.state.judge_import(&user("ann"), WallTime(0)), Ok(Difference::default()));
+    assert_eq!(world.state.preview_import(&user("ann"), WallTime(0)), Ok(Difference::default()));
     let mut described = user("ann");
     described.spec.description = "new".into();
     world.import(&[], vec![described]);
     world.undo(false);
     assert_eq!((world.cut(session), &world.specs()[0].1.password_hash), (None, &password_hash));
-    let other = world.state.judge_import(&ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
+    let other = world.state.preview_import(&ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
     assert_eq!(other, Ok(Difference { fields: vec!["password".into()], cuts: true }));
 }
 
@@ -152,8 +152,8 @@ fn an_undo_puts_back_what_was_there_and_leaves_edits_by_hand() {
     assert_eq!(world.specs(), before);
     assert!(world.state.live_sessions().all(|session| world.cut(session.id).is_some()));
     world.update("bob", UserPatch { max_sessions: Some(3), ..UserPatch::default() }).unwrap();
-    let standings = ["ann", "bob", "cid", "own"].map(|user| world.state.standing(&kept("old"), &name(user)));
-    assert_eq!(standings, [Standing::InStep, Standing::EditedByHand, Standing::Free, Standing::MadeByHand]);
+    let standings = ["ann", "bob", "cid", "own"].map(|user| world.state.import_state(&kept("old"), &name(user)));
+    assert_eq!(standings, [ImportState::InStep, ImportState::EditedByHand, ImportState::Free, ImportState::MadeByHand]);
     world.undo(true);
     assert_eq!(Vec::from_iter(world.specs().into_iter().map(|user| user.0)), ["bob", "own"].map(name));
     assert_eq!((world.source().counts.undone, world.source().counts.left), (1, 1));

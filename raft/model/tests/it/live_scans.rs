@@ -24,7 +24,7 @@ impl Desk {
         world.create("demo", UserSpec { quota_size: 1_000, ..spec("demo") });
         let account = world.state.user(&name("demo")).unwrap().account;
         let mut desk = Desk { world, account, sessions: Vec::new() };
-        desk.say(AccountCommand::Inspected(Inspected { account, found: Amount::ZERO, uncounted: false })).unwrap();
+        desk.say(AccountCommand::Inspected(RootInspection { account, found: Amount::ZERO, uncounted: false })).unwrap();
         for node in [1, 2] {
             let session = desk.world.open(node, "demo").unwrap();
             desk.sessions.push(session);
@@ -62,14 +62,14 @@ impl Desk {
         self.say(AccountCommand::ScanBegin(begin)).map(|_| self.world.index)
     }
     fn confirm(&mut self, node: u64, begun: LogIndex) {
-        let word = ScanWord { begun, settlement: self.part(node) };
+        let word = ScanSettlement { begun, settlement: self.part(node) };
         self.as_node(node, AccountCommand::ScanConfirm(word)).unwrap();
     }
     fn report(&mut self, node: u64, begun: LogIndex, settlement: AccountSettlement) {
-        self.as_node(node, AccountCommand::ScanReport(ScanWord { begun, settlement })).unwrap();
+        self.as_node(node, AccountCommand::ScanReport(ScanSettlement { begun, settlement })).unwrap();
     }
     fn walked(&mut self, begun: LogIndex, found: i64, staged: i64) -> Reply {
-        let walked = Walked { found: bytes(found), staged: bytes(staged) };
+        let walked = WalkTotals { found: bytes(found), staged: bytes(staged) };
         self.say(AccountCommand::ScanWalked(ScanWalked { account: self.account, begun, walked }))
     }
     /// Runs a whole scan: both confirmations, the walk and both reports.
@@ -196,7 +196,7 @@ fn a_row_that_was_summed_up_or_settled_after_its_end_disturbs_a_scan_that_it_liv
     let (total, credits) = (Amount::ZERO, Vec::new());
     desk.say(AccountCommand::SettleDead(SettleDead { account, node, epoch, since, total, credits, mark: false }))
         .unwrap();
-    desk.say(AccountCommand::Fenced(Fenced { account, node, epoch })).unwrap();
+    desk.say(AccountCommand::Fenced(FenceReport { account, node, epoch })).unwrap();
     assert!(!desk.row().holders.contains_key(&(node, epoch)), "settled and fenced");
     desk.walked(begun, 50, 0).unwrap();
     desk.report(1, begun, desk.part(1));
@@ -223,7 +223,7 @@ fn what_an_epoch_that_ended_before_it_may_have_spent_comes_back_by_a_scan_in_use
     assert_eq!(desk.begin(false).map_err(|refusal| refused(Err(refusal))), Err(may_write));
     let unfenced = AccountRefusal::Unfenced { node: NodeId(1), epoch };
     assert_eq!(desk.begin(true).map_err(|refusal| refused(Err(refusal))), Err(unfenced));
-    desk.say(AccountCommand::Fenced(Fenced { account: desk.account, node: NodeId(1), epoch })).unwrap();
+    desk.say(AccountCommand::Fenced(FenceReport { account: desk.account, node: NodeId(1), epoch })).unwrap();
     desk.world.register(1);
     let begun = desk.begin(false).unwrap();
     assert_eq!(desk.row().taken(), bytes(150));

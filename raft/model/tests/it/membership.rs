@@ -26,8 +26,8 @@ fn a_token_lets_one_key_in_and_answers_it_again() {
     let mut world = World::new(1);
     assert_eq!(admit(&mut world, 7, 2), not(MembershipRefusal::UnknownToken));
     token(&mut world, 7, 60_000);
-    assert_eq!(admit(&mut world, 7, 2), Ok(Done::Admitted { node: NodeId(2) }));
-    assert_eq!(admit(&mut world, 7, 2), Ok(Done::Admitted { node: NodeId(2) }));
+    assert_eq!(admit(&mut world, 7, 2), Ok(CommandOutput::Admitted { node: NodeId(2) }));
+    assert_eq!(admit(&mut world, 7, 2), Ok(CommandOutput::Admitted { node: NodeId(2) }));
     assert_eq!(admit(&mut world, 7, 3), not(MembershipRefusal::TokenUsed { node: NodeId(2) }));
     let row = world.state.node(NodeId(2)).unwrap();
     assert_eq!((row.public_key.clone(), row.alive, row.store), (vec![2; 91], false, 0));
@@ -38,11 +38,11 @@ fn an_expired_token_lets_nobody_in_but_still_answers_whom_it_let_in() {
     let mut world = World::new(1);
     token(&mut world, 7, 4);
     token(&mut world, 8, 4);
-    assert_eq!(admit(&mut world, 7, 2), Ok(Done::Admitted { node: NodeId(2) }));
+    assert_eq!(admit(&mut world, 7, 2), Ok(CommandOutput::Admitted { node: NodeId(2) }));
     for _ in 0..4 {
         world.run(put_user_nothing()).unwrap_err();
     }
-    assert_eq!(admit(&mut world, 7, 2), Ok(Done::Admitted { node: NodeId(2) }));
+    assert_eq!(admit(&mut world, 7, 2), Ok(CommandOutput::Admitted { node: NodeId(2) }));
     assert_eq!(admit(&mut world, 8, 3), not(MembershipRefusal::TokenExpired));
     token(&mut world, 9, 60_000);
     assert_eq!(
@@ -67,7 +67,7 @@ fn names_addresses_and_keys_stand_for_one_node_each() {
     let base = admit_node([8; 32], 3);
     let first = admit_node([8; 32], 2);
     let refused = |change: AdmitNode| world.state.clone().apply(world.index + 1, &entry_of(Command::AdmitNode(change)));
-    let of = |applied: Applied| applied.replies[0].clone();
+    let of = |applied: ApplyOutput| applied.replies[0].clone();
     let name = AdmitNode { name: first.name.clone(), ..base.clone() };
     assert!(matches!(of(refused(name)), Err(Refusal::Membership(MembershipRefusal::NameTaken { .. }))));
     let address = AdmitNode { peer_address: first.peer_address.clone(), ..base.clone() };
@@ -91,14 +91,14 @@ fn a_removed_node_serves_out_its_lease_and_its_number_is_never_given_again() {
     assert!(matches!(world.open(1, "demo"), Err(Refusal::SessionLimitReached { .. })));
     let row = world.state.node(NodeId(3)).unwrap().clone();
     let renew = Renew { term: 1, leader_clock_ms: 1, renewals: vec![(NodeId(3), row.last_epoch, 9)] };
-    assert_eq!(world.run(Command::Renew(renew)), Ok(Done::Nothing), "it is not renewed any more");
+    assert_eq!(world.run(Command::Renew(renew)), Ok(CommandOutput::Nothing), "it is not renewed any more");
     world.expire(3).unwrap();
     assert!(world.state.node(NodeId(3)).is_none() && world.state.was_removed(NodeId(3)));
     world.open(1, "demo").unwrap();
-    assert_eq!(remove(&mut world, 3, false), Ok(Done::Nothing), "asked again, it is done");
+    assert_eq!(remove(&mut world, 3, false), Ok(CommandOutput::Nothing), "asked again, it is done");
     assert!(world.last.events.is_empty());
     token(&mut world, 7, 60_000);
-    assert_eq!(admit(&mut world, 7, 4), Ok(Done::Admitted { node: NodeId(4) }));
+    assert_eq!(admit(&mut world, 7, 4), Ok(CommandOutput::Admitted { node: NodeId(4) }));
     assert_eq!(world.run(Command::PutNode(put_node(3))), not(MembershipRefusal::Removed { node: NodeId(3) }));
     flotilla_model::invariant::check_all(&world.state).unwrap();
 }
@@ -148,7 +148,7 @@ fn removals_at_one_time_do_not_add_up_and_who_never_registered_is_no_member() {
     remove(&mut world, 2, false).expect("it is leaving already");
     world.expire(2).unwrap();
     token(&mut world, 7, 60_000);
-    assert_eq!(admit(&mut world, 7, 4), Ok(Done::Admitted { node: NodeId(4) }));
+    assert_eq!(admit(&mut world, 7, 4), Ok(CommandOutput::Admitted { node: NodeId(4) }));
     assert_eq!(
         remove(&mut world, 3, false),
         not(MembershipRefusal::NoMajority { node: NodeId(3), alive: 1, members: 2 })
@@ -207,7 +207,7 @@ fn a_users_filesystem_changes_only_with_its_record_and_goes_with_its_home() {
     let with = |change, sealed| Command::WithFilesystem(WithFilesystem { change, sealed: vec![sealed] });
     let create = || UserChange::Create(CreateUser { username: name("ann"), spec: spec("ann") });
     let stored = |world: &World| world.state.filesystem(&name("ann")).map(|secret| secret.sealed[0]);
-    let Ok(Done::Revision(first)) = world.run(with(create(), 1)) else { panic!("not created") };
+    let Ok(CommandOutput::Revision(first)) = world.run(with(create(), 1)) else { panic!("not created") };
     let update = UpdateUser { username: name("ann"), expected_revision: Some(first), patch: UserPatch::default() };
     world.run(with(UserChange::Update(update.clone()), 2)).unwrap();
     for refused in [create(), UserChange::Update(update)] {

@@ -92,7 +92,7 @@ fn no_switch_comes_while_a_dead_node_may_write_or_publish_in_the_old_home() {
     assert_eq!(switch(&mut world), Err(Refusal::Account(AccountRefusal::MayStillWrite { node, epoch })));
     world.register(2);
     assert_eq!(switch(&mut world), Err(Refusal::Account(AccountRefusal::Unfenced { node, epoch })));
-    world.run(Command::Account(AccountCommand::Fenced(Fenced { account, node, epoch }))).unwrap();
+    world.run(Command::Account(AccountCommand::Fenced(FenceReport { account, node, epoch }))).unwrap();
     switch(&mut world).unwrap();
     assert!(world.state.account(account).is_none());
 }

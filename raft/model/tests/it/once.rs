@@ -66,7 +66,7 @@ fn marking() -> World {
 
 fn marked(id: CommandId, mark: u8) -> CommandId {
     let CommandId::Request(request) = id else { panic!("no request") };
-    CommandId::Marked { request, mark: RequestMark([mark; 16]) }
+    CommandId::Marked { request, mark: RequestDigest([mark; 16]) }
 }
 
 fn delete(username: &str) -> Command {
@@ -164,7 +164,7 @@ fn a_number_at_or_below_the_floor_is_forgotten_and_that_is_not_definite() {
     let (at_floor, above) = (numbered(&world, 4, 1), numbered(&world, 5, 1));
     assert_eq!(world.run_as(at_floor, open.clone()), Err(Refusal::NumberForgotten { number: 4 }));
     assert!(!Refusal::NumberForgotten { number: 4 }.is_definite());
-    assert!(matches!(world.run_as(above, open), Ok(Done::Opened { .. })));
+    assert!(matches!(world.run_as(above, open), Ok(CommandOutput::Opened { .. })));
     assert_eq!(world.state.slots_in_use(&name("demo")), 5);
 }
 
@@ -177,7 +177,7 @@ fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     let (second, third, lost) = (numbered(&world, 2, 1), numbered(&world, 3, 1), numbered(&world, 1, 1));
     world.run_as(second, open.clone()).unwrap();
     world.run_as(third, open.clone()).unwrap();
-    assert!(matches!(world.run_as(lost, open), Ok(Done::Opened { .. })));
+    assert!(matches!(world.run_as(lost, open), Ok(CommandOutput::Opened { .. })));
 }
 
 /// If a close arrived first and was then forgotten, its open would leak a slot.

@@ -5,7 +5,7 @@ mod generate;
 mod judge;
 
 use driver::Driver;
-use flotilla_model::{Applied, Entry, State, invariant};
+use flotilla_model::{ApplyOutput, Entry, State, invariant};
 
 /// Commands of the long run; the seed is printed when it fails.
 const COMMANDS: u64 = 1_000_000;
@@ -40,7 +40,7 @@ fn replay_from_the_log_equals_what_was_live_at_every_index() {
     let recorded = driver.recorded.take().unwrap();
     let mut state = State::default();
     for (index, (bytes, live, hash)) in (1..).zip(&recorded) {
-        let applied: Applied = state.apply(index, &Entry::decode(bytes).unwrap());
+        let applied: ApplyOutput = state.apply(index, &Entry::decode(bytes).unwrap());
         assert_eq!(applied, *live);
         assert_eq!(state.hash(), *hash);
         // A node that restarts from its snapshot must behave the same.

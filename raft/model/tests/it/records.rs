@@ -1,18 +1,18 @@
 //! Tests admins, their tokens and keys, groups, folders and roles, including conditional writes and references.
 
 use flotilla_model::command::*;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 use flotilla_model::*;
 
 use crate::world::*;
 
-fn put<S: Spec>(world: &mut World, name: &str, expected: Expected, spec: S) -> Reply {
+fn put<S: Spec>(world: &mut World, name: &str, expected: WriteCondition, spec: S) -> Reply {
     world.run(S::put(Put { name: kept(name), expected, spec }))
 }
 
 fn create<S: Spec>(world: &mut World, name: &str, spec: S) -> LogIndex {
-    match put(world, name, Expected::Absent, spec) {
-        Ok(Done::Revision(revision)) => revision,
+    match put(world, name, WriteCondition::Absent, spec) {
+        Ok(CommandOutput::Revision(revision)) => revision,
         other => panic!("{name}: {other:?}"),
     }
 }
@@ -25,7 +25,7 @@ fn issue(world: &mut World, revision: LogIndex, hash: u8, expires_at: u64) -> Re
     world.run(Command::IssueToken(IssueToken { admin: kept("ann"), revision, hash: [hash; 32], expires_at }))
 }
 
-fn key(id: &str, expected: Expected, hash: Option<u8>, admin: Option<&str>) -> Command {
+fn key(id: &str, expected: WriteCondition, hash: Option<u8>, admin: Option<&str>) -> Command {
     Command::PutApiKey(PutApiKey {
         id: kept(id),
         expected,
@@ -44,33 +44,37 @@ const LATER: u64 = 4_000_000_000_000;
 fn a_record_is_created_once_and_replaced_on_its_revision() {
     let mut world = World::new(1);
     let made = create(&mut world, "ops", RoleSpec::default());
-    let again = put(&mut world, "ops", Expected::Absent, RoleSpec::default());
+    let again = put(&mut world, "ops", WriteCondition::Absent, RoleSpec::default());
     assert_eq!(again, Err(Refusal::NameExists { name: "role ops".into() }));
     let text = |text: &str| RoleSpec { description: text.into() };
-    let changed = put(&mut world, "ops", Expected::Revision(made), text("one"));
-    assert_eq!(changed, Ok(Done::Revision(world.index)));
+    let changed = put(&mut world, "ops", WriteCondition::Revision(made), text("one"));
+    assert_eq!(changed, Ok(CommandOutput::Revision(world.index)));
     let actual = world.index;
-    let stale = put(&mut world, "ops", Expected::Revision(made), text("two"));
+    let stale = put(&mut world, "ops", WriteCondition::Revision(made), text("two"));
     assert_eq!(stale, Err(Refusal::RevisionMismatch { expected: made, actual }));
-    assert_eq!(put(&mut world, "ops", Expected::Present, text("one")), Ok(Done::Revision(actual)), "nothing to do");
+    assert_eq!(
+        put(&mut world, "ops", WriteCondition::Present, text("one")),
+        Ok(CommandOutput::Revision(actual)),
+        "nothing to do"
+    );
     assert!(world.last.events.is_empty());
     let missing = Err(Refusal::NameNotFound { name: "role no".into() });
-    assert_eq!(put(&mut world, "no", Expected::Present, text("x")), missing);
+    assert_eq!(put(&mut world, "no", WriteCondition::Present, text("x")), missing);
     assert_eq!(delete::<RoleSpec>(&mut world, "no", None), missing);
     assert_eq!(
         delete::<RoleSpec>(&mut world, "ops", Some(made)),
         Err(Refusal::RevisionMismatch { expected: made, actual })
     );
-    let row = world.state.kept::<RoleSpec>(&kept("ops")).unwrap();
+    let row = world.state.record::<RoleSpec>(&kept("ops")).unwrap();
     assert_eq!((row.incarnation, row.revision, row.spec.description.as_str()), (made, actual, "one"));
     delete::<RoleSpec>(&mut world, "ops", Some(actual)).unwrap();
-    assert_eq!(world.state.kept_after::<RoleSpec>(None).count(), 0);
+    assert_eq!(world.state.records_after::<RoleSpec>(None).count(), 0);
 }
 
 #[test]
 fn what_is_named_cannot_be_deleted_and_what_is_missing_cannot_be_named() {
     let mut world = World::new(1);
-    let no_folder = put(&mut world, "g", Expected::Absent, group_spec(&["f"]));
+    let no_folder = put(&mut world, "g", WriteCondition::Absent, group_spec(&["f"]));
     assert!(matches!(no_folder, Err(Refusal::Invalid(text)) if text.contains("folder f")));
     create(&mut world, "f", folder_spec("/srv/f"));
     create(&mut world, "g", group_spec(&["f"]));
@@ -108,12 +112,12 @@ fn an_admin_of_a_role_cannot_hold_every_permission_whoever_proposes_it() {
     let mut world = World::new(1);
     create(&mut world, "r", RoleSpec::default());
     let all = AdminSpec { permissions: vec!["view_users".into(), "*".into()], ..bound_to("r") };
-    let reply = put(&mut world, "ann", Expected::Absent, all);
+    let reply = put(&mut world, "ann", WriteCondition::Absent, all);
     assert!(matches!(&reply, Err(Refusal::Invalid(text)) if text.starts_with("permissions: ")), "{reply:?}");
     create(&mut world, "ann", admin_spec());
     let bound = AdminSpec { role: Some(kept("r")), ..admin_spec() };
-    assert!(matches!(put(&mut world, "ann", Expected::Present, bound), Err(Refusal::Invalid(_))));
-    put(&mut world, "ann", Expected::Present, bound_to("r")).unwrap();
+    assert!(matches!(put(&mut world, "ann", WriteCondition::Present, bound), Err(Refusal::Invalid(_))));
+    put(&mut world, "ann", WriteCondition::Present, bound_to("r")).unwrap();
 }
 
 #[test]
@@ -144,10 +148,10 @@ fn mounts_of_a_group_are_canonical_distinct_and_their_quotas_go_together() {
     };
     for bad in [mount("x", 0, 0), mount("/", 0, 0), mount("/a/../b", 0, 0), mount("/a", -1, 0), mount("/a", -2, -2)] {
         let spec = GroupSpec { virtual_folders: vec![bad.clone()], ..GroupSpec::default() };
-        assert!(matches!(put(&mut world, "g", Expected::Absent, spec), Err(Refusal::Invalid(_))), "{bad:?}");
+        assert!(matches!(put(&mut world, "g", WriteCondition::Absent, spec), Err(Refusal::Invalid(_))), "{bad:?}");
     }
     let twice = GroupSpec { virtual_folders: vec![mount("/a", 0, 0); 2], ..GroupSpec::default() };
-    assert!(matches!(put(&mut world, "g", Expected::Absent, twice), Err(Refusal::Invalid(_))));
+    assert!(matches!(put(&mut world, "g", WriteCondition::Absent, twice), Err(Refusal::Invalid(_))));
     let good = GroupSpec { virtual_folders: vec![mount("/a", -1, -1), mount("/b", 5, 0)], ..GroupSpec::default() };
     create(&mut world, "g", good);
 }
@@ -161,8 +165,8 @@ fn a_login_s_token_belongs_to_the_admin_as_the_password_was_verified() {
     assert_eq!(token.admin(), Some(&kept("ann")));
     assert!(matches!(issue(&mut world, revision, 1, LATER), Err(Refusal::Invalid(_))), "the same text twice");
     let description = AdminSpec { description: "changed".into(), password_hash: None, ..admin_spec() };
-    put(&mut world, "ann", Expected::Present, description).unwrap();
-    let row = world.state.kept::<AdminSpec>(&kept("ann")).unwrap().clone();
+    put(&mut world, "ann", WriteCondition::Present, description).unwrap();
+    let row = world.state.record::<AdminSpec>(&kept("ann")).unwrap().clone();
     assert_eq!(row.spec.password_hash, admin_spec().password_hash, "kept");
     assert!(world.state.token_by_hash(&[1; 32]).is_some(), "a description is no reason");
     assert!(matches!(issue(&mut world, revision, 2, LATER), Err(Refusal::RevisionMismatch { .. })));
@@ -174,15 +178,17 @@ fn a_new_password_or_the_end_of_an_admin_ends_the_logins_and_the_end_the_keys_to
         let mut world = World::new(1);
         let revision = create(&mut world, "ann", admin_spec());
         issue(&mut world, revision, 1, LATER).unwrap();
-        world.run(key("k", Expected::Absent, Some(2), Some("ann"))).unwrap();
+        world.run(key("k", WriteCondition::Absent, Some(2), Some("ann"))).unwrap();
         match end {
             0 => put(
                 &mut world,
                 "ann",
-                Expected::Present,
+                WriteCondition::Present,
                 AdminSpec { password_hash: Some("$argon2id$new".into()), ..admin_spec() },
             ),
-            1 => put(&mut world, "ann", Expected::Present, AdminSpec { status: Status::Disabled, ..admin_spec() }),
+            1 => {
+                put(&mut world, "ann", WriteCondition::Present, AdminSpec { status: Status::Disabled, ..admin_spec() })
+            }
             _ => delete::<AdminSpec>(&mut world, "ann", None),
         }
         .unwrap();
@@ -211,25 +217,28 @@ fn an_admin_holds_a_bounded_number_of_logins_and_the_oldest_make_room() {
 #[test]
 fn an_api_key_keeps_its_text_is_changed_on_its_revision_and_deleted_once() {
     let mut world = World::new(1);
-    assert!(matches!(world.run(key("k", Expected::Absent, Some(1), Some("ann"))), Err(Refusal::Invalid(_))));
+    assert!(matches!(world.run(key("k", WriteCondition::Absent, Some(1), Some("ann"))), Err(Refusal::Invalid(_))));
     create(&mut world, "ann", admin_spec());
-    assert!(matches!(world.run(key("k", Expected::Absent, None, None)), Err(Refusal::Invalid(_))));
-    world.run(key("k", Expected::Absent, Some(1), None)).unwrap();
+    assert!(matches!(world.run(key("k", WriteCondition::Absent, None, None)), Err(Refusal::Invalid(_))));
+    world.run(key("k", WriteCondition::Absent, Some(1), None)).unwrap();
     let made = world.index;
-    world.run(key("k", Expected::Revision(made), Some(9), Some("ann"))).unwrap();
+    world.run(key("k", WriteCondition::Revision(made), Some(9), Some("ann"))).unwrap();
     let row = world.state.api_key(&kept("k")).unwrap();
     assert_eq!((row.hash, row.admin()), ([1; 32], Some(&kept("ann"))));
-    assert!(matches!(world.run(key("k", Expected::Revision(made), None, None)), Err(Refusal::RevisionMismatch { .. })));
+    assert!(matches!(
+        world.run(key("k", WriteCondition::Revision(made), None, None)),
+        Err(Refusal::RevisionMismatch { .. })
+    ));
     let delete = |expected_revision| {
         Command::DeleteToken(DeleteToken { name: Token::api_key_name(&kept("k")), expected_revision })
     };
     assert!(matches!(world.run(delete(Some(made))), Err(Refusal::RevisionMismatch { .. })));
     world.run(delete(Some(made + 1))).unwrap();
     assert!(
-        matches!(&world.last.events[0].fact, Fact::RecordDeleted { kind: RecordKind::ApiKey, name, .. } if name == "k")
+        matches!(&world.last.events[0].fact, EventKind::RecordDeleted { kind: RecordKind::ApiKey, name, .. } if name == "k")
     );
     assert!(matches!(world.run(delete(None)), Err(Refusal::NameNotFound { .. })));
-    assert!(matches!(world.run(key("k", Expected::Present, None, None)), Err(Refusal::NameNotFound { .. })));
+    assert!(matches!(world.run(key("k", WriteCondition::Present, None, None)), Err(Refusal::NameNotFound { .. })));
 }
 
 #[test]
@@ -251,7 +260,7 @@ fn events_of_records_tell_what_is_set_and_hold_no_secret() {
     let mut world = World::new(1);
     let revision = create(&mut world, "ann", AdminSpec { description: "a \"b\"\n".into(), ..admin_spec() });
     let [made] = &world.last.events[..] else { panic!("one event") };
-    let Fact::RecordCreated { kind: RecordKind::Admin, name, changes } = &made.fact else { panic!("{made:?}") };
+    let EventKind::RecordCreated { kind: RecordKind::Admin, name, changes } = &made.fact else { panic!("{made:?}") };
     let told: Vec<_> = changes.iter().map(|c| (c.field.as_str(), c.before.as_str(), c.after.as_str())).collect();
     let expected = [
         ("status", "", "1"),
@@ -261,7 +270,7 @@ fn events_of_records_tell_what_is_set_and_hold_no_secret() {
     ];
     assert_eq!((name.as_str(), &told[..]), ("ann", &expected[..]));
     issue(&mut world, revision, 1, LATER).unwrap();
-    world.run(key("k", Expected::Absent, Some(2), None)).unwrap();
+    world.run(key("k", WriteCondition::Absent, Some(2), None)).unwrap();
     delete::<AdminSpec>(&mut world, "ann", None).unwrap();
     let all: Vec<_> = world.state.events_after(0).unwrap().map(|event| format!("{:?}", event.fact)).collect();
     assert!(all.iter().all(|fact| !fact.contains("argon2id") && !fact.contains("0202")), "{all:?}");
@@ -271,7 +280,7 @@ fn events_of_records_tell_what_is_set_and_hold_no_secret() {
 fn a_long_value_is_shown_by_its_beginning() {
     let mut world = World::new(1);
     create(&mut world, "r", RoleSpec { description: "é".repeat(1_000) });
-    let Fact::RecordCreated { changes, .. } = &world.last.events[0].fact else { panic!("created") };
+    let EventKind::RecordCreated { changes, .. } = &world.last.events[0].fact else { panic!("created") };
     assert!(changes[0].after.len() <= 516 && changes[0].after.ends_with('…'), "{}", changes[0].after.len());
 }
 

@@ -82,7 +82,10 @@ fn an_entry_takes_one_registration() {
     let commands = vec![again(&world, 1), again(&world, 2)];
     let second = commands[1].clone();
     let replies = world.entry(commands);
-    assert_eq!(replies, [Ok(Done::Registered { epoch: Epoch(world.index) }), Err(Refusal::RegistrationCollided)]);
+    assert_eq!(
+        replies,
+        [Ok(CommandOutput::Registered { epoch: Epoch(world.index) }), Err(Refusal::RegistrationCollided)]
+    );
     assert!(world.entry(vec![second])[0].is_ok());
 }
 
@@ -96,11 +99,11 @@ fn expiry_is_dropped_when_a_later_renewal_stands_before_it() {
     };
     world.run(renew(&[3])).unwrap();
     let expire = |last_renewal| Command::Expire(Expire { node: NodeId(1), epoch, last_renewal });
-    assert_eq!(world.run(expire(2)), Ok(Done::Nothing));
-    assert_eq!(world.run(renew(&[2])), Ok(Done::Nothing), "an older renewal changes nothing");
+    assert_eq!(world.run(expire(2)), Ok(CommandOutput::Nothing));
+    assert_eq!(world.run(renew(&[2])), Ok(CommandOutput::Nothing), "an older renewal changes nothing");
     assert_eq!(world.state.node(NodeId(1)).unwrap().renewal, 3);
-    assert_eq!(world.run(expire(3)), Ok(Done::Revision(world.index)));
-    assert_eq!(world.run(renew(&[4])), Ok(Done::Nothing), "an epoch that is gone is not renewed");
+    assert_eq!(world.run(expire(3)), Ok(CommandOutput::Revision(world.index)));
+    assert_eq!(world.run(renew(&[4])), Ok(CommandOutput::Nothing), "an epoch that is gone is not renewed");
     assert!(!world.state.epoch_alive(NodeId(1), epoch));
-    assert_eq!(world.run(expire(9)), Ok(Done::Nothing));
+    assert_eq!(world.run(expire(9)), Ok(CommandOutput::Nothing));
 }

@@ -40,7 +40,7 @@ fn disabling_a_user_cuts_its_sessions_and_names_their_nodes() {
     let one = world.open(1, "demo").unwrap();
     let three = world.open(3, "demo").unwrap();
     let reply = world.update("demo", UserPatch { status: Some(Status::Disabled), ..UserPatch::default() });
-    assert_eq!(reply, Ok(Done::Revoked { revision: world.index, nodes: vec![NodeId(1), NodeId(3)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision: world.index, nodes: vec![NodeId(1), NodeId(3)] }));
     assert_eq!([world.cut(one), world.cut(three)], [Some(CutReason::UserDisabled); 2]);
     world.update("demo", UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }).unwrap();
     assert_eq!(world.cut(one), Some(CutReason::UserDisabled), "a later command does not unmark");
@@ -53,7 +53,7 @@ fn a_lowered_limit_ends_the_newest_sessions_first() {
     let mut world = world_with_limit(0);
     let sessions: Vec<_> = (0..4).map(|turn| world.open(1 + turn % 3, "demo").unwrap()).collect();
     let reply = world.update("demo", UserPatch { max_sessions: Some(2), ..UserPatch::default() });
-    assert_eq!(reply, Ok(Done::Revoked { revision: world.index, nodes: vec![NodeId(1), NodeId(3)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision: world.index, nodes: vec![NodeId(1), NodeId(3)] }));
     let cuts: Vec<_> = sessions.iter().map(|session| world.cut(*session).is_some()).collect();
     assert_eq!(cuts, [false, false, true, true]);
 }
@@ -107,7 +107,7 @@ fn a_close_that_comes_before_its_open_is_remembered() {
     let session = SessionId { node, epoch, number };
     let CommandId::Node { number: close_number, .. } = world.id(1) else { panic!("a node's id") };
     let close_id = CommandId::Node { node, epoch, number: close_number, answered_below: number };
-    assert_eq!(world.run_as(close_id, close_command(session)), Ok(Done::Nothing));
+    assert_eq!(world.run_as(close_id, close_command(session)), Ok(CommandOutput::Nothing));
     assert_eq!(world.run_as(open_id, command), Err(Refusal::SessionClosedBefore { session }));
     assert_eq!(world.state.slots_in_use(&name("demo")), 0);
 }
@@ -120,7 +120,7 @@ fn a_dead_epoch_opens_nothing_but_may_close() {
     let (close_id, epoch) = (world.id(1), world.epoch(1));
     world.register(1);
     assert_eq!(world.run_as(id, command), Err(Refusal::StaleEpoch { node: NodeId(1), epoch }));
-    assert_eq!(world.run_as(close_id, close_command(session)), Ok(Done::Nothing));
+    assert_eq!(world.run_as(close_id, close_command(session)), Ok(CommandOutput::Nothing));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn a_killed_session_keeps_its_slot_until_its_node_closes_it() {
     let mut world = world_with_limit(1);
     let session = world.open(2, "demo").unwrap();
     let reply = world.run(Command::KillSession(KillSession { session }));
-    assert_eq!(reply, Ok(Done::Revoked { revision: world.index, nodes: vec![NodeId(2)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision: world.index, nodes: vec![NodeId(2)] }));
     assert_eq!(world.cut(session), Some(CutReason::Killed));
     assert!(world.open(1, "demo").is_err());
     world.close(session).unwrap();

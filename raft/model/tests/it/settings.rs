@@ -13,7 +13,7 @@ fn put_secret(expected_revision: Option<LogIndex>, sealed: u8) -> Command {
 fn of_two_nodes_that_make_the_first_host_key_one_wins() {
     let mut world = World::new(2);
     let won = world.index + 1;
-    assert_eq!(world.run(put_secret(Some(0), 1)), Ok(Done::Revision(won)));
+    assert_eq!(world.run(put_secret(Some(0), 1)), Ok(CommandOutput::Revision(won)));
     assert_eq!(world.run(put_secret(Some(0), 2)), Err(Refusal::RevisionMismatch { expected: 0, actual: won }));
     assert_eq!(world.state.secret("host key").unwrap().sealed, [1]);
     world.run(put_secret(Some(won), 3)).unwrap();
@@ -57,7 +57,7 @@ fn the_first_node_adopts_a_storage_and_writes_its_marker() {
     assert!(world.run(adopt(1, "one")).is_ok(), "a repeated adoption changes nothing");
     assert_eq!(world.run(written("two")), known);
     world.run(written("one")).unwrap();
-    assert_eq!(world.run(written("one")), Ok(Done::Nothing));
+    assert_eq!(world.run(written("one")), Ok(CommandOutput::Nothing));
     assert!(world.state.storage(&storage()).unwrap().marker_written);
 }
 

@@ -46,14 +46,14 @@ fn a_restored_state_equals_the_original_and_goes_on_alike() {
 fn a_state_with_all_that_it_can_hold_is_restored() {
     let mut world = World::new(1);
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
-    let put = |name: &str| (kept(name), Expected::Absent);
+    let put = |name: &str| (kept(name), WriteCondition::Absent);
     let ((name, expected), role) = (put("east"), RoleSpec::default());
     world.run(Command::PutRole(Put { name, expected, spec: role })).unwrap();
     let ((name, expected), spec) = (put("ann"), admin_spec());
     world.run(Command::PutAdmin(Put { name, expected, spec })).unwrap();
     world.create("gone", crate::world::spec("gone"));
     let delete = DeleteUser { username: crate::world::name("gone"), expected_revision: None };
-    let id = CommandId::Marked { request: RequestId(u128::from(world.wall) << 80), mark: RequestMark([7; 16]) };
+    let id = CommandId::Marked { request: RequestId(u128::from(world.wall) << 80), mark: RequestDigest([7; 16]) };
     world.run_as(id, Command::DeleteUser(delete)).unwrap();
     let chunks: Vec<Vec<u8>> = world.state.to_snapshot().collect();
     let sections: Vec<u8> = chunks.iter().map(|chunk| chunk[1]).collect();
@@ -63,7 +63,7 @@ fn a_state_with_all_that_it_can_hold_is_restored() {
     // Some builds wrote the administrative records before the history.
     let (history, records): (Vec<_>, Vec<_>) = chunks.iter().partition(|chunk| (17..20).contains(&chunk[1]));
     assert!(State::from_snapshot(records.into_iter().chain(history)).unwrap() == world.state);
-    assert_eq!(restored.mark_of(RequestId(u128::from(world.wall - 1) << 80)), Some(RequestMark([7; 16])));
+    assert_eq!(restored.digest_of(RequestId(u128::from(world.wall - 1) << 80)), Some(RequestDigest([7; 16])));
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn of(role: Option<&str>, home: &str) -> UserSpec {
 }
 
 fn by_east(world: &mut World, change: UserChange) -> Reply {
-    world.run(Command::ChangeOfRole(ChangeOfRole { role: kept("east"), change }))
+    world.run(Command::ChangeOfRole(TenantChange { role: kept("east"), change }))
 }
 
 fn create(world: &mut World, username: &str, spec: UserSpec) -> Reply {
@@ -28,7 +28,7 @@ fn move_to(world: &mut World, username: &str, home: &str) -> Reply {
 fn tenants() -> World {
     let mut world = World::new(1);
     for role in ["east", "west"] {
-        let put = Put { name: kept(role), expected: Expected::Absent, spec: RoleSpec::default() };
+        let put = Put { name: kept(role), expected: WriteCondition::Absent, spec: RoleSpec::default() };
         world.run(Command::PutRole(put)).unwrap();
     }
     world.create("e", of(Some("east"), "acme"));
@@ -159,8 +159,8 @@ fn delete(world: &mut World, username: &str) {
 /// Creates a user as an admin of `east`, through a node that inspected the folder.
 fn create_seen(world: &mut World, username: &str, free_at: Option<LogIndex>) -> Reply {
     let create = CreateUser { username: name(username), spec: of(Some("east"), username) };
-    let change = ChangeOfRole { role: kept("east"), change: UserChange::Create(create) };
-    world.run(Command::ChangeOfRoleSeen(ChangeOfRoleSeen { change, free_at }))
+    let change = TenantChange { role: kept("east"), change: UserChange::Create(create) };
+    world.run(Command::ChangeOfRoleSeen(InspectedTenantChange { change, free_at }))
 }
 
 fn is_of_others(reply: Reply) -> bool {
@@ -204,7 +204,7 @@ fn a_home_that_a_user_was_moved_out_of_stays_its_role_s() {
     let patch = UserPatch { home: Some(root("deep/west/home/mover")), ..UserPatch::default() };
     let update = UpdateUser { username: name("mover"), expected_revision: None, patch };
     let change = UserChange::Update(update);
-    world.run(Command::ChangeOfRole(ChangeOfRole { role: kept("west"), change })).unwrap();
+    world.run(Command::ChangeOfRole(TenantChange { role: kept("west"), change })).unwrap();
     delete(&mut world, "mover");
     assert!(is_of_others(create(&mut world, "mover", of(Some("east"), "mover"))));
 }

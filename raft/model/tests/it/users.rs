@@ -27,7 +27,7 @@ fn cut_by(change: impl FnOnce(&mut UserSpec), patch: UserPatch) -> Option<CutRea
     let reply = world.update("demo", patch).unwrap();
     let reason = world.cut(session);
     assert_eq!(
-        matches!(reply, Done::Revoked { .. }),
+        matches!(reply, CommandOutput::Revoked { .. }),
         reason.is_some(),
         "the reply names the node if and only if it cuts"
     );
@@ -143,7 +143,7 @@ fn sessions_of_a_deleted_user_stay_cut_when_the_name_is_used_again() {
     let (mut world, session) = with_session(|_| {});
     let delete = DeleteUser { username: name("demo"), expected_revision: None };
     let reply = world.run(Command::DeleteUser(delete));
-    assert_eq!(reply, Ok(Done::Revoked { revision: world.index, nodes: vec![NodeId(1)] }));
+    assert_eq!(reply, Ok(CommandOutput::Revoked { revision: world.index, nodes: vec![NodeId(1)] }));
     assert_eq!(world.cut(session), Some(CutReason::UserDeleted));
     world.create("demo", UserSpec { max_sessions: 1, ..spec("demo") });
     assert_eq!(world.cut(session), Some(CutReason::UserDeleted));
@@ -167,9 +167,9 @@ fn disabling_again_names_the_nodes_that_still_hold_a_session() {
     let disabled = || UserPatch { status: Some(Status::Disabled), ..patch() };
     world.update("demo", disabled()).unwrap();
     let revision = world.index;
-    assert_eq!(world.update("demo", disabled()), Ok(Done::Revoked { revision, nodes: vec![NodeId(1)] }));
+    assert_eq!(world.update("demo", disabled()), Ok(CommandOutput::Revoked { revision, nodes: vec![NodeId(1)] }));
     world.close(session).unwrap();
-    assert_eq!(world.update("demo", disabled()), Ok(Done::Revision(revision)));
+    assert_eq!(world.update("demo", disabled()), Ok(CommandOutput::Revision(revision)));
 }
 
 #[test]

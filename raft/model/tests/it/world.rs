@@ -10,7 +10,7 @@ pub struct World {
     pub state: State,
     pub index: LogIndex,
     pub wall: u64,
-    pub last: Applied,
+    pub last: ApplyOutput,
     numbers: BTreeMap<NodeId, u64>,
 }
 
@@ -82,7 +82,7 @@ impl World {
     }
 
     pub fn empty() -> Self {
-        let (state, numbers, last) = (State::default(), BTreeMap::new(), Applied::default());
+        let (state, numbers, last) = (State::default(), BTreeMap::new(), ApplyOutput::default());
         World { state, index: 0, wall: 1_700_000_000_000, last, numbers }
     }
 
@@ -159,7 +159,7 @@ impl World {
     pub fn open(&mut self, node: u64, username: &str) -> Result<SessionId, Refusal> {
         let (id, command) = (self.id(node), self.open_command(username));
         match self.run_as(id, command)? {
-            Done::Opened { session } => Ok(session),
+            CommandOutput::Opened { session } => Ok(session),
             other => panic!("an open answered {other:?}"),
         }
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_cluster::Lease;
-use flotilla_model::command::{AccountCommand, AccountSettlement, Grant, Inspected, Settle, WaitOver};
-use flotilla_model::{Account, AccountDone, Amount, Command, CommandId, Done};
+use flotilla_model::command::{AccountCommand, AccountSettlement, Grant, RootInspection, Settle, WaiterUpdate};
+use flotilla_model::{Account, AccountOutput, Amount, Command, CommandId, CommandOutput};
 use flotilla_raft::testing::simulation::Core;
 
 use super::Sessions;
@@ -31,7 +31,7 @@ impl Sessions {
         };
         let granted = self.submit(&core, &lease, number, Command::Account(AccountCommand::Grant(grant))).await;
         let command = match granted {
-            Some(Ok(Done::Account(AccountDone::Granted { limits, amount, .. }))) if amount.is_positive() => {
+            Some(Ok(CommandOutput::Account(AccountOutput::Granted { limits, amount, .. }))) if amount.is_positive() => {
                 let state = core.shared.state();
                 let holder = state.account(account.id).and_then(|row| row.holders.get(&(id.node, id.epoch)).cloned());
                 let Some(holder) = holder else { return };
@@ -46,10 +46,16 @@ impl Sessions {
                 };
                 AccountCommand::Settle(Settle { accounts: vec![part] })
             }
-            Some(Ok(Done::Account(AccountDone::Waiting))) => {
+            Some(Ok(CommandOutput::Account(AccountOutput::Waiting))) => {
                 let CommandId::Node { number, .. } = number else { return };
                 let account = account.id;
-                AccountCommand::WaitOver(WaitOver { account, number, time_over: true, buffer_full: false, gone: true })
+                AccountCommand::WaitOver(WaiterUpdate {
+                    account,
+                    number,
+                    time_over: true,
+                    buffer_full: false,
+                    gone: true,
+                })
             }
             _ => return,
         };
@@ -58,7 +64,7 @@ impl Sessions {
 
     /// Reports the account's root as empty, so that it can give grants.
     async fn inspect(&self, core: &Core, account: &Account) {
-        let command = Inspected { account: account.id, found: Amount::ZERO, uncounted: false };
+        let command = RootInspection { account: account.id, found: Amount::ZERO, uncounted: false };
         let command = Command::Account(AccountCommand::Inspected(command));
         let within = std::time::Duration::from_secs(1);
         let submitted = core.proposer.submit(CommandId::Unnumbered, "node", command, within).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_model::{
-    Command, CommandId, Done, Envelope, Epoch, LogIndex, NodeId, Refusal, Reply, SessionId, Username,
+    Command, CommandId, CommandOutput, Envelope, Epoch, LogIndex, NodeId, Refusal, Reply, SessionId, Username,
 };
 
 use super::{Inner, Oracle};
@@ -32,7 +32,7 @@ impl Inner {
             // A close whose epoch is over answers that nothing is left to do.
             Some((first, answer)) if answer != *reply => {
                 let closes = matches!(envelope.command, Command::CloseSession(_));
-                let closed = closes && answer.is_ok() && *reply == Ok(Done::Nothing);
+                let closed = closes && answer.is_ok() && *reply == Ok(CommandOutput::Nothing);
                 self.check(forgotten(reply) || closed, || {
                     format!("{key:?} answered {answer:?} at {first} and {reply:?} at {index}")
                 });

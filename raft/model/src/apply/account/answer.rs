@@ -6,7 +6,7 @@ use super::decide::decide;
 use super::settle::{check, settle};
 use super::{Scope, Sender, edit};
 use crate::command::{MAX_LISTED_UPLOADS, RecallAnswer};
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Amount, Answer, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &RecallAnswer) -> Reply {
@@ -14,17 +14,17 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &RecallAnswe
     if command.uploads.len() > MAX_LISTED_UPLOADS {
         return Err(Refusal::Account(AccountRefusal::TooLarge));
     }
-    edit(scope, command.settlement.account, |sheet| {
+    edit(scope, command.settlement.account, |update| {
         // Record the answer first, because the settlement may remove the holder.
-        if let Some(holder) = sheet.row.holders.get_mut(&(sender.node, sender.epoch))
+        if let Some(holder) = update.row.holders.get_mut(&(sender.node, sender.epoch))
             && holder.since == command.settlement.since
             && holder.answer.as_ref().is_none_or(|answer| answer.begun <= command.begun)
         {
             let uploads = command.uploads.iter().filter(|upload| upload.room != Amount::ZERO).copied().collect();
             holder.answer = Some(Answer { begun: command.begun, uploads });
         }
-        settle(sheet, sender, &command.settlement);
-        decide(sheet);
-        Ok(AccountDone::Settled)
+        settle(update, sender, &command.settlement);
+        decide(update);
+        Ok(AccountOutput::Settled)
     })
 }

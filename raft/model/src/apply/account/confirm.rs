@@ -6,7 +6,7 @@ use super::decide::decide;
 use super::settle::{check, settle};
 use super::{Scope, Sender, edit};
 use crate::command::ConfirmLimited;
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Limits, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &ConfirmLimited) -> Reply {
@@ -14,22 +14,22 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &ConfirmLimi
     if command.held.is_negative() {
         return Err(Refusal::Account(AccountRefusal::Negative));
     }
-    edit(scope, command.settlement.account, |sheet| {
-        let holder = sheet.holder(sender)?;
+    edit(scope, command.settlement.account, |update| {
+        let holder = update.holder(sender)?;
         if holder.since != command.settlement.since {
             return Err(AccountRefusal::NoSession);
         }
         // Add the held quota first, because the settlement would remove a holder that has none.
         *holder.outstanding.entry(Limits::NONE).or_default() += command.held;
         if !command.held.is_zero() {
-            sheet.row.excused = sheet.index;
+            update.row.excused = update.index;
         }
-        settle(sheet, sender, &command.settlement);
-        if let Some(holder) = sheet.row.holders.get_mut(&(sender.node, sender.epoch)) {
+        settle(update, sender, &command.settlement);
+        if let Some(holder) = update.row.holders.get_mut(&(sender.node, sender.epoch)) {
             holder.confirmed = holder.confirmed.max(command.limited_since);
-            holder.unlimited &= holder.confirmed < sheet.row.limited_since;
+            holder.unlimited &= holder.confirmed < update.row.limited_since;
         }
-        decide(sheet);
-        Ok(AccountDone::Settled)
+        decide(update);
+        Ok(AccountOutput::Settled)
     })
 }

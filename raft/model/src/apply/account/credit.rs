@@ -2,54 +2,54 @@
 
 use std::sync::Arc;
 
-use super::sheet::Sheet;
+use super::update::AccountUpdate;
 use super::{loan, scan_live};
-use crate::Credited;
+use crate::CreditStatus;
 use crate::command::CreditItem;
 
 /// The maximum number of credited inodes that an account retains. Further credits are dropped and mark the account, so
 /// usage is over-counted but never under-counted.
-const MAX_NAMES: usize = 4096;
+const MAX_CREDITED_INODES: usize = 4096;
 
-pub(super) fn credit_all(sheet: &mut Sheet<'_>, credits: &[CreditItem]) {
+pub(super) fn credit_all(update: &mut AccountUpdate<'_>, credits: &[CreditItem]) {
     for item in credits {
-        loan::repay(sheet, item.inode);
-        credit(sheet, item);
+        loan::repay(update, item.inode);
+        credit(update, item);
     }
 }
 
-fn credit(sheet: &mut Sheet<'_>, item: &CreditItem) {
+fn credit(update: &mut AccountUpdate<'_>, item: &CreditItem) {
     // A scan that committed after the measurement may or may not have counted the file. If it did, dropping the credit
     // over-counts until the next scan.
-    if item.measured < sheet.row.scan_committed {
-        sheet.mark("a credit was measured before a scan");
+    if item.measured < update.row.scan_committed {
+        update.mark("a credit was measured before a scan");
         return;
     }
-    match sheet.row.was_credited(item.inode) {
-        Credited::No => {}
-        Credited::Yes => return,
-        Credited::Perhaps => return sheet.mark("a reused inode could not be told from a credited one"),
+    match update.row.was_credited(item.inode) {
+        CreditStatus::No => {}
+        CreditStatus::Yes => return,
+        CreditStatus::Perhaps => return update.mark("a reused inode could not be told from a credited one"),
     }
-    if sheet.row.credited.len() >= MAX_NAMES {
-        sheet.mark("too many credited files to keep apart");
+    if update.row.credited.len() >= MAX_CREDITED_INODES {
+        update.mark("too many credited files to keep apart");
         return;
     }
-    let index = sheet.index;
-    Arc::make_mut(&mut sheet.row.credited).insert(item.inode, index);
-    sheet.row.used -= item.amount;
-    scan_live::note_credited(sheet, item.amount);
+    let index = update.index;
+    Arc::make_mut(&mut update.row.credited).insert(item.inode, index);
+    update.row.used -= item.amount;
+    scan_live::note_credited(update, item.amount);
     #[cfg(feature = "planted-bugs")]
     if crate::planted::is("quota-refund") {
-        sheet.row.used -= item.amount;
+        update.row.used -= item.amount;
     }
 }
 
 /// Removes the credited inodes that every live or unsettled holder has settled past.
-pub(super) fn forget_settled(sheet: &mut Sheet<'_>) {
+pub(super) fn forget_settled(update: &mut AccountUpdate<'_>) {
     let through =
-        sheet.row.holders.values().filter(|holder| !holder.settled).map(|holder| holder.settled_through).min();
-    let through = through.unwrap_or(sheet.index);
-    if sheet.row.credited.values().any(|index| *index <= through) {
-        Arc::make_mut(&mut sheet.row.credited).retain(|_, index| *index > through);
+        update.row.holders.values().filter(|holder| !holder.settled).map(|holder| holder.settled_through).min();
+    let through = through.unwrap_or(update.index);
+    if update.row.credited.values().any(|index| *index <= through) {
+        Arc::make_mut(&mut update.row.credited).retain(|_, index| *index > through);
     }
 }

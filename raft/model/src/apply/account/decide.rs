@@ -6,7 +6,7 @@
 //! - every live holder has answered the recall since its last grant, and
 //! - no younger or failed upload holds quota that may be returned.
 
-use super::sheet::Sheet;
+use super::update::AccountUpdate;
 use crate::{
     Amount, Epoch, Limits, LogIndex, NodeId, OpenUpload, Shortage, UploadOrder, Waiter, WaiterId, WaiterState,
 };
@@ -23,22 +23,22 @@ fn helps(held: Amount, need: Amount, room: Amount) -> bool {
 }
 
 /// Serves and refuses as many waiters as the rules currently allow.
-pub(super) fn decide(sheet: &mut Sheet<'_>) {
-    if sheet.row.waiters.is_empty() {
+pub(super) fn decide(update: &mut AccountUpdate<'_>) {
+    if update.row.waiters.is_empty() {
         return;
     }
-    sheet.forget_dead_waiters();
-    sheet.serve();
-    while sheet.refuse_one() {
-        sheet.serve();
+    update.forget_dead_waiters();
+    update.serve();
+    while update.refuse_one() {
+        update.serve();
     }
 }
 
-impl Sheet<'_> {
+impl AccountUpdate<'_> {
     /// Returns whether the account can issue grants. Its root must be inspected and its usage certain. If it is
     /// limited, every live holder must have confirmed the limit (protocol rule 4.4).
     pub fn takes_grants(&self) -> bool {
-        let confirmed = self.living().all(|(_, holder)| holder.confirmed >= self.row.limited_since);
+        let confirmed = self.live_holders().all(|(_, holder)| holder.confirmed >= self.row.limited_since);
         self.row.inspected && !self.is_uncertain() && (confirmed || !self.row.is_limited())
     }
 
@@ -157,12 +157,13 @@ impl Sheet<'_> {
 
     /// Returns the unpublished uploads of live epochs. Those of dead epochs count as used quota.
     fn reported_uploads(&self) -> impl Iterator<Item = &OpenUpload> {
-        self.living().filter_map(|(_, holder)| holder.answer.as_ref()).flat_map(|answer| answer.uploads.iter())
+        self.live_holders().filter_map(|(_, holder)| holder.answer.as_ref()).flat_map(|answer| answer.uploads.iter())
     }
 
     /// Returns whether every live holder has answered the recall, and has received no grant since its answer began.
     fn all_have_answered(&self) -> bool {
-        self.living().all(|(_, holder)| self.has_answered(holder.last_grant, holder.answer.as_ref().map(|a| a.begun)))
+        self.live_holders()
+            .all(|(_, holder)| self.has_answered(holder.last_grant, holder.answer.as_ref().map(|a| a.begun)))
     }
 
     fn has_answered(&self, last_grant: LogIndex, begun: Option<LogIndex>) -> bool {
@@ -170,8 +171,8 @@ impl Sheet<'_> {
     }
 
     fn shortage(&self, limits: Limits, need: Amount, user_gone: bool) -> Shortage {
-        let in_use: Amount = self.living().map(|(_, holder)| holder.outstanding()).sum();
-        let silent = self.living().filter(|(_, holder)| {
+        let in_use: Amount = self.live_holders().map(|(_, holder)| holder.outstanding()).sum();
+        let silent = self.live_holders().filter(|(_, holder)| {
             holder.outstanding().is_positive()
                 && !self.has_answered(holder.last_grant, holder.answer.as_ref().map(|a| a.begun))
         });

@@ -4,26 +4,26 @@
 
 use super::decide::decide;
 use super::{Scope, edit};
-use crate::command::Inspected;
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::command::RootInspection;
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Refusal, Reply};
 
-pub(super) fn apply(scope: &mut Scope<'_>, command: &Inspected) -> Reply {
+pub(super) fn apply(scope: &mut Scope<'_>, command: &RootInspection) -> Reply {
     if command.found.is_negative() {
         return Err(Refusal::Account(AccountRefusal::Negative));
     }
-    edit(scope, command.account, |sheet| {
-        if sheet.row.inspected {
-            return Ok(AccountDone::Nothing);
+    edit(scope, command.account, |update| {
+        if update.row.inspected {
+            return Ok(AccountOutput::Nothing);
         }
-        sheet.row.inspected = true;
-        sheet.row.used += command.found;
-        sheet.row.excused = sheet.index;
+        update.row.inspected = true;
+        update.row.used += command.found;
+        update.row.excused = update.index;
         if command.uncounted {
-            sheet.row.uncertain = true;
-            sheet.mark("its folder was not empty when it was first used");
+            update.row.uncertain = true;
+            update.mark("its folder was not empty when it was first used");
         }
-        decide(sheet);
-        Ok(AccountDone::Settled)
+        decide(update);
+        Ok(AccountOutput::Settled)
     })
 }

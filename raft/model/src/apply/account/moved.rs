@@ -1,14 +1,14 @@
 //! Switches a moving user from the old account to the new one (protocol rule 15.4).
 
 use super::{Scope, edit, inspected};
-use crate::command::Inspected;
+use crate::command::RootInspection;
 use crate::level::REPLACEMENTS;
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{AccountId, Amount, NotedUpload, Refusal, State, UploadTarget};
 
 /// Checks that no more data can be stored in the account. It must have no session, no grant, and no dead epoch that may
 /// still write or publish.
-pub(in crate::apply) fn check_left_alone(state: &State, account: AccountId) -> Result<(), Refusal> {
+pub(in crate::apply) fn check_idle_and_fenced(state: &State, account: AccountId) -> Result<(), Refusal> {
     let row = state.account(account).ok_or(Refusal::Account(AccountRefusal::NotFound))?;
     let mut unfenced = state.dead_holders(row).filter(|(_, _, holder)| !holder.fenced);
     let obstacle = state.scan_obstacle(row, false);
@@ -25,20 +25,20 @@ pub(in crate::apply) fn hand_over(
     found: Amount,
     notes: Vec<NotedUpload>,
 ) {
-    let _ = edit(scope, old, |sheet| {
-        sheet.row.holders.clear();
-        Ok(AccountDone::Nothing)
+    let _ = edit(scope, old, |update| {
+        update.row.holders.clear();
+        Ok(AccountOutput::Nothing)
     });
-    let _ = inspected::apply(scope, &Inspected { account: new, found, uncounted: false });
+    let _ = inspected::apply(scope, &RootInspection { account: new, found, uncounted: false });
     if scope.state.feature_level() >= REPLACEMENTS {
         // The lock has cut these uploads, and their clients will try to resume in the new home (protocol rule 11.7).
-        let _ = edit(scope, new, |sheet| {
+        let _ = edit(scope, new, |update| {
             for mut noted in notes {
                 noted.drop_part(true);
                 noted.target.folder = UploadTarget::ANY_FOLDER;
-                sheet.uploads.noted.push(noted);
+                update.uploads.noted.push(noted);
             }
-            Ok(AccountDone::Nothing)
+            Ok(AccountOutput::Nothing)
         });
     }
 }

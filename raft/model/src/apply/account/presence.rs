@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::decide::decide;
-use super::sheet::{Sender, Sheet, edit};
+use super::update::{AccountUpdate, Sender, edit};
 use super::{Scope, grant, scan_live};
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{AccountId, Amount, Epoch, FirstGrant, Holder, Limits, NodeId, Refusal, Session, SessionId, State, User};
 
 /// The number of ended epochs that an account tracks individually. Beyond it, fenced epochs whose processes have
 /// stopped writing are folded into the usage. That may over-count until a scan, but never under-counts.
-const MAX_KEPT_APART: usize = 64;
+const MAX_TRACKED_ENDED: usize = 64;
 /// The maximum number of ended epochs that cannot be folded into the usage yet. At this number, no new epoch may begin
 /// to use the account.
 pub(crate) const MAX_ENDED: usize = 256;
@@ -31,23 +31,23 @@ fn is_over(state: &State, node: NodeId, holder: &Holder) -> bool {
     holder.fenced && state.process_is_over(node, holder)
 }
 
-/// Folds the oldest ended epochs beyond [`MAX_KEPT_APART`] into the usage, if they can no longer store or publish.
-pub(super) fn sum_up_ended(sheet: &mut Sheet<'_>) {
+/// Folds the oldest ended epochs beyond [`MAX_TRACKED_ENDED`] into the usage, if they can no longer store or publish.
+pub(super) fn fold_ended_epochs(update: &mut AccountUpdate<'_>) {
     let mut over: Vec<(Epoch, NodeId)> = Vec::new();
     let mut kept = 0;
-    for (node, epoch, holder) in sheet.state().dead_holders(&sheet.row) {
+    for (node, epoch, holder) in update.state().dead_holders(&update.row) {
         kept += 1;
-        if is_over(sheet.state(), node, holder) {
+        if is_over(update.state(), node, holder) {
             over.push((epoch, node));
         }
     }
     over.sort_unstable();
-    for (epoch, node) in over.into_iter().take(usize::saturating_sub(kept, MAX_KEPT_APART)) {
-        if let Some(holder) = sheet.row.holders.remove(&(node, epoch)) {
-            sheet.row.used += holder.outstanding();
-            sheet.row.uncertain |= holder.unlimited && !holder.settled;
-            scan_live::note_gone(sheet, (node, epoch));
-            sheet.mark("too many ended epochs to keep apart");
+    for (epoch, node) in over.into_iter().take(usize::saturating_sub(kept, MAX_TRACKED_ENDED)) {
+        if let Some(holder) = update.row.holders.remove(&(node, epoch)) {
+            update.row.used += holder.outstanding();
+            update.row.uncertain |= holder.unlimited && !holder.settled;
+            scan_live::note_gone(update, (node, epoch));
+            update.mark("too many ended epochs to keep apart");
         }
     }
 }
@@ -57,11 +57,11 @@ pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session,
     let SessionId { node, epoch, number } = session.id;
     let start = scope.state.node(node).map_or(0, |node| node.start);
     let mut first = None;
-    let _ = edit(scope, session.account, |sheet| {
-        sum_up_ended(sheet);
-        let limited = sheet.row.is_limited();
-        let (index, limited_since) = (sheet.index, sheet.row.limited_since);
-        let holder = sheet.row.holders.entry((node, epoch)).or_insert_with(|| Holder {
+    let _ = edit(scope, session.account, |update| {
+        fold_ended_epochs(update);
+        let limited = update.row.is_limited();
+        let (index, limited_since) = (update.index, update.row.limited_since);
+        let holder = update.row.holders.entry((node, epoch)).or_insert_with(|| Holder {
             since: index,
             start,
             sessions: 0,
@@ -77,9 +77,9 @@ pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session,
         });
         holder.sessions += 1;
         holder.unlimited |= !limited;
-        sheet.row.activity = index;
-        first = grant::first(sheet, Sender { node, epoch, number }, session, wanted);
-        Ok(AccountDone::Nothing)
+        update.row.activity = index;
+        first = grant::first(update, Sender { node, epoch, number }, session, wanted);
+        Ok(AccountOutput::Nothing)
     });
     first
 }
@@ -90,14 +90,14 @@ pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session)
     if !scope.state.epoch_alive(node, epoch) {
         return;
     }
-    let _ = edit(scope, session.account, |sheet| {
-        if let Some(holder) = sheet.row.holders.get_mut(&(node, epoch)) {
+    let _ = edit(scope, session.account, |update| {
+        if let Some(holder) = update.row.holders.get_mut(&(node, epoch)) {
             holder.sessions = holder.sessions.saturating_sub(1);
         }
-        sheet.row.activity = sheet.index;
-        sheet.drop_holder_if_empty(node, epoch);
-        decide(sheet);
-        Ok(AccountDone::Nothing)
+        update.row.activity = update.index;
+        update.drop_holder_if_empty(node, epoch);
+        decide(update);
+        Ok(AccountOutput::Nothing)
     });
 }
 
@@ -124,43 +124,43 @@ pub(in crate::apply) fn user_changed(
     for account in accounts {
         let there = |place: Option<(AccountId, Limits)>| place.filter(|place| place.0 == account).map(|place| place.1);
         let (was, is) = (there(before), there(after));
-        let _ = edit(scope, account, |sheet| {
-            if limits_changed(sheet, was, is) {
-                concerned.extend(sheet.living().map(|(node, _)| node));
+        let _ = edit(scope, account, |update| {
+            if limits_changed(update, was, is) {
+                concerned.extend(update.live_holders().map(|(node, _)| node));
             }
-            decide(sheet);
-            Ok(AccountDone::Nothing)
+            decide(update);
+            Ok(AccountOutput::Nothing)
         });
     }
     concerned
 }
 
 /// Records a change of one user's limits. Returns whether a limit is new or lower.
-fn limits_changed(sheet: &mut Sheet<'_>, was: Option<Limits>, is: Option<Limits>) -> bool {
+fn limits_changed(update: &mut AccountUpdate<'_>, was: Option<Limits>, is: Option<Limits>) -> bool {
     let limited = |limits: Option<Limits>| u32::from(limits.is_some_and(|limits| !limits.is_none()));
-    let had_limit = sheet.row.is_limited();
-    sheet.row.limited_users = (sheet.row.limited_users + limited(is)).saturating_sub(limited(was));
-    if !had_limit && sheet.row.is_limited() {
-        sheet.row.limited_since = sheet.index;
+    let had_limit = update.row.is_limited();
+    update.row.limited_users = (update.row.limited_users + limited(is)).saturating_sub(limited(was));
+    if !had_limit && update.row.is_limited() {
+        update.row.limited_since = update.index;
     }
-    if had_limit && !sheet.row.is_limited() {
+    if had_limit && !update.row.is_limited() {
         // Nodes now write without grants. If one dies, its unreported usage is unknown.
-        let living: Vec<_> = sheet.row.holders.keys().filter(|key| sheet.alive(key.0, key.1)).copied().collect();
+        let living: Vec<_> = update.row.holders.keys().filter(|key| update.alive(key.0, key.1)).copied().collect();
         for key in living {
-            sheet.row.holders.entry(key).and_modify(|holder| holder.unlimited = true);
+            update.row.holders.entry(key).and_modify(|holder| holder.unlimited = true);
         }
     }
     let falls = |was: Limits, is: Limits| is.bytes < was.bytes || is.files < was.files;
     if was.is_some_and(|was| is.is_none_or(|is| falls(was, is))) {
-        sheet.row.excused = sheet.index;
+        update.row.excused = update.index;
     }
     let lowered = match (was, is) {
         (_, None) => false,
         (None, Some(is)) => !is.is_none(),
         (Some(was), Some(is)) => falls(was, is),
     };
-    if lowered && !sheet.row.holders.is_empty() {
-        sheet.row.recall = sheet.index;
+    if lowered && !update.row.holders.is_empty() {
+        update.row.recall = update.index;
     }
     lowered
 }

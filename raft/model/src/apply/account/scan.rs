@@ -6,44 +6,44 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::sheet::Sheet;
+use super::update::AccountUpdate;
 use super::{Scope, edit};
 use crate::command::{RecountCause, ScanBegin, ScanCommit};
-use crate::event::Fact;
-use crate::reply::{AccountDone, AccountRefusal};
-use crate::{AccountId, Done, Epoch, LiveScan, NodeId, Refusal, Reply, Scan};
+use crate::event::EventKind;
+use crate::reply::{AccountOutput, AccountRefusal};
+use crate::{AccountId, CommandOutput, Epoch, LiveScan, NodeId, Refusal, Reply, Scan};
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &ScanBegin) -> Reply {
     if !scope.state.epoch_alive(command.node, command.epoch) {
         return Err(Refusal::StaleEpoch { node: command.node, epoch: command.epoch });
     }
-    edit(scope, command.account, |sheet| {
-        let obstacle = sheet.state().scan_obstacle(&sheet.row, command.force);
+    edit(scope, command.account, |update| {
+        let obstacle = update.state().scan_obstacle(&update.row, command.force);
         if let Some(obstacle) = obstacle.filter(|obstacle| !command.live || *obstacle != AccountRefusal::InUse) {
             return Err(obstacle);
         }
-        all_fenced(sheet)?;
-        if let Some(scan) = &sheet.row.scan
+        all_fenced(update)?;
+        if let Some(scan) = &update.row.scan
             && scan.node != command.node
-            && sheet.alive(scan.node, scan.epoch)
+            && update.alive(scan.node, scan.epoch)
         {
             return Err(AccountRefusal::ScanUnderWay { node: scan.node });
         }
         let (node, epoch) = (command.node, command.epoch);
-        let live = command.live.then(|| live(sheet));
-        sheet.row.scan = Some(Scan { begun: sheet.index, node, epoch, begun_wall: sheet.wall, live });
-        Ok(AccountDone::ScanBegun { begun: sheet.index })
+        let live = command.live.then(|| live(update));
+        update.row.scan = Some(Scan { begun: update.index, node, epoch, begun_wall: update.wall, live });
+        Ok(AccountOutput::ScanBegun { begun: update.index })
     })
 }
 
-fn live(sheet: &Sheet<'_>) -> LiveScan {
+fn live(update: &AccountUpdate<'_>) -> LiveScan {
     let (awaited, ended): (BTreeSet<_>, BTreeSet<(NodeId, Epoch)>) =
-        sheet.row.holders.keys().partition(|(node, epoch)| sheet.alive(*node, *epoch));
+        update.row.holders.keys().partition(|(node, epoch)| update.alive(*node, *epoch));
     LiveScan { ended, awaited, ..LiveScan::default() }
 }
 
-fn all_fenced(sheet: &Sheet<'_>) -> Result<(), AccountRefusal> {
-    match sheet.state().dead_holders(&sheet.row).find(|(_, _, holder)| !holder.fenced) {
+fn all_fenced(update: &AccountUpdate<'_>) -> Result<(), AccountRefusal> {
+    match update.state().dead_holders(&update.row).find(|(_, _, holder)| !holder.fenced) {
         Some((node, epoch, _)) => Err(AccountRefusal::Unfenced { node, epoch }),
         None => Ok(()),
     }
@@ -53,17 +53,17 @@ pub(super) fn commit(scope: &mut Scope<'_>, command: &ScanCommit) -> Reply {
     if command.found.is_negative() {
         return Err(Refusal::Account(AccountRefusal::Negative));
     }
-    edit(scope, command.account, |sheet| {
-        let begun = sheet.row.scan.as_ref().filter(|scan| scan.live.is_none()).map(|scan| scan.begun);
+    edit(scope, command.account, |update| {
+        let begun = update.row.scan.as_ref().filter(|scan| scan.live.is_none()).map(|scan| scan.begun);
         // An entry holds many commands, so activity at the begin's own index may have come after the begin.
-        if begun != Some(command.begun) || sheet.row.activity >= command.begun {
+        if begun != Some(command.begun) || update.row.activity >= command.begun {
             return Err(AccountRefusal::ScanOvertaken);
         }
-        if sheet.living().next().is_some() {
+        if update.live_holders().next().is_some() {
             return Err(AccountRefusal::InUse);
         }
-        all_fenced(sheet)?;
-        let row = &mut sheet.row;
+        all_fenced(update)?;
+        let row = &mut update.row;
         row.used = command.found;
         row.holders = BTreeMap::new();
         row.waiters = BTreeMap::new();
@@ -72,34 +72,34 @@ pub(super) fn commit(scope: &mut Scope<'_>, command: &ScanCommit) -> Reply {
         row.marked = false;
         row.uncertain = false;
         row.scan = None;
-        row.has_been_scanned(sheet.index);
-        row.excused = sheet.index;
+        row.finish_scan(update.index);
+        row.excused = update.index;
         let (bytes, files) = (command.found.bytes as u64, command.found.files as u64);
-        sheet.facts.push(Fact::AccountScanned { account: command.account, bytes, files });
-        Ok(AccountDone::Scanned { used: command.found })
+        update.events.push(EventKind::AccountScanned { account: command.account, bytes, files });
+        Ok(AccountOutput::Scanned { used: command.found })
     })
 }
 
 pub(super) fn want(scope: &mut Scope<'_>, account: AccountId, force: bool) -> Reply {
-    edit(scope, account, |sheet| {
-        sheet.row.forced |= force;
-        sheet.row.asked = true;
-        sheet.facts.push(Fact::ScanAsked { account, root: sheet.row.root.to_string(), force });
-        sheet.mark("asked for by an administrator");
-        Ok(AccountDone::Nothing)
+    edit(scope, account, |update| {
+        update.row.forced |= force;
+        update.row.asked = true;
+        update.events.push(EventKind::ScanAsked { account, root: update.row.root.to_string(), force });
+        update.mark("asked for by an administrator");
+        Ok(AccountOutput::Nothing)
     })?;
-    Ok(Done::Revision(scope.index))
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 pub(super) fn recount(scope: &mut Scope<'_>, account: AccountId, cause: RecountCause) -> Reply {
-    edit(scope, account, |sheet| {
-        sheet.row.asked = true;
-        sheet.mark(match cause {
+    edit(scope, account, |update| {
+        update.row.asked = true;
+        update.mark(match cause {
             RecountCause::Refusal => "an upload did not fit its quota",
             RecountCause::BelowZero => "its count fell below zero",
             RecountCause::UncreditedRemoval => "a removed file earned no credit",
             RecountCause::Schedule => "its regular scan is due",
         });
-        Ok(AccountDone::Nothing)
+        Ok(AccountOutput::Nothing)
     })
 }

@@ -3,11 +3,11 @@
 //! A settlement turns spent grants into usage, returns unspent ones, reports usage without a grant, and credits files.
 
 use super::decide::decide;
-use super::sheet::Sheet;
+use super::update::AccountUpdate;
 use super::{Scope, Sender, credit, edit, scan_live};
 use crate::command::{AccountSettlement, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settle};
-use crate::reply::{AccountDone, AccountRefusal};
-use crate::{Amount, Done, Refusal, Reply, WaiterId, WaiterState};
+use crate::reply::{AccountOutput, AccountRefusal};
+use crate::{Amount, CommandOutput, Refusal, Reply, WaiterId, WaiterState};
 
 /// The maximum number of `spent`, `returned` and `seen` items in one settlement.
 const MAX_PARTS: usize = 4096;
@@ -21,13 +21,13 @@ pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Settle) -> 
     }
     for part in &command.accounts {
         // Skip an account that does not exist, and still settle the others.
-        let _ = edit(scope, part.account, |sheet| {
-            settle(sheet, sender, part);
-            decide(sheet);
-            Ok(AccountDone::Settled)
+        let _ = edit(scope, part.account, |update| {
+            settle(update, sender, part);
+            decide(update);
+            Ok(AccountOutput::Settled)
         });
     }
-    Ok(Done::Account(AccountDone::Settled))
+    Ok(CommandOutput::Account(AccountOutput::Settled))
 }
 
 /// Rejects negative amounts and oversized lists, which a correct node never sends.
@@ -46,12 +46,12 @@ pub(super) fn check(part: &AccountSettlement) -> Result<(), AccountRefusal> {
 
 /// Settles one account. If the holder was removed or replaced, no count changes, and any usage or credit marks the
 /// account instead.
-pub(super) fn settle(sheet: &mut Sheet<'_>, sender: Sender, part: &AccountSettlement) {
+pub(super) fn settle(update: &mut AccountUpdate<'_>, sender: Sender, part: &AccountSettlement) {
     let key = (sender.node, sender.epoch);
-    let Some(holder) = sheet.row.holders.get_mut(&key).filter(|holder| holder.since == part.since) else {
+    let Some(holder) = update.row.holders.get_mut(&key).filter(|holder| holder.since == part.since) else {
         if !part.spent.is_empty() || !part.reported.is_zero() || !part.credits.is_empty() {
-            sheet.mark("settlement of a session that is over");
-            scan_live::disturb(sheet);
+            update.mark("settlement of a session that is over");
+            scan_live::disturb(update);
         }
         return;
     };
@@ -68,27 +68,27 @@ pub(super) fn settle(sheet: &mut Sheet<'_>, sender: Sender, part: &AccountSettle
     holder.outstanding.retain(|_, amount| !amount.is_zero());
     holder.settled_total += used;
     holder.settled_through = holder.settled_through.max(part.settled_through);
-    sheet.row.used += used;
-    scan_live::note_settled(sheet, used, part.disturbed);
-    sheet.row.activity = sheet.index;
+    update.row.used += used;
+    scan_live::note_settled(update, used, part.disturbed);
+    update.row.activity = update.index;
     if !part.reported.is_zero() {
-        sheet.row.excused = sheet.index;
+        update.row.excused = update.index;
     }
-    credit::credit_all(sheet, &part.credits);
+    credit::credit_all(update, &part.credits);
     if part.mark {
-        sheet.mark("over-counted on a node");
+        update.mark("over-counted on a node");
     }
-    forget_seen(sheet, sender, &part.seen);
-    credit::forget_settled(sheet);
-    sheet.drop_holder_if_empty(sender.node, sender.epoch);
+    forget_seen(update, sender, &part.seen);
+    credit::forget_settled(update);
+    update.drop_holder_if_empty(sender.node, sender.epoch);
 }
 
-fn forget_seen(sheet: &mut Sheet<'_>, sender: Sender, seen: &[u64]) {
+fn forget_seen(update: &mut AccountUpdate<'_>, sender: Sender, seen: &[u64]) {
     for number in seen {
         let id = WaiterId { node: sender.node, epoch: sender.epoch, number: *number };
-        let over = sheet.row.waiters.get(&id).is_some_and(|waiter| waiter.state != WaiterState::Waiting);
+        let over = update.row.waiters.get(&id).is_some_and(|waiter| waiter.state != WaiterState::Waiting);
         if over {
-            sheet.row.waiters.remove(&id);
+            update.row.waiters.remove(&id);
         }
     }
 }

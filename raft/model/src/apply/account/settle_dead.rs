@@ -5,7 +5,7 @@
 use super::decide::decide;
 use super::{Scope, credit, edit, scan_live};
 use crate::command::{MAX_CREDITS, SettleDead};
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &SettleDead) -> Reply {
@@ -18,14 +18,14 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &SettleDead) -> Reply {
     if command.credits.len() > MAX_CREDITS {
         return Err(Refusal::Account(AccountRefusal::TooLarge));
     }
-    edit(scope, command.account, |sheet| {
+    edit(scope, command.account, |update| {
         let key = (command.node, command.epoch);
-        let Some(holder) = sheet.row.holders.get_mut(&key).filter(|holder| holder.since == command.since) else {
-            sheet.mark("settlement of an epoch that ended before a scan");
-            return Ok(AccountDone::Nothing);
+        let Some(holder) = update.row.holders.get_mut(&key).filter(|holder| holder.since == command.since) else {
+            update.mark("settlement of an epoch that ended before a scan");
+            return Ok(AccountOutput::Nothing);
         };
         if holder.settled {
-            return Ok(AccountDone::Nothing);
+            return Ok(AccountOutput::Nothing);
         }
         // The command carries a total, so earlier settlements are not counted again and a retry adds nothing.
         let late = (command.total - holder.settled_total).at_least_zero();
@@ -36,23 +36,23 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &SettleDead) -> Reply {
         holder.outstanding.clear();
         holder.settled = true;
         let unlimited = holder.unlimited;
-        scan_live::note_gone(sheet, key);
-        sheet.row.used += late;
-        sheet.row.activity = sheet.index;
-        credit::credit_all(sheet, &command.credits);
-        sheet.row.uncertain |= unlimited;
+        scan_live::note_gone(update, key);
+        update.row.used += late;
+        update.row.activity = update.index;
+        credit::credit_all(update, &command.credits);
+        update.row.uncertain |= unlimited;
         if unlimited {
-            sheet.row.excused = sheet.index;
+            update.row.excused = update.index;
         }
         if command.mark || unlimited {
-            sheet.mark("a node's lease ended while its sessions used the account");
+            update.mark("a node's lease ended while its sessions used the account");
         }
         if has_lost_count {
-            sheet.mark("a node lost count of what it had settled");
+            update.mark("a node lost count of what it had settled");
         }
-        credit::forget_settled(sheet);
-        sheet.drop_holder_if_empty(command.node, command.epoch);
-        decide(sheet);
-        Ok(AccountDone::Settled)
+        credit::forget_settled(update);
+        update.drop_holder_if_empty(command.node, command.epoch);
+        decide(update);
+        Ok(AccountOutput::Settled)
     })
 }

@@ -5,23 +5,23 @@
 
 use super::decide::decide;
 use super::{Scope, Sender, edit};
-use crate::command::WaitOver;
-use crate::reply::AccountDone;
+use crate::command::WaiterUpdate;
+use crate::reply::AccountOutput;
 use crate::{Reply, WaiterId, WaiterState};
 
-pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &WaitOver) -> Reply {
+pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &WaiterUpdate) -> Reply {
     let id = WaiterId { node: sender.node, epoch: sender.epoch, number: command.number };
-    edit(scope, command.account, |sheet| {
-        if let Some(waiter) = sheet.row.waiters.get_mut(&id).filter(|waiter| waiter.state == WaiterState::Waiting) {
+    edit(scope, command.account, |update| {
+        if let Some(waiter) = update.row.waiters.get_mut(&id).filter(|waiter| waiter.state == WaiterState::Waiting) {
             waiter.time_over |= command.time_over;
             if command.buffer_full {
                 waiter.order = None;
             }
             if command.gone {
-                sheet.row.waiters.remove(&id);
+                update.row.waiters.remove(&id);
             }
         }
-        decide(sheet);
-        Ok(AccountDone::Nothing)
+        decide(update);
+        Ok(AccountOutput::Nothing)
     })
 }

@@ -1,19 +1,21 @@
 //! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
-use super::judge::spec_to_store;
+use super::preview::spec_to_store;
 use crate::apply::{Scope, change_user, validate};
 use crate::command::ImportedUser;
 use crate::level::{KEEPS_EDITS, KEEPS_TAKEN_OVER};
-use crate::{Before, Done, LogIndex, Origin, Reply, Source, Standing, State, Status, User, UserSpec, Username};
+use crate::{
+    CommandOutput, ImportState, LogIndex, Origin, Reply, Source, State, Status, UndoRecord, User, UserSpec, Username,
+};
 
 pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {
     let username = &wanted.username;
     if scope.state.has_written(&source, username) {
-        return Ok(Done::Nothing);
+        return Ok(CommandOutput::Nothing);
     }
     let user = change_user::expect(scope, username, Some(revision))?;
-    let standing = scope.state.standing(&source.name, username);
-    if let Standing::OfSource(other) = &standing {
+    let standing = scope.state.import_state(&source.name, username);
+    if let ImportState::OfSource(other) = &standing {
         return Err(validate::invalid("username", format_args!("it comes from the source {other}")));
     }
     let spec = spec_to_store(scope.state, wanted)?;
@@ -30,7 +32,7 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
         created,
         revision: scope.state.user(username).map_or(0, |user| user.revision),
         password: wanted.password,
-        before: Some(Box::new(Before { spec, kept_password, password, standing })),
+        before: Some(Box::new(UndoRecord { spec, kept_password, password, standing })),
     });
     source.counts.changed += 1;
     scope.put(source);
@@ -39,20 +41,20 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
 
 /// Carries forward the manually created record that an earlier run replaced. Adds its password hash if this run is the
 /// first to replace that.
-fn taken_over(state: &State, user: &User, standing: &Standing, keeps_password: bool) -> Option<Standing> {
-    let origin = state.origin(&user.username).filter(|_| *standing == Standing::InStep)?;
+fn taken_over(state: &State, user: &User, standing: &ImportState, keeps_password: bool) -> Option<ImportState> {
+    let origin = state.origin(&user.username).filter(|_| *standing == ImportState::InStep)?;
     let mut first = origin.before.as_ref()?.made_by_hand()?.clone();
     if first.kept_password && !keeps_password {
         (first.spec.password_hash, first.kept_password) = (user.password_hash.clone(), false);
     }
-    (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| Standing::TakenOver(Box::new(first)))
+    (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| ImportState::TakenOver(Box::new(first)))
 }
 
 pub(super) fn disable(scope: &mut Scope<'_>, mut source: Source, username: &Username, revision: LogIndex) -> Reply {
     let spec = UserSpec { status: Status::Disabled, ..change_user::expect(scope, username, None)?.spec() };
     let state = &scope.state;
     let is_edited =
-        state.feature_level() >= KEEPS_EDITS && state.standing(&source.name, username) == Standing::EditedByHand;
+        state.feature_level() >= KEEPS_EDITS && state.import_state(&source.name, username) == ImportState::EditedByHand;
     if let Some(origin) = state.origin(username).filter(|origin| is_edited && origin.run != source.run).cloned() {
         let user = change_user::expect(scope, username, Some(revision))?;
         let done = change_user::apply(scope, &user, spec)?;

@@ -1,23 +1,23 @@
 //! Stages new users in the real table. They reserve their names and homes, but are hidden until the run shows them.
 
-use super::judge::spec_to_store;
+use super::preview::spec_to_store;
 use crate::apply::{Scope, create_user, validate};
-use crate::command::{ImportedUser, STAGED_AT_ONCE};
-use crate::{Done, Origin, Refusal, Reply, Source};
+use crate::command::{ImportedUser, MAX_STAGED_USERS};
+use crate::{CommandOutput, Origin, Refusal, Reply, Source};
 
 pub(super) fn users(scope: &mut Scope<'_>, mut source: Source, users: &[ImportedUser]) -> Reply {
-    if users.len() > STAGED_AT_ONCE {
-        return Err(validate::invalid("users", format_args!("more than {STAGED_AT_ONCE}")));
+    if users.len() > MAX_STAGED_USERS {
+        return Err(validate::invalid("users", format_args!("more than {MAX_STAGED_USERS}")));
     }
     let stopped = users.iter().find_map(|user| {
-        let why = one(scope, &mut source, user).err()?;
-        Some(Done::StagedUpTo { username: user.username.clone(), why: why.to_string() })
+        let why = stage_user(scope, &mut source, user).err()?;
+        Some(CommandOutput::StagedUpTo { username: user.username.clone(), why: why.to_string() })
     });
     scope.put(source);
-    Ok(stopped.unwrap_or(Done::Revision(scope.index)))
+    Ok(stopped.unwrap_or(CommandOutput::Revision(scope.index)))
 }
 
-fn one(scope: &mut Scope<'_>, source: &mut Source, user: &ImportedUser) -> Result<(), Refusal> {
+fn stage_user(scope: &mut Scope<'_>, source: &mut Source, user: &ImportedUser) -> Result<(), Refusal> {
     if scope.state.has_written(source, &user.username) {
         return Ok(());
     }

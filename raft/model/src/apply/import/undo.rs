@@ -7,15 +7,15 @@ use std::sync::Arc;
 
 use crate::apply::{Scope, account, change_user, delete_user};
 use crate::command::DeleteUser;
-use crate::event::RunMoment;
-use crate::{Before, Done, Origin, Phase, Reply, Source, Standing, User};
+use crate::event::RunTransition;
+use crate::{CommandOutput, ImportState, Origin, Phase, Reply, Source, UndoRecord, User};
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
 const SLICE_ROWS: u64 = 1_800;
 
 pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Reply {
     let (all, mut after) = match &source.phase {
-        Phase::Undone if !all || scope.state.imported_count(&source.name) == 0 => return Ok(Done::Nothing),
+        Phase::Undone if !all || scope.state.imported_count(&source.name) == 0 => return Ok(CommandOutput::Nothing),
         Phase::Undoing { all: was_all, after } if *was_all || !all => (*was_all, after.clone()),
         _ => {
             (source.counts.undone, source.counts.left) = (0, 0);
@@ -26,7 +26,7 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Rep
     loop {
         let Some(origin) = scope.state.origins_after(after.as_ref()).next().cloned() else {
             let follows = if all { 0 } else { source.follows };
-            super::tell(scope, Source { phase: Phase::Undone, follows, ..source }, RunMoment::Undone)?;
+            super::store_and_report(scope, Source { phase: Phase::Undone, follows, ..source }, RunTransition::Undone)?;
             break;
         };
         let is_meant = origin.source == source.name && (all || origin.run == source.run);
@@ -37,21 +37,22 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Rep
             break;
         }
         scope.meter.touch(1);
-        if is_meant && let Some(Done::Revoked { nodes: cut, .. }) = one(scope, &mut source, &origin, all) {
+        if is_meant && let Some(CommandOutput::Revoked { nodes: cut, .. }) = undo_user(scope, &mut source, &origin, all)
+        {
             nodes.extend(cut);
         }
         after = Some(origin.username.clone());
     }
-    Ok(Done::Revoked { revision: scope.index, nodes: nodes.into_iter().collect() })
+    Ok(CommandOutput::Revoked { revision: scope.index, nodes: nodes.into_iter().collect() })
 }
 
 /// Undoes the import of one user. Returns `None` if the user is left unchanged.
-fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -> Option<Done> {
+fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -> Option<CommandOutput> {
     let user = scope.get::<User>(&origin.username).filter(|user| user.revision == origin.revision);
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
         before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, &user),
-        Some(before) => put_back(scope, origin, &user, if all { before.made_by_hand()? } else { before }),
+        Some(before) => restore_user(scope, origin, &user, if all { before.made_by_hand()? } else { before }),
         None => None,
     });
     if all {
@@ -62,21 +63,21 @@ fn one(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -
 }
 
 /// Removes a staged user that was never visible. It has no sessions to cut, and never owned its home.
-fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> Done {
+fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> CommandOutput {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);
     scope.without_events(|scope| account::user_changed(scope, Some(user), None));
     source.counts.hidden -= 1;
-    Done::Nothing
+    CommandOutput::Nothing
 }
 
-fn delete(scope: &mut Scope<'_>, user: &User) -> Option<Done> {
+fn delete(scope: &mut Scope<'_>, user: &User) -> Option<CommandOutput> {
     scope.remove::<Origin>(&user.username);
     let delete = DeleteUser { username: user.username.clone(), expected_revision: None };
     scope.without_events(|scope| delete_user::apply(scope, &delete)).ok()
 }
 
-fn put_back(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &Before) -> Option<Done> {
+fn restore_user(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &UndoRecord) -> Option<CommandOutput> {
     let mut spec = before.spec.clone();
     if before.kept_password {
         spec.password_hash.clone_from(&user.password_hash);
@@ -84,9 +85,9 @@ fn put_back(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &Before
     let done = change_user::apply(scope, user, spec).ok()?;
     let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
     match &before.standing {
-        Standing::MadeByHand => _ = scope.remove::<Origin>(&user.username),
-        Standing::InStep => scope.put(as_before(scope.state.user(&user.username)?.revision)),
-        Standing::TakenOver(first) => {
+        ImportState::MadeByHand => _ = scope.remove::<Origin>(&user.username),
+        ImportState::InStep => scope.put(as_before(scope.state.user(&user.username)?.revision)),
+        ImportState::TakenOver(first) => {
             scope.put(Origin { before: Some(first.clone()), ..as_before(scope.state.user(&user.username)?.revision) });
         }
         _ => scope.put(as_before(0)),

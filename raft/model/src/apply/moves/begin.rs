@@ -1,15 +1,15 @@
 //! Begins a move between two homes that no other user can write to (protocol rule 15.1).
 
 use super::super::{Scope, change_user, root, validate};
-use super::{open, store, tell};
-use crate::event::MoveMoment;
+use super::{emit_event, open, store};
+use crate::event::MoveTransition;
 use crate::{LogTime, Move, MoveOptions, MoveRefusal, MoveStage, Refusal, Reply, Root, SealedSecret, State};
 use crate::{User, UserSpec, Username};
 
-const MOST_OPEN: usize = 100;
+const MAX_OPEN: usize = 100;
 /// The maximum number of retained moves, including finished ones. The move that ended first is evicted.
-const MOST_KEPT: usize = 200;
-const LONGEST_GRACE_SECONDS: u32 = 24 * 3_600;
+const MAX_RETAINED: usize = 200;
+const MAX_GRACE_SECONDS: u32 = 24 * 3_600;
 
 pub(super) fn apply(
     scope: &mut Scope<'_>,
@@ -20,20 +20,20 @@ pub(super) fn apply(
 ) -> Reply {
     let user = change_user::expect(scope, username, None)?;
     sealed.map_or(Ok(()), validate::sealed)?;
-    if options.grace_seconds > LONGEST_GRACE_SECONDS {
+    if options.grace_seconds > MAX_GRACE_SECONDS {
         return Err(validate::invalid("grace_seconds", "give at most a day"));
     }
     if open(scope, username).is_ok() {
         return Err(MoveRefusal::Moving { username: username.clone() }.into());
     }
     check(scope.state, &user, to)?;
-    make_way(scope);
+    evict_if_full(scope);
     if let Some(sealed) = sealed {
         let name = SealedSecret::name_for_move(username);
         scope.put(SealedSecret { name, sealed: sealed.to_vec(), revision: scope.index });
     }
     let row = new(scope, &user, to, options);
-    tell(scope, &row, MoveMoment::Begun);
+    emit_event(scope, &row, MoveTransition::Begun);
     store(scope, row)
 }
 
@@ -42,8 +42,8 @@ fn check(state: &State, user: &User, to: &Root) -> Result<(), Refusal> {
     if overlap(&user.home, to) {
         return Err(validate::invalid("home_dir", "the new home is the old one, contains it or lies in it"));
     }
-    if state.moves().filter(|row| row.is_open()).count() >= MOST_OPEN {
-        return Err(MoveRefusal::TooMany { most: MOST_OPEN as u32 }.into());
+    if state.moves().filter(|row| row.is_open()).count() >= MAX_OPEN {
+        return Err(MoveRefusal::TooMany { most: MAX_OPEN as u32 }.into());
     }
     for home in [&user.home, to] {
         if let Some(row) = state.moves().find(|row| row.reserved().any(|other| overlap(home, other))) {
@@ -58,9 +58,9 @@ fn check(state: &State, user: &User, to: &Root) -> Result<(), Refusal> {
     root::check(state, Some(user), &UserSpec { home: to.clone(), ..user.spec() })
 }
 
-fn make_way(scope: &mut Scope<'_>) {
+fn evict_if_full(scope: &mut Scope<'_>) {
     let first_ended = scope.state.moves().filter(|row| !row.is_open()).min_by_key(|row| row.revision).cloned();
-    if let Some(row) = first_ended.filter(|_| scope.state.moves.len() >= MOST_KEPT) {
+    if let Some(row) = first_ended.filter(|_| scope.state.moves.len() >= MAX_RETAINED) {
         scope.remove::<Move>(&row.username);
     }
 }

@@ -1,9 +1,9 @@
 //! Applies the steps of a move's runner (protocol rules 15.2 to 15.5).
 
 use super::super::{Scope, account, change_user, validate};
-use super::{store, tell, unlocked};
+use super::{emit_event, store, unlocked};
 use crate::command::{MoveFailure, RunnerStep};
-use crate::event::MoveMoment;
+use crate::event::MoveTransition;
 use crate::{
     Amount, CommandId, CutReason, Effect, LogTime, Move, MoveProgress, MoveRefusal, MoveStage, Refusal, Reply,
 };
@@ -11,9 +11,9 @@ use crate::{Runner, SealedSecret, User, UserSpec};
 
 /// The number of consecutive failures that pauses a move. The backoff doubles from 2 s to a minute, and totals about
 /// five minutes.
-const MOST_FAILURES: u32 = 10;
-const LONGEST_PAUSE_MS: u64 = 60_000;
-const LONGEST_TEXT: usize = 2_048;
+const MAX_FAILURES: u32 = 10;
+const MAX_BACKOFF_MS: u64 = 60_000;
+const MAX_TEXT: usize = 2_048;
 const OVERTAKEN: Refusal = Refusal::Move(MoveRefusal::Overtaken);
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, row: Move, step: &RunnerStep) -> Reply {
@@ -36,28 +36,28 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, row: Move, step: &Runn
 }
 
 fn reported(row: Move, progress: &MoveProgress) -> Move {
-    let waits_for = validate::shortened(&progress.waits_for, LONGEST_TEXT);
+    let waits_for = validate::shortened(&progress.waits_for, MAX_TEXT);
     let error = if progress.done > row.progress.done { String::new() } else { row.error.clone() };
     Move { progress: MoveProgress { waits_for, ..*progress }, error, ..row }
 }
 
-fn at_rest(mut row: Move) -> Move {
+fn without_runner(mut row: Move) -> Move {
     row.progress.waits_for.clear();
     Move { runner: None, ..unlocked(row) }
 }
 
 fn released(scope: &mut Scope<'_>, row: Move, failure: Option<&MoveFailure>) -> Move {
     let Some(failure) = failure.filter(|_| row.runner.is_some_and(|runner| !runner.is_recalled)) else {
-        return at_rest(row);
+        return without_runner(row);
     };
     let failures = if failure.has_advanced { 1 } else { row.failures + 1 };
     let (is_paused, error) =
-        (failure.is_lasting || failures >= MOST_FAILURES, validate::shortened(&failure.why, LONGEST_TEXT));
+        (failure.is_lasting || failures >= MAX_FAILURES, validate::shortened(&failure.why, MAX_TEXT));
     if is_paused {
-        tell(scope, &row, MoveMoment::Failed(error.clone()));
+        emit_event(scope, &row, MoveTransition::Failed(error.clone()));
     }
-    let retry_at = LogTime(scope.time.0 + LONGEST_PAUSE_MS.min(1_000 << failures));
-    Move { failures, error, is_paused, retry_at, ..at_rest(row) }
+    let retry_at = LogTime(scope.time.0 + MAX_BACKOFF_MS.min(1_000 << failures));
+    Move { failures, error, is_paused, retry_at, ..without_runner(row) }
 }
 
 fn lock(scope: &mut Scope<'_>, row: Move) -> Result<Move, Refusal> {
@@ -71,11 +71,12 @@ fn lock(scope: &mut Scope<'_>, row: Move) -> Result<Move, Refusal> {
 /// Gives the user the new home with its usage, and swaps the secrets of the two homes.
 fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refusal> {
     let user = change_user::expect(scope, &row.username, None)?;
-    account::check_left_alone(scope.state, user.account)?;
+    account::check_idle_and_fenced(scope.state, user.account)?;
     let notes = scope.state.noted_uploads(user.account).to_vec();
     let (old, new) =
         (scope.state.filesystem(&row.username).cloned(), scope.state.other_filesystem(&row.username).cloned());
-    let switched = Move { stage: MoveStage::Removing, failures: 0, error: String::new(), ..at_rest(row.clone()) };
+    let switched =
+        Move { stage: MoveStage::Removing, failures: 0, error: String::new(), ..without_runner(row.clone()) };
     // Store the new stage first. Otherwise the move itself would keep the user out of the new home.
     scope.put(switched.clone());
     change_user::apply(scope, &user, UserSpec { home: row.to.clone(), ..user.spec() })
@@ -89,12 +90,12 @@ fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refus
     }
     let moved = change_user::expect(scope, &row.username, None)?;
     account::hand_over(scope, user.account, moved.account, found, notes);
-    tell(scope, &switched, MoveMoment::Switched);
+    emit_event(scope, &switched, MoveTransition::Switched);
     Ok(switched)
 }
 
 fn finish(scope: &mut Scope<'_>, row: Move, stage: MoveStage) -> Move {
     scope.remove::<SealedSecret>(&SealedSecret::name_for_move(&row.username));
-    tell(scope, &row, MoveMoment::Ended);
-    Move { stage, error: String::new(), ..at_rest(row) }
+    emit_event(scope, &row, MoveTransition::Ended);
+    Move { stage, error: String::new(), ..without_runner(row) }
 }

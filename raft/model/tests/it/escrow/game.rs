@@ -133,7 +133,7 @@ impl Game {
         world.create("demo", quota);
         let account = world.state.user(&name("demo")).unwrap().account;
         world
-            .run(Command::Account(AccountCommand::Inspected(Inspected {
+            .run(Command::Account(AccountCommand::Inspected(RootInspection {
                 account,
                 found: Amount::ZERO,
                 uncounted: false,
@@ -189,9 +189,10 @@ impl Game {
         if grant && !before.fits(self.row().taken()) {
             panic!("seed {}: a grant took room away", self.seed);
         }
-        let given = matches!(reply, Ok(Done::Account(AccountDone::Granted { amount, .. })) if !amount.is_zero());
+        let given =
+            matches!(reply, Ok(CommandOutput::Account(AccountOutput::Granted { amount, .. })) if !amount.is_zero());
         if grant && given && before != self.row().taken() {
-            let Ok(Done::Account(AccountDone::Granted { amount, .. })) = &reply else { unreachable!() };
+            let Ok(CommandOutput::Account(AccountOutput::Granted { amount, .. })) = &reply else { unreachable!() };
             let limits = self.limits();
             let taken = self.row().taken();
             assert!(

@@ -49,12 +49,12 @@ pub(super) fn samples() -> Vec<(&'static str, Command)> {
         order: Some(order()),
     };
     let uploads = vec![OpenUpload { order: order(), room: Amount::new(512, 1), failed: false }];
-    let wait_over = WaitOver { account, number: 6, time_over: true, buffer_full: false, gone: false };
+    let wait_over = WaiterUpdate { account, number: 6, time_over: true, buffer_full: false, gone: false };
     let confirm = ConfirmLimited { settlement: settlement(), limited_since: 30, held: Amount::new(11, 1) };
     let total = Amount::new(8192, 2);
     let settle_dead = SettleDead { account, node, epoch, since: 8, total, credits: vec![credit()], mark: false };
     let found = Amount::new(900, 3);
-    let walked = Walked { found, staged: Amount::new(100, 1) };
+    let walked = WalkTotals { found, staged: Amount::new(100, 1) };
     let commands = [
         ("grant", AccountCommand::Grant(grant)),
         ("settle", AccountCommand::Settle(Settle { accounts: vec![settlement(), AccountSettlement::default()] })),
@@ -62,13 +62,13 @@ pub(super) fn samples() -> Vec<(&'static str, Command)> {
         ("wait_over", AccountCommand::WaitOver(wait_over)),
         ("confirm", AccountCommand::Confirm(confirm)),
         ("settle_dead", AccountCommand::SettleDead(settle_dead)),
-        ("fenced", AccountCommand::Fenced(Fenced { account, node, epoch })),
-        ("inspected", AccountCommand::Inspected(Inspected { account, found, uncounted: false })),
+        ("fenced", AccountCommand::Fenced(FenceReport { account, node, epoch })),
+        ("inspected", AccountCommand::Inspected(RootInspection { account, found, uncounted: false })),
         ("scan_begin", AccountCommand::ScanBegin(ScanBegin { account, node, epoch, force: true, live: true })),
         ("scan_commit", AccountCommand::ScanCommit(ScanCommit { account, begun: 40, found })),
-        ("scan_confirm", AccountCommand::ScanConfirm(ScanWord { begun: 40, settlement: settlement() })),
+        ("scan_confirm", AccountCommand::ScanConfirm(ScanSettlement { begun: 40, settlement: settlement() })),
         ("scan_walked", AccountCommand::ScanWalked(ScanWalked { account, begun: 40, walked })),
-        ("scan_report", AccountCommand::ScanReport(ScanWord { begun: 40, settlement: settlement() })),
+        ("scan_report", AccountCommand::ScanReport(ScanSettlement { begun: 40, settlement: settlement() })),
         ("scan_give_up", AccountCommand::ScanGiveUp(ScanGiveUp { account, begun: 40, reason: "late".into() })),
         ("want_scan", AccountCommand::WantScan { account, force: true }),
     ];

@@ -73,7 +73,7 @@ fn users_and_sessions(script: &mut Script) -> Vec<SessionId> {
     let create = |username: &str, spec| Command::CreateUser(CreateUser { username: name(username), spec });
     script.log("create demo", create("demo", quota)).unwrap();
     script.log("create free", create("free", spec("free"))).unwrap();
-    let inspected = Inspected { account: script.id(), found: Amount::new(10, 1), uncounted: false };
+    let inspected = RootInspection { account: script.id(), found: Amount::new(10, 1), uncounted: false };
     script.account("inspected", AccountCommand::Inspected(inspected)).unwrap();
     let mut sessions = Vec::new();
     for node in [1, 2, 2] {
@@ -97,7 +97,7 @@ fn grants_and_shortage(script: &mut Script) {
         let answer = RecallAnswer { settlement, begun, uploads: Vec::new() };
         script.node("answer", node, AccountCommand::Answer(answer)).unwrap();
     }
-    let over = WaitOver { account: script.id(), number: 4, time_over: true, buffer_full: false, gone: false };
+    let over = WaiterUpdate { account: script.id(), number: 4, time_over: true, buffer_full: false, gone: false };
     script.node("wait over", 2, AccountCommand::WaitOver(over)).unwrap();
     let credit = CreditItem {
         amount: Amount::new(50, 1),
@@ -138,13 +138,13 @@ fn limits_and_ends(script: &mut Script, sessions: &[SessionId]) {
         mark: true,
     };
     script.account("settle dead", AccountCommand::SettleDead(settle_dead)).unwrap();
-    script.account("fenced", AccountCommand::Fenced(Fenced { account, node: NodeId(1), epoch })).unwrap();
+    script.account("fenced", AccountCommand::Fenced(FenceReport { account, node: NodeId(1), epoch })).unwrap();
     let dead = script.world.epoch(2);
     script.world.close(sessions[1]).unwrap();
     script.note("close");
     script.world.register(2);
     script.note("register node 2 again");
-    script.account("fenced", AccountCommand::Fenced(Fenced { account, node: NodeId(2), epoch: dead })).unwrap();
+    script.account("fenced", AccountCommand::Fenced(FenceReport { account, node: NodeId(2), epoch: dead })).unwrap();
 }
 
 fn scan(script: &mut Script) {
@@ -166,10 +166,10 @@ fn live_scan(script: &mut Script) {
     let begin = ScanBegin { account, node: NodeId(2), epoch: script.world.epoch(2), force: false, live: true };
     script.account("live scan begin", AccountCommand::ScanBegin(begin)).unwrap();
     let begun = script.world.index;
-    let word = |script: &Script| ScanWord { begun, settlement: script.part(3) };
+    let word = |script: &Script| ScanSettlement { begun, settlement: script.part(3) };
     let confirm = AccountCommand::ScanConfirm(word(script));
     script.node("scan confirm", 3, confirm).unwrap();
-    let walked = Walked { found: Amount::new(450, 5), staged: Amount::new(6, 1) };
+    let walked = WalkTotals { found: Amount::new(450, 5), staged: Amount::new(6, 1) };
     script.account("scan walked", AccountCommand::ScanWalked(ScanWalked { account, begun, walked })).unwrap();
     let report = AccountCommand::ScanReport(word(script));
     script.node("scan report", 3, report).unwrap();

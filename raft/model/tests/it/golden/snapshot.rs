@@ -19,9 +19,9 @@ fn busy_world() -> World {
             let _ = world.run(command);
         }
     }
-    let folder = Put { name: kept("f"), expected: Expected::Absent, spec: folder_spec("/srv/f") };
+    let folder = Put { name: kept("f"), expected: WriteCondition::Absent, spec: folder_spec("/srv/f") };
     world.run(Command::PutFolder(folder)).unwrap();
-    let group = Put { name: kept("g"), expected: Expected::Absent, spec: group_spec(&["f"]) };
+    let group = Put { name: kept("g"), expected: WriteCondition::Absent, spec: group_spec(&["f"]) };
     world.run(Command::PutGroup(group)).unwrap();
     let quota = UserSpec { quota_size: 1_000, quota_files: 10, max_sessions: 3, ..spec("busy") };
     let create = CreateUser { username: name("busy"), spec: quota };

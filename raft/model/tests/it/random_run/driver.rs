@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::command::*;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
@@ -43,7 +43,7 @@ pub struct Sent {
 pub struct Change(pub fn(&mut UserSpec, u64), pub u64);
 
 /// An entry's bytes, the result of applying it, and the state hash after it.
-pub type Recorded = (Vec<u8>, Applied, [u8; 32]);
+pub type Recorded = (Vec<u8>, ApplyOutput, [u8; 32]);
 
 pub struct Driver {
     pub random: Random,
@@ -125,7 +125,7 @@ impl Driver {
         Entry { time: LogTime(self.index), wall: WallTime(self.wall), commands }
     }
 
-    fn apply(&mut self, entry: &Entry) -> Applied {
+    fn apply(&mut self, entry: &Entry) -> ApplyOutput {
         let applied = self.state.apply(self.index, entry);
         self.follow_events(&applied);
         if let Some(recorded) = &mut self.recorded {
@@ -178,7 +178,7 @@ impl Driver {
                 let (total, credits) = (Amount::ZERO, Vec::new());
                 let settle = SettleDead { account, node, epoch, since, total, credits, mark: false };
                 commands.push(AccountCommand::SettleDead(settle));
-                commands.push(AccountCommand::Fenced(Fenced { account, node, epoch }));
+                commands.push(AccountCommand::Fenced(FenceReport { account, node, epoch }));
             }
         }
         let envelope =
@@ -211,17 +211,17 @@ impl Driver {
     }
 
     /// Tracks the open and cut sessions from the events alone.
-    fn follow_events(&mut self, applied: &Applied) {
+    fn follow_events(&mut self, applied: &ApplyOutput) {
         let mut scans = 0;
         for event in &applied.events {
             let ok = match &event.fact {
-                Fact::SessionOpened { session, .. } => self.open_by_events.insert(*session),
-                Fact::SessionCut { session, .. } => self.cut_by_events.insert(*session),
-                Fact::SessionClosed { session, .. } => {
+                EventKind::SessionOpened { session, .. } => self.open_by_events.insert(*session),
+                EventKind::SessionCut { session, .. } => self.cut_by_events.insert(*session),
+                EventKind::SessionClosed { session, .. } => {
                     self.cut_by_events.remove(session);
                     self.open_by_events.remove(session)
                 }
-                Fact::AccountScanned { .. } => {
+                EventKind::AccountScanned { .. } => {
                     scans += 1;
                     true
                 }

@@ -328,7 +328,7 @@ impl Driver {
             let disturbed = self.random.chance(10);
             let reported = if row.is_limited() { Amount::ZERO } else { amount(&mut self.random) };
             let settlement = AccountSettlement { account, since, reported, disturbed, ..AccountSettlement::default() };
-            let word = ScanWord { begun, settlement };
+            let word = ScanSettlement { begun, settlement };
             let verb = if self.random.chance(50) { AccountCommand::ScanConfirm } else { AccountCommand::ScanReport };
             return self.numbered(node, |_| Command::Account(verb(word)));
         }
@@ -340,7 +340,7 @@ impl Driver {
             }
             5..=8 => {
                 let staged = amount(&mut self.random);
-                let walked = Walked { found: staged + amount(&mut self.random), staged };
+                let walked = WalkTotals { found: staged + amount(&mut self.random), staged };
                 AccountCommand::ScanWalked(ScanWalked { account, begun, walked })
             }
             9 => AccountCommand::ScanCommit(ScanCommit { account, begun, found: amount(&mut self.random) }),

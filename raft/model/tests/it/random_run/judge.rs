@@ -59,7 +59,7 @@ impl Driver {
         if !process.alive || process.epoch != session.epoch {
             let closes = matches!(sent.envelope.command, Command::CloseSession(_));
             let stale = Err(Refusal::StaleEpoch { node: session.node, epoch: session.epoch });
-            let expected = if closes { Ok(Done::Nothing) } else { stale };
+            let expected = if closes { Ok(CommandOutput::Nothing) } else { stale };
             self.expect(*reply == expected, sent, reply, "a dead epoch speaks");
             self.note("stale epoch");
             return;
@@ -111,7 +111,7 @@ impl Driver {
         }
         let verdict = self.reference.judge(&username, sent.view.unwrap(), self.wall);
         let (allowed, what) = match (&verdict, reply) {
-            (Verdict::Opened, Ok(Done::Opened { session })) => (*session == id, "opened"),
+            (Verdict::Opened, Ok(CommandOutput::Opened { session })) => (*session == id, "opened"),
             (Verdict::NoUser, Err(Refusal::UserNotFound { .. })) => (true, "no user"),
             (Verdict::Changed, Err(Refusal::UserChanged { .. })) => (true, "changed"),
             (Verdict::Disabled, Err(Refusal::UserDisabled { .. })) => (true, "disabled"),
@@ -142,7 +142,7 @@ impl Driver {
             self.note("closed");
             return self.expect(reply.is_ok(), sent, reply, "a close");
         }
-        self.expect(*reply == Ok(Done::Nothing), sent, reply, "a close of what is not there");
+        self.expect(*reply == Ok(CommandOutput::Nothing), sent, reply, "a close of what is not there");
         if !self.processes[&session.node].outcomes.contains_key(&session.number) {
             self.reference.closed_before.insert(session);
             self.note("closed first");
@@ -168,7 +168,7 @@ impl Driver {
             return self.expect(*reply == Err(Refusal::SessionNotFound { session }), sent, reply, "no such session");
         };
         row.cut = true;
-        let named = matches!(reply, Ok(Done::Revoked { nodes, .. }) if *nodes == [session.node]);
+        let named = matches!(reply, Ok(CommandOutput::Revoked { nodes, .. }) if *nodes == [session.node]);
         self.expect(named, sent, reply, "the session's node must confirm");
     }
 
@@ -247,7 +247,7 @@ impl Driver {
     /// a recall, a session or a grant.
     fn names(&self, sent: &Sent, reply: &Reply, username: &Username, must_confirm: &BTreeSet<NodeId>, recalls: bool) {
         let named: BTreeSet<NodeId> = match reply {
-            Ok(Done::Revoked { nodes, .. }) => nodes.iter().copied().collect(),
+            Ok(CommandOutput::Revoked { nodes, .. }) => nodes.iter().copied().collect(),
             _ => BTreeSet::new(),
         };
         let concerned = self.reference.sessions.iter().filter(|(_, s)| recalls || s.username == *username);

@@ -69,7 +69,7 @@ impl Game {
                 process.note(Event::EndCapture(file.token));
             }
         }
-        self.admin(AccountCommand::Fenced(Fenced { account: self.account, node, epoch })).unwrap();
+        self.admin(AccountCommand::Fenced(FenceReport { account: self.account, node, epoch })).unwrap();
     }
 
     /// Resumes a process whose epoch has ended. Its late commands are refused as stale. It unlinks its staged files and
@@ -78,7 +78,7 @@ impl Game {
         let mut process = self.ended.swap_remove(at);
         while let Some(flight) = process.flights.pop() {
             let reply = self.run(process.id(flight.number), flight.command.clone());
-            assert!(matches!(reply, Err(Refusal::StaleEpoch { .. }) | Ok(Done::Nothing)), "{reply:?}");
+            assert!(matches!(reply, Err(Refusal::StaleEpoch { .. }) | Ok(CommandOutput::Nothing)), "{reply:?}");
             process.note(Event::Heard(flight.errand, None));
         }
         self.end_in_place(&mut process);

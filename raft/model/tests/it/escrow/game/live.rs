@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_book::Errand;
 use flotilla_model::command::*;
-use flotilla_model::event::Fact;
+use flotilla_model::event::EventKind;
 use flotilla_model::*;
 
 use super::super::process::*;
@@ -89,7 +89,7 @@ impl Game {
             self.walk_part(&mut walk);
         } else if live.walked.is_none() && live.barrier.is_some() {
             let sum = |files: &BTreeMap<u64, i64>| Amount::new(files.values().sum(), files.len() as i64);
-            let walked = Walked { found: sum(&walk.seen), staged: sum(&walk.staged) };
+            let walked = WalkTotals { found: sum(&walk.seen), staged: sum(&walk.staged) };
             let walked = ScanWalked { account: self.account, begun: walk.begun, walked };
             if let Err(refusal) = self.admin(AccountCommand::ScanWalked(walked)) {
                 let ended = matches!(refusal, Refusal::Account(AccountRefusal::EndedDuringScan { .. }));
@@ -109,7 +109,9 @@ impl Game {
         let node = row.scan.as_ref().map_or(any, |scan| scan.node);
         let epoch = self.world.epoch(node.0);
         let begin = ScanBegin { account: self.account, node, epoch, force: false, live: true };
-        if let Ok(Done::Account(AccountDone::ScanBegun { begun })) = self.admin(AccountCommand::ScanBegin(begin)) {
+        if let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) =
+            self.admin(AccountCommand::ScanBegin(begin))
+        {
             self.walk = Some(Walk { begun, ..Walk::default() });
         }
     }
@@ -139,7 +141,7 @@ impl Game {
     }
 
     /// Returns the command to send for a quota engine's scan report.
-    pub(super) fn report(&mut self, process: &mut Process, mut word: ScanWord) -> AccountCommand {
+    pub(super) fn report(&mut self, process: &mut Process, mut word: ScanSettlement) -> AccountCommand {
         if self.breaks(Broken::EmptyReport) {
             let empty = AccountSettlement { account: self.account, since: word.settlement.since, ..Default::default() };
             let accounts = vec![std::mem::replace(&mut word.settlement, empty)];
@@ -163,9 +165,9 @@ impl Game {
         if self.row().scan.is_some() {
             return;
         }
-        let says = |fact: fn(&Fact) -> bool| self.world.last.events.iter().any(|event| fact(&event.fact));
-        let taken = says(|fact| matches!(fact, Fact::AccountScanned { .. }));
-        let larger = says(|fact| matches!(fact, Fact::AccountMarked { reason, .. } if reason.contains("larger")));
+        let says = |fact: fn(&EventKind) -> bool| self.world.last.events.iter().any(|event| fact(&event.fact));
+        let taken = says(|fact| matches!(fact, EventKind::AccountScanned { .. }));
+        let larger = says(|fact| matches!(fact, EventKind::AccountMarked { reason, .. } if reason.contains("larger")));
         self.seen.live_scans += u64::from(taken);
         self.seen.disturbed += u64::from(!taken);
         self.seen.tried_out += u64::from(larger);

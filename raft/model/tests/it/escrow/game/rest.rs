@@ -14,7 +14,7 @@ impl Game {
                 let node = 1 + self.roll(NODES);
                 let (node, epoch) = (NodeId(node), self.world.epoch(node));
                 let begin = ScanBegin { account: self.account, node, epoch, force: false, live: false };
-                if let Ok(Done::Account(AccountDone::ScanBegun { begun })) =
+                if let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) =
                     self.admin(AccountCommand::ScanBegin(begin))
                 {
                     self.scan = Some((begun, None));
@@ -105,7 +105,7 @@ impl Game {
             self.fence();
         }
         let begun = match self.admin(AccountCommand::ScanBegin(begin)) {
-            Ok(Done::Account(AccountDone::ScanBegun { begun })) => begun,
+            Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) => begun,
             other => panic!("seed {}: {other:?}", self.seed),
         };
         let found = self.stored();

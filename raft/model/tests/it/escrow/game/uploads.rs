@@ -16,7 +16,7 @@ impl Game {
         }
         process.commands += 1;
         let command = self.world.open_command("demo");
-        if let Ok(Done::Opened { session }) = self.run(process.id(process.commands), command) {
+        if let Ok(CommandOutput::Opened { session }) = self.run(process.id(process.commands), command) {
             process.view = self.world.state.clone();
             let incarnation = process.view.user(&name("demo")).unwrap().incarnation;
             process.session = Some((session, Spender { username: name("demo"), incarnation }));

@@ -2,7 +2,7 @@
 
 use crate::apply::{change_user, narrowing, validate};
 use crate::command::ImportedUser;
-use crate::{Name, Refusal, Standing, State, User, UserSpec, Username, WallTime, change};
+use crate::{ImportState, Name, Refusal, State, User, UserSpec, Username, WallTime, change};
 
 /// The difference between a stored user and the source's version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,19 +13,19 @@ pub struct Difference {
 }
 
 impl State {
-    pub fn standing(&self, source: &Name, username: &Username) -> Standing {
+    pub fn import_state(&self, source: &Name, username: &Username) -> ImportState {
         match (self.users.get(username), self.origin(username)) {
-            (None, Some(origin)) if origin.source == *source => Standing::DeletedByHand,
-            (None, _) => Standing::Free,
-            (Some(_), None) => Standing::MadeByHand,
-            (Some(_), Some(origin)) if origin.source != *source => Standing::OfSource(origin.source.clone()),
-            (Some(user), Some(origin)) if user.revision == origin.revision => Standing::InStep,
-            (Some(_), Some(_)) => Standing::EditedByHand,
+            (None, Some(origin)) if origin.source == *source => ImportState::DeletedByHand,
+            (None, _) => ImportState::Free,
+            (Some(_), None) => ImportState::MadeByHand,
+            (Some(_), Some(origin)) if origin.source != *source => ImportState::OfSource(origin.source.clone()),
+            (Some(user), Some(origin)) if user.revision == origin.revision => ImportState::InStep,
+            (Some(_), Some(_)) => ImportState::EditedByHand,
         }
     }
 
     /// Validates an imported user against the state, and returns its difference from the stored user of that name.
-    pub fn judge_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
+    pub fn preview_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
         let before = self.users.get(&wanted.username);
         change_user::check(self, before.map(|user| &**user), &wanted.spec)?;
         let Some(before) = before else { return Ok(Difference::default()) };

@@ -1,6 +1,6 @@
 //! The common form of the named administrative records: admins, groups, folders and roles.
 //!
-//! A [`Kept`] combines the caller-supplied [`Spec`] with the metadata that the cluster adds.
+//! A [`Record`] combines the caller-supplied [`Spec`] with the metadata that the cluster adds.
 
 use std::fmt::Debug;
 
@@ -62,13 +62,13 @@ pub trait Spec: Clone + PartialEq + Debug + Serialize + DeserializeOwned + Send 
     fn referrer(name: &Name) -> Referrer;
     fn put(put: Put<Self>) -> Command;
     fn delete(delete: Delete) -> Command;
-    fn table(state: &State) -> &Table<Kept<Self>>;
-    fn table_mut(state: &mut State) -> &mut Table<Kept<Self>>;
+    fn table(state: &State) -> &Table<Record<Self>>;
+    fn table_mut(state: &mut State) -> &mut Table<Record<Self>>;
 }
 
 /// A stored admin, group, folder or role.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept<S> {
+pub struct Record<S> {
     pub name: Name,
     /// Log index of the creation. It distinguishes the record from an earlier one of the same name.
     pub incarnation: LogIndex,
@@ -80,7 +80,7 @@ pub struct Kept<S> {
     pub spec: S,
 }
 
-impl<S: Spec> Row for Kept<S> {
+impl<S: Spec> Row for Record<S> {
     type Key = Name;
     const TABLE: u8 = S::TABLE;
     /// The largest number of references, which is that of a group's folders.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::Rules;
+use super::RecordRules;
 use crate::apply::{Scope, validate};
 use crate::{Folder, GroupSpec, Mount, Refusal};
 
 /// The maximum number of virtual folders in one group.
 const MAX_MOUNTS: usize = 64;
 
-impl Rules for GroupSpec {
+impl RecordRules for GroupSpec {
     fn bounds(&self) -> Result<(), Refusal> {
         validate::text("description", &self.description, 0, validate::MAX_TEXT)?;
         validate::text("user_settings.home_dir", &self.settings.home_dir, 0, 1_024)?;

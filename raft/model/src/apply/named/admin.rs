@@ -1,10 +1,10 @@
 //! The rules for admins. Disabling or deleting an admin, or changing its password, revokes its login tokens.
 
-use super::Rules;
+use super::RecordRules;
 use crate::apply::{Scope, tokens, validate};
 use crate::{AdminSpec, Name, Refusal, Role, Status};
 
-impl Rules for AdminSpec {
+impl RecordRules for AdminSpec {
     fn bounds(&self) -> Result<(), Refusal> {
         validate::password(self.password_hash.as_deref())?;
         validate::list("permissions", &self.permissions, 32, 64)?;
@@ -25,7 +25,7 @@ impl Rules for AdminSpec {
         AdminSpec { password_hash, ..self }
     }
 
-    fn follow(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
+    fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
         match after {
             None => tokens::remove_all(scope, name),
             Some(after) if after.status == Status::Disabled || after.password_hash != before.password_hash => {

@@ -1,10 +1,10 @@
 //! Updates an account on a working copy, which is stored only if the update succeeds.
 
-use crate::event::Fact;
-use crate::reply::{AccountDone, AccountRefusal};
+use crate::event::EventKind;
+use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{
-    Account, AccountId, Amount, CommandId, Done, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal, Reply,
-    State, Uploads, Username, WallTime,
+    Account, AccountId, Amount, CommandId, CommandOutput, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal,
+    Reply, State, Uploads, Username, WallTime,
 };
 
 use super::{Scope, scan_live};
@@ -27,12 +27,12 @@ impl Sender {
 }
 
 /// A working copy of an account and its uploads, with read access to the state before the update.
-pub(super) struct Sheet<'a> {
+pub(super) struct AccountUpdate<'a> {
     pub row: Account,
     pub uploads: Uploads,
     pub index: LogIndex,
     pub wall: WallTime,
-    pub facts: Vec<Fact>,
+    pub events: Vec<EventKind>,
     state: &'a State,
 }
 
@@ -43,23 +43,24 @@ pub(super) struct Sheet<'a> {
 pub(super) fn edit(
     scope: &mut Scope<'_>,
     account: AccountId,
-    rule: impl FnOnce(&mut Sheet<'_>) -> Result<AccountDone, AccountRefusal>,
+    rule: impl FnOnce(&mut AccountUpdate<'_>) -> Result<AccountOutput, AccountRefusal>,
 ) -> Reply {
     let row = scope.get::<Account>(&account).ok_or(Refusal::Account(AccountRefusal::NotFound))?;
     let (index, wall) = (scope.index, scope.wall);
     let before = scope.get::<Uploads>(&account);
     let uploads = before.as_deref().cloned().unwrap_or(Uploads { account, ..Uploads::default() });
     let lent = uploads.lent(&row);
-    let mut sheet = Sheet { row: Account::clone(&row), uploads, index, wall, facts: Vec::new(), state: &*scope.state };
-    let done = rule(&mut sheet).map_err(Refusal::Account)?;
-    scan_live::advance(&mut sheet);
-    let Sheet { row: mut changed, mut uploads, facts, .. } = sheet;
+    let mut update =
+        AccountUpdate { row: Account::clone(&row), uploads, index, wall, events: Vec::new(), state: &*scope.state };
+    let done = rule(&mut update).map_err(Refusal::Account)?;
+    scan_live::advance(&mut update);
+    let AccountUpdate { row: mut changed, mut uploads, events, .. } = update;
     uploads.loans.retain(|loan| loan.is_backed(&changed));
     if !lent.fits(uploads.lent(&changed)) {
         changed.excused = index;
     }
     let is_removed = changed.holders.is_empty() && scope.state.users_of_account(account).next().is_none();
-    let removed = is_removed.then(|| Fact::AccountRemoved { account, root: changed.root.to_string() });
+    let removed = is_removed.then(|| EventKind::AccountRemoved { account, root: changed.root.to_string() });
     if is_removed {
         scope.remove::<Account>(&account);
         scope.effect(Effect::Account(account));
@@ -76,13 +77,13 @@ pub(super) fn edit(
         }
         scope.effect(Effect::Account(account));
     }
-    for fact in facts.into_iter().chain(removed) {
+    for fact in events.into_iter().chain(removed) {
         scope.event(fact);
     }
-    Ok(Done::Account(done))
+    Ok(CommandOutput::Account(done))
 }
 
-impl<'a> Sheet<'a> {
+impl<'a> AccountUpdate<'a> {
     /// Returns the free quota under `limits`.
     pub fn room(&self, limits: Limits) -> Amount {
         limits.room(self.row.taken() - self.uploads.lent(&self.row))
@@ -107,7 +108,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Returns the holders whose epochs are alive.
-    pub fn living(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
+    pub fn live_holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         let alive = |key: &(NodeId, Epoch)| self.alive(key.0, key.1);
         self.row.holders.iter().filter(move |(key, _)| alive(key)).map(|(key, holder)| (key.0, holder))
     }
@@ -116,7 +117,7 @@ impl<'a> Sheet<'a> {
         if !self.row.marked {
             self.row.marked = true;
             self.row.marked_wall = self.wall;
-            self.facts.push(Fact::AccountMarked { account: self.row.id, reason: reason.into() });
+            self.events.push(EventKind::AccountMarked { account: self.row.id, reason: reason.into() });
         }
     }
 

@@ -34,7 +34,7 @@ impl State {
 
     /// Returns whether a scan should start before the account is idle. It should if it was requested, if an upload
     /// waits for quota that it may free, or if grants are blocked until it commits.
-    pub fn scan_is_pressing(&self, row: &Account) -> bool {
+    pub fn scan_is_urgent(&self, row: &Account) -> bool {
         row.asked || self.scan_rank(row).0 == 0
     }
 

@@ -6,7 +6,7 @@ use crate::{LogIndex, Name, NodeId};
 
 /// The precondition for writing a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Expected {
+pub enum WriteCondition {
     /// The record must not exist.
     Absent,
     /// The record must exist, at any revision.
@@ -15,10 +15,10 @@ pub enum Expected {
     Revision(LogIndex),
 }
 
-impl Expected {
+impl WriteCondition {
     /// Returns the precondition for a replacement, which is conditional if `revision` is set.
     pub fn of(revision: Option<LogIndex>) -> Self {
-        revision.map_or(Expected::Present, Expected::Revision)
+        revision.map_or(WriteCondition::Present, WriteCondition::Revision)
     }
 }
 
@@ -26,7 +26,7 @@ impl Expected {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Put<S> {
     pub name: Name,
-    pub expected: Expected,
+    pub expected: WriteCondition,
     pub spec: S,
 }
 
@@ -77,7 +77,7 @@ pub struct IssueToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutApiKey {
     pub id: Name,
-    pub expected: Expected,
+    pub expected: WriteCondition,
     /// SHA-256 of the key's text. Only a new key needs it.
     pub hash: Option<[u8; 32]>,
     pub label: String,
