@@ -72,14 +72,14 @@ impl Captures {
             let credited = row.was_credited(item.inode);
             let is_scanned = item.measured < row.scan_committed;
             lost |= is_scanned || credited == CreditStatus::Perhaps;
-            let stands = !is_scanned && credited == CreditStatus::No;
-            if stands {
+            let is_valid = !is_scanned && credited == CreditStatus::No;
+            if is_valid {
                 item.measured = item.measured.max(applied);
                 self.begun.entry(*token).and_modify(|begun| *begun = applied.max(*begun));
             } else {
                 self.begun.remove(token);
             }
-            stands
+            is_valid
         });
         lost
     }

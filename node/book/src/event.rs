@@ -17,22 +17,22 @@ pub enum Event<'a> {
     Begin(u64),
     /// Charges the upload if the node has enough room, and then yields [`Action::Charged`]. `limits` is the current
     /// result of [`Spender::limits`].
-    Raise { upload: u64, want: Want, limits: Option<Limits> },
+    TryCharge { upload: u64, want: ChargeAmount, limits: Option<Limits> },
     /// Charges the upload, and requests room from the log if necessary. Yields [`Action::Decided`], now or later. An
     /// upload has at most one request at a time.
-    Ask { upload: u64, want: Want, spender: &'a Spender, state: &'a State },
+    Request { upload: u64, want: ChargeAmount, spender: &'a Spender, state: &'a State },
     /// Makes the upload's request fail instead of waiting for room. The upload may try again after that refusal.
-    Hurry(u64),
+    NoWait(u64),
     /// The log has lent this room to the upload at this index (protocol rule 10.3).
     Lent { upload: u64, limits: Limits, amount: Amount, index: LogIndex },
     /// Requests a grant before it is needed, in response to [`Action::RunsLow`].
-    AskAhead { spender: &'a Spender, limits: Limits },
+    Prefetch { spender: &'a Spender, limits: Limits },
     /// The upload's wait has timed out (protocol rule 5.3), or its session's buffer is full (protocol rule 5.2).
-    Impatient { upload: u64, time_over: bool, buffer_full: bool },
+    WaitExpired { upload: u64, time_over: bool, buffer_full: bool },
     /// Cancels the upload's request, because its caller has stopped waiting.
     Withdraw(u64),
     /// Frees the room that the upload holds beyond `total`.
-    Lower { upload: u64, total: Amount },
+    ReduceCharge { upload: u64, total: Amount },
     /// The upload will be discarded, so waiting uploads can expect its room.
     Fail(u64),
     /// The room that the upload holds now counts as stored. The upload can be charged again afterwards.
@@ -47,10 +47,10 @@ pub enum Event<'a> {
     /// Credits a removed file.
     Credit(CreditItem),
     /// Defers the credit of a captured file that is still open on this node.
-    Hold { token: u64, item: CreditItem },
+    HoldCredit { token: u64, item: CreditItem },
     /// Releases a deferred credit, because the file's last handle is closed. `charged` is the size for which the file
     /// was charged. It counts only if `known_at` is still the last confirmed scan.
-    Release { token: u64, charged: u64, known_at: LogIndex },
+    ReleaseCredit { token: u64, charged: u64, known_at: LogIndex },
     /// The capture has ended, with or without a credit.
     EndCapture(u64),
     /// Marks the account for a scan, because some usage is over-counted and cannot be credited.
@@ -69,32 +69,32 @@ pub enum Event<'a> {
 
     /// Reconciles the engine with the account's row, and sends the commands that are due. The driver must already have
     /// delivered every [`Event::FirstGrant`] that this state contains.
-    Look(&'a State),
+    Reconcile(&'a State),
     /// Sends a settlement if one is needed. The index is the node's applied index.
     Settle(LogIndex),
-    /// The [`Errand::Grant`] command is about to be proposed under this number.
+    /// The [`ProposalKind::Grant`] command is about to be proposed under this number.
     Numbered(u64),
     /// A proposal has completed. `None` means that the log will never accept it in this epoch.
-    Heard(Errand, Option<&'a Reply>),
+    Replied(ProposalKind, Option<&'a Reply>),
 }
 
 /// An output of the quota engine, which the driver must act on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// The [`Event::Raise`] has succeeded.
+    /// The [`Event::TryCharge`] has succeeded.
     Charged,
-    /// Less than half of the last grant is left. The driver should deliver [`Event::AskAhead`].
+    /// Less than half of the last grant is left. The driver should deliver [`Event::Prefetch`].
     RunsLow(Limits),
-    /// The outcome of an [`Event::Ask`].
-    Decided { upload: u64, outcome: Result<(), QuotaRefused> },
-    /// The driver must propose the command, and then deliver [`Event::Heard`].
-    Send(Errand, AccountCommand),
-    /// The driver must propose this settlement as an [`Errand::Parcel`]. It may batch it with those of other engines.
+    /// The outcome of an [`Event::Request`].
+    Decided { upload: u64, outcome: Result<(), QuotaError> },
+    /// The driver must propose the command, and then deliver [`Event::Replied`].
+    Propose(ProposalKind, AccountCommand),
+    /// The driver must propose this settlement as an [`ProposalKind::Settlement`]. It may batch it with those of other engines.
     Settle(AccountSettlement),
     /// The driver must deliver [`Event::Settle`], either at once or with its next batch.
-    Due { at_once: bool },
-    /// The driver must deliver [`Event::Look`].
-    Look,
+    SettlementDue { at_once: bool },
+    /// The driver must deliver [`Event::Reconcile`].
+    Reconcile,
     /// The driver must give the writes that began before this scan a moment to end, and then deliver
     /// [`Event::WritesAwaited`].
     AwaitWrites(LogIndex),
@@ -102,20 +102,20 @@ pub enum Action {
 
 /// The kind of a proposed command. An engine has at most one grant request and one settlement in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Errand {
+pub enum ProposalKind {
     /// A request for room.
     Grant,
     /// Any command of a live epoch that carries a settlement.
-    Parcel,
+    Settlement,
     /// A notice about a waiting request. Nothing depends on its reply.
-    Word,
+    Notice,
     /// The settlement of a dead epoch. It has no command number, because numbers end with their epoch.
-    Last,
+    FinalSettlement,
 }
 
 /// The amount to charge to an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Want {
+pub enum ChargeAmount {
     /// This amount in addition to the room that the upload holds.
     More(Amount),
     /// As much as is missing for the upload to hold this total. An upload's writes run concurrently, so two that each
@@ -123,11 +123,11 @@ pub enum Want {
     Total(Amount),
 }
 
-impl Want {
+impl ChargeAmount {
     pub(crate) fn beyond(self, held: Amount) -> Amount {
         match self {
-            Want::More(more) => more,
-            Want::Total(total) => (total - held).at_least_zero(),
+            ChargeAmount::More(more) => more,
+            ChargeAmount::Total(total) => (total - held).at_least_zero(),
         }
     }
 }
@@ -151,7 +151,7 @@ impl Spender {
 
 /// The reason why a charge was refused. The front end maps it to a status code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QuotaRefused {
+pub enum QuotaError {
     /// There is not enough room. The text gives the amounts, and says whether the room is taken, in use or held by an
     /// unreachable node (protocol rule 5.4).
     #[error("{0}")]

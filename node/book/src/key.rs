@@ -4,7 +4,7 @@ use flotilla_model::{Account, AccountId, Epoch, Holder, LogIndex, NodeId};
 
 /// Identifies a quota engine by its holder row, which is the account's record of one epoch's grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct BookKey {
+pub struct EngineKey {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
@@ -12,7 +12,7 @@ pub struct BookKey {
     pub since: LogIndex,
 }
 
-impl BookKey {
+impl EngineKey {
     pub(crate) fn holder_in(self, row: &Account) -> Option<&Holder> {
         row.holders.get(&(self.node, self.epoch)).filter(|holder| holder.since == self.since)
     }

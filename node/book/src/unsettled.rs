@@ -6,13 +6,13 @@ use std::mem::take;
 use flotilla_model::command::{AccountSettlement, CreditItem, MAX_CREDITS, SettleDead};
 use flotilla_model::{Amount, Limits, LogIndex};
 
-use crate::key::BookKey;
-use crate::room::{Parts, take_part};
+use crate::key::EngineKey;
+use crate::reserved::{AmountsByLimits, take_part};
 
 /// The changes of an account's usage that have not been reported to the log yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Unsettled {
-    stored: Parts,
+pub struct UnsettledUsage {
+    stored: AmountsByLimits,
     /// The room to return to the log. This node must not spend it.
     returning: BTreeMap<Limits, Amount>,
     credits: Vec<CreditItem>,
@@ -23,10 +23,10 @@ pub struct Unsettled {
     total: Amount,
     /// The number of changes so far. The next field counts those that the log has accepted.
     changes: u64,
-    told: u64,
+    settled_changes: u64,
 }
 
-impl Unsettled {
+impl UnsettledUsage {
     pub fn stored(&self) -> Amount {
         self.stored.values().copied().sum()
     }
@@ -40,12 +40,12 @@ impl Unsettled {
     }
 
     /// Starts from the `total` that an earlier engine of the same holder row has settled.
-    pub(crate) fn behind(total: Amount) -> Self {
-        Unsettled { total, ..Unsettled::default() }
+    pub(crate) fn with_total(total: Amount) -> Self {
+        UnsettledUsage { total, ..UnsettledUsage::default() }
     }
 
-    pub(crate) fn has_told(&self, changes: u64) -> bool {
-        self.told >= changes
+    pub(crate) fn has_settled(&self, changes: u64) -> bool {
+        self.settled_changes >= changes
     }
 
     /// Makes a settlement due, even an empty one.
@@ -53,7 +53,7 @@ impl Unsettled {
         self.changes += 1;
     }
 
-    pub(crate) fn store(&mut self, parts: Parts) {
+    pub(crate) fn store(&mut self, parts: AmountsByLimits) {
         for (tag, amount) in parts {
             self.total += amount;
             *self.stored.entry(tag).or_default() += amount;
@@ -73,8 +73,8 @@ impl Unsettled {
         self.touch();
     }
 
-    pub(crate) fn see(&mut self, ask: u64) {
-        self.seen.push(ask);
+    pub(crate) fn acknowledge(&mut self, request: u64) {
+        self.seen.push(request);
         self.touch();
     }
 
@@ -87,7 +87,7 @@ impl Unsettled {
 
     /// Moves the pending changes into a settlement, and returns it with the change count that it covers. No running
     /// capture may have begun before `through`.
-    pub(crate) fn pack(&mut self, key: BookKey, through: LogIndex) -> (AccountSettlement, u64) {
+    pub(crate) fn take_settlement(&mut self, key: EngineKey, through: LogIndex) -> (AccountSettlement, u64) {
         let credits = self.credits.drain(..self.credits.len().min(MAX_CREDITS)).collect();
         let counts = |(_, amount): &(Limits, Amount)| !amount.is_zero();
         let reported = self.stored.remove(&None).unwrap_or_default();
@@ -104,15 +104,15 @@ impl Unsettled {
             disturbed: false,
             seen: take(&mut self.seen),
         };
-        (settlement, if self.credits.is_empty() { self.changes } else { self.told })
+        (settlement, if self.credits.is_empty() { self.changes } else { self.settled_changes })
     }
 
     pub(crate) fn delivered(&mut self, changes: u64) {
-        self.told = self.told.max(changes);
+        self.settled_changes = self.settled_changes.max(changes);
     }
 
     /// Restores the changes of a settlement that the log did not accept.
-    pub(crate) fn unpack(&mut self, settlement: AccountSettlement) {
+    pub(crate) fn restore(&mut self, settlement: AccountSettlement) {
         let spent = settlement.spent.into_iter().map(|(limits, amount)| (Some(limits), amount));
         for (tag, amount) in spent.chain([(None, settlement.reported)]) {
             *self.stored.entry(tag).or_default() += amount;
@@ -132,7 +132,7 @@ impl Unsettled {
     }
 
     /// Builds a dead epoch's final settlement, which states the total that it ever stored (protocol rule 7.1).
-    pub(crate) fn last(&self, BookKey { account, node, epoch, since }: BookKey) -> SettleDead {
+    pub(crate) fn final_settlement(&self, EngineKey { account, node, epoch, since }: EngineKey) -> SettleDead {
         let credits = self.credits.iter().take(MAX_CREDITS).copied().collect();
         // The files of credits that do not fit stay charged until a scan.
         let mark = self.mark || self.credits.len() > MAX_CREDITS;

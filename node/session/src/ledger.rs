@@ -44,8 +44,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flotilla_book::BookKey;
-pub use flotilla_book::QuotaRefused;
+use flotilla_book::EngineKey;
+pub use flotilla_book::QuotaError;
 use flotilla_cluster::{Changed, Cluster, Lease};
 use flotilla_model::{AccountId, Amount, Effect, LogIndex, SessionId, State, User, Username};
 use tokio::sync::Notify;
@@ -137,18 +137,18 @@ pub(crate) struct Inner {
     storages: Arc<Storages>,
     config: LedgerConfig,
     runtime: tokio::runtime::Handle,
-    books: Mutex<BTreeMap<BookKey, Arc<Driver>>>,
+    books: Mutex<BTreeMap<EngineKey, Arc<Driver>>>,
     /// The accounts that the watcher task must reconcile next.
     touched: Mutex<BTreeSet<AccountId>>,
     touch: Notify,
     /// The quota engines that have something to settle.
-    due: Mutex<BTreeSet<BookKey>>,
+    due: Mutex<BTreeSet<EngineKey>>,
     settle_now: Notify,
     /// The last state passed to `reconcile`. The quota engines have received all first grants in it.
     seen: Mutex<Arc<State>>,
     /// Sessions whose first grant is in a quota engine, but which have not yet entered or closed. The engine already
     /// counts them as entered.
-    reserved: Mutex<BTreeMap<SessionId, BookKey>>,
+    reserved: Mutex<BTreeMap<SessionId, EngineKey>>,
     /// Incremented when an epoch may have ended. A session that fenced at a lower count must check again (protocol rule
     /// 8.5).
     ends: AtomicU64,
@@ -265,18 +265,18 @@ impl Inner {
         self.books.lock().expect("no panic while locked").values().cloned().collect()
     }
 
-    fn book(&self, key: BookKey) -> Option<Arc<Driver>> {
+    fn book(&self, key: EngineKey) -> Option<Arc<Driver>> {
         self.books.lock().expect("no panic while locked").get(&key).cloned()
     }
 
     fn books_of(&self, account: AccountId) -> Vec<Arc<Driver>> {
-        let first = BookKey { account, node: self.cluster.node(), epoch: flotilla_model::Epoch(0), since: 0 };
+        let first = EngineKey { account, node: self.cluster.node(), epoch: flotilla_model::Epoch(0), since: 0 };
         let books = self.books.lock().expect("no panic while locked");
         books.range(first..).take_while(|(key, _)| key.account == account).map(|(_, book)| Arc::clone(book)).collect()
     }
 
     /// Queues a quota engine for the next settlement. With `at_once`, that settlement starts immediately.
-    fn book_is_due(&self, key: BookKey, at_once: bool) {
+    fn book_is_due(&self, key: EngineKey, at_once: bool) {
         self.due.lock().expect("no panic while locked").insert(key);
         if at_once {
             self.settle_now.notify_one();

@@ -1,7 +1,7 @@
 //! Shared parts of the escrow, credit and scan models: log entries, and a process with its quota engine and its
 //! commands in flight.
 
-use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
+use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::{AccountCommand, CloseSession, CreditItem, Expire, OpenSession, Settle, SettleDead};
 use flotilla_model::{
     Account, AccountId, Amount, Command, CommandId, Envelope, Epoch, Limits, LogIndex, NodeId, SessionId, State,
@@ -102,7 +102,7 @@ pub fn bytes(bytes: i64) -> Amount {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Flight {
     pub entry: E,
-    pub errand: Errand,
+    pub errand: ProposalKind,
     /// The length of the log just after the command first arrived.
     pub arrived: Option<usize>,
 }
@@ -121,7 +121,7 @@ pub struct Process {
     pub lease_dead: bool,
     /// The number of log entries that it has applied.
     pub applied: usize,
-    pub book: Book,
+    pub book: QuotaEngine,
     pub flights: Vec<Flight>,
     /// The engine's decisions that the model has not consumed yet: the upload, and whether its request was granted.
     pub decided: Vec<(u64, bool)>,
@@ -135,7 +135,7 @@ impl Process {
     /// Creates the process of `node`, whose session must be open in `state`.
     pub fn begin(state: &State, node: u64) -> Self {
         let epoch = state.node(NodeId(node)).expect("a node").last_epoch;
-        let mut book = Book::open(row(state), NodeId(node), epoch).expect("a session");
+        let mut book = QuotaEngine::open(row(state), NodeId(node), epoch).expect("a session");
         book.on(Event::Enter);
         let session = state.session(SessionId { node: NodeId(node), epoch, number: 1 }).expect("its session");
         if let Some(first) = session.first_grant {
@@ -161,13 +161,13 @@ impl Process {
     pub fn on(&mut self, event: Event<'_>) {
         for action in self.book.on(event) {
             match action {
-                Action::Send(errand, command) => self.send(errand, command),
+                Action::Propose(errand, command) => self.send(errand, command),
                 Action::Settle(one) => {
-                    self.send(Errand::Parcel, AccountCommand::Settle(Settle { accounts: vec![one] }))
+                    self.send(ProposalKind::Settlement, AccountCommand::Settle(Settle { accounts: vec![one] }))
                 }
                 Action::Decided { upload, outcome } => self.decided.push((upload, outcome.is_ok())),
                 Action::AwaitWrites(scan) => self.awaits_writes = Some(scan),
-                Action::Charged | Action::RunsLow(_) | Action::Due { .. } | Action::Look => {}
+                Action::Charged | Action::RunsLow(_) | Action::SettlementDue { .. } | Action::Reconcile => {}
             }
         }
     }
@@ -178,9 +178,9 @@ impl Process {
         book != self.book
     }
 
-    pub fn send(&mut self, errand: Errand, command: AccountCommand) {
+    pub fn send(&mut self, errand: ProposalKind, command: AccountCommand) {
         self.commands += 1;
-        if errand == Errand::Grant {
+        if errand == ProposalKind::Grant {
             self.book.on(Event::Numbered(self.commands));
         }
         let entry = E::Numbered { node: self.node, epoch: self.epoch, number: self.commands, command };
@@ -190,10 +190,10 @@ impl Process {
     pub fn send_close(&mut self) {
         self.commands += 1;
         let entry = E::Close { node: self.node, epoch: self.epoch, number: self.commands };
-        self.flights.push(Flight { entry, errand: Errand::Word, arrived: None });
+        self.flights.push(Flight { entry, errand: ProposalKind::Notice, arrived: None });
     }
 
-    pub fn has(&self, errand: Errand) -> bool {
+    pub fn has(&self, errand: ProposalKind) -> bool {
         self.flights.iter().any(|flight| flight.errand == errand)
     }
 
@@ -209,12 +209,14 @@ impl Process {
 
     /// Charges an upload up to `total`. Returns false if the node's grant does not cover it.
     pub fn raise_to(&mut self, upload: u64, limits: Limits, total: Amount) -> bool {
-        self.book.on(Event::Raise { upload, want: Want::Total(total), limits: Some(limits) }).contains(&Action::Charged)
+        self.book
+            .on(Event::TryCharge { upload, want: ChargeAmount::Total(total), limits: Some(limits) })
+            .contains(&Action::Charged)
     }
 
     pub fn ask(&mut self, state: &State, upload: u64, total: Amount) {
         let spender = &Spender { username: user(), incarnation: USER_AT };
-        self.on(Event::Ask { upload, want: Want::Total(total), spender, state });
+        self.on(Event::Request { upload, want: ChargeAmount::Total(total), spender, state });
     }
 
     pub fn store(&mut self, upload: u64) {
@@ -245,14 +247,14 @@ impl Process {
     /// Applies the whole log and reconciles the engine with the account.
     pub fn catch_up(&mut self, logs: &Logs<E>, log: &[E]) {
         self.applied = log.len();
-        self.on(Event::Look(&logs.at(log).state));
+        self.on(Event::Reconcile(&logs.at(log).state));
     }
 
     /// Delivers a command's reply, and applies the log up to that command.
     pub fn hear(&mut self, logs: &Logs<E>, log: &[E], flight: usize) {
         let Flight { errand, arrived, .. } = self.flights.remove(flight);
         let arrived = arrived.expect("only what has arrived is answered");
-        self.on(Event::Heard(errand, Some(logs.at(&log[..arrived]).reply())));
+        self.on(Event::Replied(errand, Some(logs.at(&log[..arrived]).reply())));
         self.catch_up(logs, &log[..self.applied.max(arrived)]);
     }
 
@@ -260,15 +262,15 @@ impl Process {
     /// and the final settlement.
     pub fn thaw(&mut self, state: &State) -> (Vec<E>, Option<SettleDead>) {
         let flights = std::mem::take(&mut self.flights);
-        let unheard = flights.iter().map(|flight| Event::Heard(flight.errand, None));
+        let unheard = flights.iter().map(|flight| Event::Replied(flight.errand, None));
         for event in unheard.chain((1..=self.begun).map(Event::End)).chain([Event::Leave]) {
             self.book.on(event);
         }
-        let last = self.book.on(Event::Look(state)).into_iter().find_map(|action| match action {
-            Action::Send(_, AccountCommand::SettleDead(last)) => Some(last),
+        let last = self.book.on(Event::Reconcile(state)).into_iter().find_map(|action| match action {
+            Action::Propose(_, AccountCommand::SettleDead(last)) => Some(last),
             _ => None,
         });
-        assert!(last.is_some() || self.book.is_over(state), "something of the dead epoch still runs");
+        assert!(last.is_some() || self.book.is_finished(state), "something of the dead epoch still runs");
         (flights.into_iter().filter(|flight| flight.arrived.is_none()).map(|flight| flight.entry).collect(), last)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use flotilla_book::{Book, BookKey, Event, Spender};
+use flotilla_book::{EngineKey, Event, QuotaEngine, Spender};
 use flotilla_cluster::Lease;
 use flotilla_model::{Account, LogIndex};
 
@@ -56,9 +56,9 @@ impl Inner {
         self: &Arc<Self>,
         row: &Account,
         lease: &Arc<Lease>,
-        enters: impl FnOnce(BookKey) -> bool,
+        enters: impl FnOnce(EngineKey) -> bool,
     ) -> Option<Arc<Driver>> {
-        let book = Book::open(row, lease.node(), lease.epoch())?;
+        let book = QuotaEngine::open(row, lease.node(), lease.epoch())?;
         let enters = enters(book.key());
         let mut books = self.books.lock().expect("no panic while locked");
         let driver = books.entry(book.key()).or_insert_with(|| Driver::new(Arc::clone(self), book, Arc::clone(lease)));

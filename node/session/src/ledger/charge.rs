@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_book::{Action, Event, QuotaRefused, Want};
+use flotilla_book::{Action, ChargeAmount, Event, QuotaError};
 use flotilla_model::{Amount, Limits, LogIndex};
 use flotilla_vfs::GuardRef;
 use tokio::time::{Instant, sleep};
@@ -35,29 +35,29 @@ impl Charge {
     /// Adds to the charge if this node has the quota. Otherwise charges nothing and returns `false`, and the caller
     /// uses [`Self::raise`].
     pub fn try_raise(&self, bytes: u64, files: u64) -> bool {
-        self.try_charge(Want::More(Amount::of(bytes, files)))
+        self.try_charge(ChargeAmount::More(Amount::of(bytes, files)))
     }
 
     /// Adds to the charge, and waits up to about 10 s for quota.
     ///
     /// A refusal is final for a staged upload. Discard the staged file at once and call [`Self::give_back`], since
     /// other uploads wait for its quota.
-    pub async fn raise(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaRefused> {
-        self.charge(Want::More(Amount::of(bytes, files)), false, guard).await
+    pub async fn raise(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaError> {
+        self.charge(ChargeAmount::More(Amount::of(bytes, files)), false, guard).await
     }
 
     /// Like [`Self::try_raise`], but takes a total. A staged upload's total is its largest size and one file.
     pub fn try_raise_to(&self, bytes: u64, files: u64) -> bool {
-        self.try_charge(Want::Total(Amount::of(bytes, files)))
+        self.try_charge(ChargeAmount::Total(Amount::of(bytes, files)))
     }
 
-    pub async fn raise_to(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaRefused> {
-        self.charge(Want::Total(Amount::of(bytes, files)), false, guard).await
+    pub async fn raise_to(&self, bytes: u64, files: u64, guard: &GuardRef) -> Result<(), QuotaError> {
+        self.charge(ChargeAmount::Total(Amount::of(bytes, files)), false, guard).await
     }
 
     /// Like [`Self::raise_to`], but takes only quota that is free now. After `false`, the log recalls unspent grants.
     pub async fn raise_if_free(&self, bytes: u64, files: u64, guard: &GuardRef) -> bool {
-        self.charge(Want::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
+        self.charge(ChargeAmount::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
     }
 
     /// Accepts a loan that the log granted at `index`.
@@ -65,41 +65,41 @@ impl Charge {
         self.seat.driver.on(Event::Lent { upload: self.upload, limits, amount, index });
     }
 
-    fn try_charge(&self, want: Want) -> bool {
+    fn try_charge(&self, want: ChargeAmount) -> bool {
         let mut turn = self.seat.driver.lock();
-        let actions = turn.on(Event::Raise { upload: self.upload, want, limits: self.seat.limits() });
+        let actions = turn.on(Event::TryCharge { upload: self.upload, want, limits: self.seat.limits() });
         if let Some(&Action::RunsLow(limits)) = actions.last() {
-            turn.on(Event::AskAhead { spender: &self.seat.spender, limits });
+            turn.on(Event::Prefetch { spender: &self.seat.spender, limits });
         }
         actions.contains(&Action::Charged)
     }
 
-    async fn charge(&self, want: Want, hurries: bool, guard: &GuardRef) -> Result<(), QuotaRefused> {
+    async fn charge(&self, want: ChargeAmount, hurries: bool, guard: &GuardRef) -> Result<(), QuotaError> {
         if self.try_charge(want) {
             return Ok(());
         }
         let _one_at_a_time = self.asking.lock().await;
         let (driver, upload) = (&self.seat.driver, self.upload);
-        driver.lease.check().map_err(|_| QuotaRefused::Stopped)?;
+        driver.lease.check().map_err(|_| QuotaError::Stopped)?;
         let _asks = Asking(self);
         let decision = {
             let mut turn = driver.lock();
             let decision = turn.expect_decision(upload);
-            turn.on(Event::Ask { upload, want, spender: &self.seat.spender, state: &driver.inner.cluster.state() });
+            turn.on(Event::Request { upload, want, spender: &self.seat.spender, state: &driver.inner.cluster.state() });
             if hurries {
-                turn.on(Event::Hurry(upload));
+                turn.on(Event::NoWait(upload));
             }
             decision
         };
         tokio::select! {
             biased;
-            decided = decision => decided.unwrap_or(Err(QuotaRefused::Stopped)),
+            decided = decision => decided.unwrap_or(Err(QuotaError::Stopped)),
             why = self.lose_patience(guard) => Err(why),
         }
     }
 
     /// Reports the state of the wait to the quota engine. Returns when the request must stop or has timed out.
-    async fn lose_patience(&self, guard: &GuardRef) -> QuotaRefused {
+    async fn lose_patience(&self, guard: &GuardRef) -> QuotaError {
         let (driver, upload) = (&self.seat.driver, self.upload);
         let (patience, mut begun) = (driver.inner.config.wait_for_room, None);
         while guard.check().is_ok() && !driver.lease.is_dead() && !driver.inner.stop.is_cancelled() {
@@ -107,22 +107,22 @@ impl Charge {
             if driver.lock().book().is_waiting(upload) {
                 let waited = begun.get_or_insert_with(Instant::now).elapsed();
                 if waited >= patience + GRACE {
-                    return QuotaRefused::Unavailable("the quota request timed out".into());
+                    return QuotaError::Unavailable("the quota request timed out".into());
                 }
                 let (time_over, buffer_full) = (waited >= patience, self.seat.progress.is_stuck());
-                driver.on(Event::Impatient { upload, time_over, buffer_full });
+                driver.on(Event::WaitExpired { upload, time_over, buffer_full });
             }
             tokio::select! {
                 () = changed => {}
                 () = sleep(GUARD_EVERY) => {}
             }
         }
-        QuotaRefused::Stopped
+        QuotaError::Stopped
     }
 
     /// Releases the quota above this total, as after a staged file was truncated.
     pub fn lower_to(&self, bytes: u64, files: u64) {
-        self.seat.driver.on(Event::Lower { upload: self.upload, total: Amount::of(bytes, files) });
+        self.seat.driver.on(Event::ReduceCharge { upload: self.upload, total: Amount::of(bytes, files) });
     }
 
     /// Returns whether some of the held quota was granted under limits that no longer apply to the user.

@@ -55,7 +55,7 @@ impl Measuring {
 
     /// Holds the credit back. If too many are held, it is lost and the account is marked for a scan.
     pub fn hold(self, claim: CreditClaim) -> HeldCredit {
-        self.driver.on(Event::Hold { token: self.token, item: self.item(claim) });
+        self.driver.on(Event::HoldCredit { token: self.token, item: self.item(claim) });
         HeldCredit { measuring: self, released: false }
     }
 
@@ -76,7 +76,7 @@ impl HeldCredit {
     /// the latest scan.
     pub fn release(mut self, charged: u64, known_at: LogIndex) {
         self.released = true;
-        self.measuring.driver.on(Event::Release { token: self.measuring.token, charged, known_at });
+        self.measuring.driver.on(Event::ReleaseCredit { token: self.measuring.token, charged, known_at });
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use flotilla_book::{Action, Book, BookKey, Errand, Event, QuotaRefused};
+use flotilla_book::{Action, EngineKey, Event, ProposalKind, QuotaEngine, QuotaError};
 use flotilla_cluster::Lease;
 use flotilla_model::Reply;
 use flotilla_model::command::AccountCommand;
@@ -16,11 +16,11 @@ use super::Inner;
 /// A scan's confirmation waits this long for writes in place that began before it.
 const WAIT_FOR_WRITES: Duration = Duration::from_secs(1);
 
-type Decision = Result<(), QuotaRefused>;
+type Decision = Result<(), QuotaError>;
 
 pub(super) struct Driver {
     pub inner: Arc<Inner>,
-    pub key: BookKey,
+    pub key: EngineKey,
     pub lease: Arc<Lease>,
     /// Notified after the engine has received a reply or reconciled with the state.
     pub changed: Notify,
@@ -31,7 +31,7 @@ pub(super) struct Driver {
 }
 
 struct Desk {
-    book: Book,
+    book: QuotaEngine,
     askers: HashMap<u64, oneshot::Sender<Decision>>,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Turn<'a> {
 }
 
 impl Driver {
-    pub fn new(inner: Arc<Inner>, book: Book, lease: Arc<Lease>) -> Arc<Self> {
+    pub fn new(inner: Arc<Inner>, book: QuotaEngine, lease: Arc<Lease>) -> Arc<Self> {
         let (key, (changed, inspected, askers)) = (book.key(), Default::default());
         let desk = Mutex::new(Desk { book, askers });
         Arc::new(Driver { inner, key, lease, changed, inspected, numbers: AtomicU64::new(1), desk })
@@ -67,23 +67,25 @@ impl Driver {
 
     /// Feeds a proposal's reply to the engine, and reconciles under the same lock. So a command that was waiting for
     /// the reply is sent before a settlement can take its place.
-    pub fn heard(self: &Arc<Self>, errand: Errand, reply: Option<&Reply>) {
+    pub fn heard(self: &Arc<Self>, errand: ProposalKind, reply: Option<&Reply>) {
         let mut turn = self.lock();
-        turn.on(Event::Heard(errand, reply));
+        turn.on(Event::Replied(errand, reply));
         turn.look();
     }
 
     /// Submits a proposal and feeds back its reply. It runs as a task, since a grant must reach the engine even if the
     /// requester is gone.
-    async fn send(self: Arc<Self>, errand: Errand, command: AccountCommand) {
+    async fn send(self: Arc<Self>, errand: ProposalKind, command: AccountCommand) {
         let inner = &self.inner;
         let reply = match errand {
-            Errand::Grant => inner.submit_owed(&self.lease, command, |number| self.on(Event::Numbered(number))).await,
-            Errand::Parcel => inner.submit_parcel(&self.lease, command).await,
-            Errand::Word => inner.submit_owed(&self.lease, command, drop).await,
-            Errand::Last => inner.submit_plain(command).await,
+            ProposalKind::Grant => {
+                inner.submit_owed(&self.lease, command, |number| self.on(Event::Numbered(number))).await
+            }
+            ProposalKind::Settlement => inner.submit_parcel(&self.lease, command).await,
+            ProposalKind::Notice => inner.submit_owed(&self.lease, command, drop).await,
+            ProposalKind::FinalSettlement => inner.submit_plain(command).await,
         };
-        if errand == Errand::Last && reply.is_none() {
+        if errand == ProposalKind::FinalSettlement && reply.is_none() {
             tokio::time::sleep(inner.config.submit_deadline).await;
         }
         if !inner.stop.is_cancelled() {
@@ -93,7 +95,7 @@ impl Driver {
 }
 
 impl Turn<'_> {
-    pub fn book(&self) -> &Book {
+    pub fn book(&self) -> &QuotaEngine {
         &self.desk.book
     }
 
@@ -117,7 +119,7 @@ impl Turn<'_> {
     }
 
     fn look(&mut self) {
-        self.on(Event::Look(&self.driver.inner.seen()));
+        self.on(Event::Reconcile(&self.driver.inner.seen()));
         self.driver.changed.notify_waiters();
     }
 
@@ -126,12 +128,12 @@ impl Turn<'_> {
         match action {
             Action::Charged | Action::RunsLow(_) | Action::Settle(_) => return Some(action),
             Action::Decided { upload, outcome } => _ = self.desk.askers.remove(&upload)?.send(outcome),
-            Action::Send(errand, command) => _ = inner.runtime.spawn(Arc::clone(driver).send(errand, command)),
-            Action::Due { at_once } => {
+            Action::Propose(errand, command) => _ = inner.runtime.spawn(Arc::clone(driver).send(errand, command)),
+            Action::SettlementDue { at_once } => {
                 let is_much = self.book().unsettled().stored().bytes >= inner.config.settle_bytes;
                 inner.book_is_due(driver.key, at_once || is_much);
             }
-            Action::Look => inner.look_again(driver.key.account),
+            Action::Reconcile => inner.look_again(driver.key.account),
             Action::AwaitWrites(scan) => {
                 let driver = Arc::clone(driver);
                 inner.runtime.spawn(async move {

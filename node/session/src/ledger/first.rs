@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_book::{BookKey, Event, FIRST_AHEAD};
+use flotilla_book::{EngineKey, Event, INITIAL_PREFETCH};
 use flotilla_cluster::Changed;
 use flotilla_model::{Amount, Effect, Session, SessionId, State, User};
 
@@ -20,8 +20,8 @@ impl Inner {
         };
         let limits = user.limits();
         let here: Amount = self.books_of(row.id).iter().map(|book| book.lock().book().spendable(limits)).sum();
-        let enough = Amount::new(FIRST_AHEAD.bytes / 2, FIRST_AHEAD.files / 2).fits(here);
-        if enough { Amount::ZERO } else { FIRST_AHEAD }
+        let enough = Amount::new(INITIAL_PREFETCH.bytes / 2, INITIAL_PREFETCH.files / 2).fits(here);
+        if enough { Amount::ZERO } else { INITIAL_PREFETCH }
     }
 
     /// Passes the first grants of newly opened sessions to their quota engines. `reconcile` calls it once per state, in
@@ -71,14 +71,14 @@ impl Inner {
     }
 
     /// Removes the session's reservation. Returns `true` if it had one, so the engine already counts it as entered.
-    pub(super) fn take_reserved(&self, session: SessionId, key: BookKey) -> bool {
+    pub(super) fn take_reserved(&self, session: SessionId, key: EngineKey) -> bool {
         let mut reserved = self.reserved.lock().expect("no panic while locked");
         reserved.get(&session) == Some(&key) && reserved.remove(&session).is_some()
     }
 
     /// Releases the reservations of sessions that ended without entering.
     fn forget_reserved(&self, over: impl Fn(SessionId) -> bool) {
-        let gone: Vec<BookKey> = {
+        let gone: Vec<EngineKey> = {
             let mut reserved = self.reserved.lock().expect("no panic while locked");
             let ids: Vec<SessionId> = reserved.keys().copied().filter(|id| over(*id)).collect();
             ids.iter().filter_map(|id| reserved.remove(id)).collect()

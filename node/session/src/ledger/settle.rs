@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Action, Errand, Event};
+use flotilla_book::{Action, Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settle};
 
 use super::Inner;
@@ -48,6 +48,6 @@ impl Inner {
         }
         let Some(first) = packed.first() else { return };
         let reply = self.submit_parcel(&first.lease, AccountCommand::Settle(Settle { accounts })).await;
-        packed.iter().for_each(|book| book.heard(Errand::Parcel, reply.as_ref()));
+        packed.iter().for_each(|book| book.heard(ProposalKind::Settlement, reply.as_ref()));
     }
 }

@@ -57,7 +57,7 @@ impl Inner {
         let mut books = self.books.lock().expect("no panic while locked");
         // Read the state under the lock that entering sessions take. An older state may lack the row of a session that
         // has entered and left since.
-        if book.lock().book().is_over(&self.cluster.state()) {
+        if book.lock().book().is_finished(&self.cluster.state()) {
             books.remove(&book.key);
         }
     }

@@ -9,7 +9,7 @@ use flotilla_vfs::{File, VfsError};
 
 use super::{Mount, ReadOnly};
 use crate::files::Failure;
-use crate::ledger::{AccountHandle, QuotaRefused};
+use crate::ledger::{AccountHandle, QuotaError};
 use crate::open_inodes::OpenHere;
 use crate::path::VPath;
 use crate::rights::{self, Member, Rights};
@@ -45,14 +45,14 @@ impl Mount {
         }
     }
 
-    pub(crate) fn quota_failure(&self, refused: QuotaRefused) -> Failure {
+    pub(crate) fn quota_failure(&self, refused: QuotaError) -> Failure {
         match refused {
-            QuotaRefused::Exceeded(text) => {
+            QuotaError::Exceeded(text) => {
                 self.session.services.ledger.request_recount(self.account_id, RecountCause::Refusal);
                 Failure::QuotaExceeded(self.with_held(text))
             }
-            QuotaRefused::Unavailable(text) => Failure::Unavailable(text),
-            QuotaRefused::Stopped => self.session.over(),
+            QuotaError::Unavailable(text) => Failure::Unavailable(text),
+            QuotaError::Stopped => self.session.over(),
         }
     }
 

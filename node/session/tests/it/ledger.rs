@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::*;
 use flotilla_model::*;
-use flotilla_session::ledger::{AccountHandle, LedgerConfig, QuotaRefused};
+use flotilla_session::ledger::{AccountHandle, LedgerConfig, QuotaError};
 use flotilla_vfs::{CreditClaim, InodeName, Marker, NoGuard, Usage};
 
 use crate::fleet::{Fleet, name};
@@ -78,7 +78,7 @@ async fn a_removed_file_makes_room_for_the_next_at_a_full_quota() {
     first.give_back();
     let second = account.charge();
     let refused = second.raise(1, 1, &NoGuard::shared()).await.unwrap_err();
-    assert!(matches!(&refused, QuotaRefused::Exceeded(text) if text.contains("10485760")), "{refused}");
+    assert!(matches!(&refused, QuotaError::Exceeded(text) if text.contains("10485760")), "{refused}");
     second.give_back();
     let measuring = account.measuring();
     let inode = InodeName { inode: 7, birth_ns: 1 };
@@ -245,7 +245,7 @@ async fn a_new_limit_on_a_shared_root_counts_what_was_written_without_grants_fir
     let (_other, limited) = fleet.nodes[0].open("demo").await;
     let charge = limited.charge();
     let refused = charge.raise(2 * MIB, 1, &NoGuard::shared()).await.unwrap_err();
-    assert!(matches!(refused, QuotaRefused::Exceeded(_)), "{refused}");
+    assert!(matches!(refused, QuotaError::Exceeded(_)), "{refused}");
     charge.give_back();
     let small = limited.charge();
     small.raise(MIB, 1, &NoGuard::shared()).await.unwrap();

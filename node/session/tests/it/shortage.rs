@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use flotilla_model::{Account, Amount};
-use flotilla_session::ledger::{AccountHandle, Progress, QuotaRefused};
+use flotilla_session::ledger::{AccountHandle, Progress, QuotaError};
 use flotilla_vfs::NoGuard;
 
 use crate::fleet::{Fleet, FleetNode};
@@ -19,7 +19,7 @@ fn seeds() -> u64 {
 }
 
 /// Uploads as a session does: charge, write, publish; or discard and give back.
-async fn upload(fleet: &Fleet, account: &AccountHandle, size: u64) -> Result<(), QuotaRefused> {
+async fn upload(fleet: &Fleet, account: &AccountHandle, size: u64) -> Result<(), QuotaError> {
     let guard = NoGuard::shared();
     let charge = account.charge();
     fleet.dice.pause(2_000).await;
@@ -62,7 +62,7 @@ async fn run(seed: u64, nodes: u64, quota: (u64, u64), uploads: &[(usize, u64)])
                 succeeded += 1;
                 stored += Amount::of(*size, 1);
             }
-            Err(QuotaRefused::Exceeded(text)) => assert!(text.starts_with("quota exceeded"), "seed {seed}: {text}"),
+            Err(QuotaError::Exceeded(text)) => assert!(text.starts_with("quota exceeded"), "seed {seed}: {text}"),
             Err(other) => panic!("seed {seed}: {other}"),
         }
     }
@@ -74,7 +74,7 @@ async fn run(seed: u64, nodes: u64, quota: (u64, u64), uploads: &[(usize, u64)])
     succeeded
 }
 
-async fn one_session(fleet: &Fleet, node: &Arc<FleetNode>, size: u64) -> Result<(), QuotaRefused> {
+async fn one_session(fleet: &Fleet, node: &Arc<FleetNode>, size: u64) -> Result<(), QuotaError> {
     let (session, account) = node.open("demo").await;
     let result = upload(fleet, &account, size).await;
     account.leave().await;

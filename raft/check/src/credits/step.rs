@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Errand, Event};
+use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Amount, CreditedInode, State};
 
@@ -59,7 +59,7 @@ pub fn possible(model: &Credits, s: &S, steps: &mut Vec<Step>) {
                 matches!(one.phase, Phase::Waiting | Phase::Asking | Phase::Staged { .. } | Phase::Linked { .. });
             one.process == operation.process && open
         });
-        let asking = s.processes[operation.process].has(Errand::Grant);
+        let asking = s.processes[operation.process].has(ProposalKind::Grant);
         let begins = operation.phase == Phase::Waiting;
         let goes = !matches!(operation.phase, Phase::Over | Phase::Asking);
         if goes && !(begins && (earlier || asking)) {
@@ -83,7 +83,7 @@ pub fn possible(model: &Credits, s: &S, steps: &mut Vec<Step>) {
         if has_news(model, s, process) {
             steps.push(Step::CatchUp(at));
         }
-        if s.tells > 0 && !process.book.is_dirty() && !process.has(Errand::Parcel) {
+        if s.tells > 0 && !process.book.is_dirty() && !process.has(ProposalKind::Settlement) {
             steps.push(Step::Tell(at));
         }
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Errand, Event};
+use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, SettleDead};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, Epoch, FirstGrant, Limits, NodeId, State};
@@ -70,7 +70,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
         if process.may_settle() {
             steps.push(Step::Settle(at));
         }
-        if process.is_changed_by(Event::Look(&view(model, s, at))) {
+        if process.is_changed_by(Event::Reconcile(&view(model, s, at))) {
             steps.push(Step::Look(at));
         }
         if has_news(model, s, process) {
@@ -117,7 +117,7 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
             let state = view(model, &s, at);
             s.processes[at].settle(&state);
         }
-        Step::Look(at) => s.processes[at].on(Event::Look(&view(model, before, at))),
+        Step::Look(at) => s.processes[at].on(Event::Reconcile(&view(model, before, at))),
         Step::CatchUp(at) => s.processes[at].catch_up(&model.logs, &s.log),
         Step::Arrive { process, flight, again } => arrive(model, &mut s, process, flight, again),
         Step::Hear { process, flight } => s.processes[process].hear(&model.logs, &s.log, flight),
@@ -152,10 +152,10 @@ fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
             }
         }
         (Variant::SpendsWhatItAskedFor, Some(AccountCommand::Grant(grant))) => {
-            process.flights[flight].errand = Errand::Word;
+            process.flights[flight].errand = ProposalKind::Notice;
             let given =
                 AccountOutput::Granted { index: 0, limits: limits(&model.logs.base().state), amount: grant.need };
-            process.on(Event::Heard(Errand::Grant, Some(&Ok(CommandOutput::Account(given)))));
+            process.on(Event::Replied(ProposalKind::Grant, Some(&Ok(CommandOutput::Account(given)))));
         }
         _ => {}
     }
@@ -181,7 +181,7 @@ fn publish(model: &Escrow, s: &mut S, at: usize) {
     let process = &mut s.processes[upload.process];
     s.published += std::mem::take(&mut upload.written);
     if model.variant == Variant::PublishesForFree {
-        process.on(Event::Lower { upload: upload.number, total: Amount::ZERO });
+        process.on(Event::ReduceCharge { upload: upload.number, total: Amount::ZERO });
     }
     process.store(upload.number);
     upload.phase = Phase::Published;
@@ -192,7 +192,7 @@ fn discard(model: &Escrow, s: &mut S, at: usize) {
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];
     if model.variant == Variant::GivesBackBeforeUnlink && process.book.held(upload.number).is_positive() {
-        return process.on(Event::Lower { upload: upload.number, total: Amount::ZERO });
+        return process.on(Event::ReduceCharge { upload: upload.number, total: Amount::ZERO });
     }
     upload.written = 0;
     upload.phase = Phase::Discarded;
@@ -204,7 +204,7 @@ fn discard(model: &Escrow, s: &mut S, at: usize) {
 fn end_wait(s: &mut S, at: usize) {
     s.left.ends_of_waits -= 1;
     let Upload { process, number, .. } = s.uploads[at];
-    s.processes[process].on(Event::Impatient { upload: number, time_over: true, buffer_full: false });
+    s.processes[process].on(Event::WaitExpired { upload: number, time_over: true, buffer_full: false });
 }
 
 fn arrive(model: &Escrow, s: &mut S, process: usize, flight: usize, again: bool) {

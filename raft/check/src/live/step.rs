@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Action, Book, Errand, Event};
+use flotilla_book::{Action, Event, ProposalKind, QuotaEngine};
 use flotilla_model::command::{AccountCommand, AccountSettlement, FenceReport, ScanBegin, ScanWalked, Settle};
 use flotilla_model::reply::{AccountOutput, AccountRefusal};
 use flotilla_model::{Amount, CommandOutput, Epoch, LiveScan, NodeId, State, WalkTotals};
@@ -89,7 +89,7 @@ pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
         if process.awaits_writes.is_some() {
             steps.push(Step::StopAwaitingWrites(at));
         }
-        if row(&view(model, s, at)) != row(&state) || process.is_changed_by(Event::Look(&state)) {
+        if row(&view(model, s, at)) != row(&state) || process.is_changed_by(Event::Reconcile(&state)) {
             steps.push(Step::CatchUp(at));
         }
     }
@@ -232,8 +232,8 @@ fn tamper(variant: Variant, process: &mut Process, before: &Process) {
         (Variant::EmptyReport, Some(AccountCommand::ScanReport(said))) => {
             let empty = AccountSettlement { account: ACCOUNT, since: said.settlement.since, ..Default::default() };
             let accounts = vec![std::mem::replace(&mut said.settlement, empty)];
-            flight.errand = Errand::Word;
-            process.send(Errand::Parcel, AccountCommand::Settle(Settle { accounts }));
+            flight.errand = ProposalKind::Notice;
+            process.send(ProposalKind::Settlement, AccountCommand::Settle(Settle { accounts }));
         }
         (
             Variant::SilentMoving | Variant::SilentOldWriting | Variant::SilentHeld,
@@ -244,8 +244,8 @@ fn tamper(variant: Variant, process: &mut Process, before: &Process) {
 }
 
 /// Returns whether an ordinary settlement would report a disturbance. It covers only finished operations.
-fn was_disturbed(mut book: Book) -> bool {
-    book.on(Event::Heard(Errand::Parcel, Some(&Ok(CommandOutput::Nothing))));
+fn was_disturbed(mut book: QuotaEngine) -> bool {
+    book.on(Event::Replied(ProposalKind::Settlement, Some(&Ok(CommandOutput::Nothing))));
     book.on(Event::Mark);
     book.on(Event::Settle(0)).iter().any(|action| matches!(action, Action::Settle(told) if told.disturbed))
 }

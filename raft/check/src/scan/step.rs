@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Errand, Event};
+use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, CreditItem, FenceReport, ScanBegin, ScanCommit, SettleDead};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, CreditedInode, Epoch, NodeId, State};
@@ -57,7 +57,7 @@ fn unfenced(state: &State) -> bool {
 pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     let runs = s.fate == Fate::Runs;
     let goes = |job: Job| match job {
-        Job::Idle => runs && !s.first.has(Errand::Grant),
+        Job::Idle => runs && !s.first.has(ProposalKind::Grant),
         Job::Charged(_) => runs,
         Job::Checked(_) => matches!(s.fate, Fate::Runs | Fate::LeaseDead),
         Job::Asking | Job::Over => false,
@@ -130,7 +130,7 @@ fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
         Scanner::Walked { begun, .. } if begun > 0 => steps.push(Step::Commit),
         _ => {}
     }
-    let asking = s.second.as_ref().is_some_and(|process| process.has(Errand::Grant));
+    let asking = s.second.as_ref().is_some_and(|process| process.has(ProposalKind::Grant));
     match s.guest {
         Guest::Away => steps.push(Step::Guest),
         // An ended epoch is fenced before the next change.

@@ -22,7 +22,7 @@ pub fn go(model: &Live, s: &mut S, at: usize) {
             s.files[0] = GONE;
             let known = s.known[node];
             let at = if model.variant == Variant::StaleCredit { u64::MAX } else { known.at };
-            s.processes[node].on(Event::Release { token, charged: known.charged as u64, known_at: at });
+            s.processes[node].on(Event::ReleaseCredit { token, charged: known.charged as u64, known_at: at });
             s.processes[node].measured(token, None);
             Phase::Over
         }
@@ -149,7 +149,7 @@ fn credit(model: &Live, s: &mut S, node: usize, what: What, (token, index, size)
         if model.variant == Variant::NamelessOnceHeld {
             process.on(Event::Unlink(token));
         }
-        process.on(Event::Hold { token, item });
+        process.on(Event::HoldCredit { token, item });
         return Phase::Held { token };
     }
     process.measured(token, Some(item));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
+use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
@@ -53,7 +53,7 @@ pub struct Writing {
 pub struct Flight {
     pub number: u64,
     pub command: Command,
-    pub errand: Errand,
+    pub errand: ProposalKind,
     /// It was applied, whether its answer came or not.
     pub applied: bool,
 }
@@ -63,7 +63,7 @@ pub struct Process {
     pub node: NodeId,
     pub epoch: Epoch,
     pub session: Option<(SessionId, Spender)>,
-    pub book: Option<Book>,
+    pub book: Option<QuotaEngine>,
     /// The change count at which the session left the quota engine.
     pub left: Option<u64>,
     /// The state that the node has applied.
@@ -89,7 +89,7 @@ impl Process {
         Process { node, epoch, ..Process::default() }
     }
 
-    pub fn book(&self) -> &Book {
+    pub fn book(&self) -> &QuotaEngine {
         self.book.as_ref().unwrap()
     }
 
@@ -110,7 +110,7 @@ impl Process {
 
     pub fn raise(&mut self, upload: u64, more: Amount) -> Vec<Action> {
         let limits = self.spender().limits(&self.view, self.book().key().account);
-        self.note(Event::Raise { upload, want: Want::More(more), limits })
+        self.note(Event::TryCharge { upload, want: ChargeAmount::More(more), limits })
     }
 
     pub fn store(&mut self, upload: u64) {
@@ -150,13 +150,13 @@ impl Process {
         CommandId::Node { node: self.node, epoch: self.epoch, number, answered_below }
     }
 
-    pub fn send(&mut self, errand: Errand, command: Command) {
+    pub fn send(&mut self, errand: ProposalKind, command: Command) {
         self.commands += 1;
         self.flights.push(Flight { number: self.commands, command, errand, applied: false });
         match errand {
-            Errand::Grant => _ = self.note(Event::Numbered(self.commands)),
-            Errand::Parcel => (self.moved, self.shrunk) = (false, false),
-            Errand::Word | Errand::Last => {}
+            ProposalKind::Grant => _ = self.note(Event::Numbered(self.commands)),
+            ProposalKind::Settlement => (self.moved, self.shrunk) = (false, false),
+            ProposalKind::Notice | ProposalKind::FinalSettlement => {}
         }
     }
 }

@@ -79,7 +79,7 @@ impl Game {
         while let Some(flight) = process.flights.pop() {
             let reply = self.run(process.id(flight.number), flight.command.clone());
             assert!(matches!(reply, Err(Refusal::StaleEpoch { .. }) | Ok(CommandOutput::Nothing)), "{reply:?}");
-            process.note(Event::Heard(flight.errand, None));
+            process.note(Event::Replied(flight.errand, None));
         }
         self.end_in_place(&mut process);
         while let Some(upload) = process.uploads.pop() {
@@ -95,8 +95,8 @@ impl Game {
         if process.left.is_none() {
             process.note(Event::Leave);
         }
-        let Some(Action::Send(_, command)) = process.note(Event::Look(&self.world.state)).pop() else {
-            return assert!(process.book().is_over(&self.world.state), "seed {}: {:#?}", self.seed, process.book);
+        let Some(Action::Propose(_, command)) = process.note(Event::Reconcile(&self.world.state)).pop() else {
+            return assert!(process.book().is_finished(&self.world.state), "seed {}: {:#?}", self.seed, process.book);
         };
         self.seen.late += 1;
         for _ in 0..1 + self.roll(2) {

@@ -141,7 +141,7 @@ impl Game {
         let Some(at) = process.held.iter().position(|held| held.inode == inode) else { return };
         let token = process.held.swap_remove(at).token;
         let known_at = if self.breaks(Broken::StaleCredit) { LogIndex::MAX } else { file.known_at };
-        process.note(Event::Release { token, charged: file.charged as u64, known_at });
+        process.note(Event::ReleaseCredit { token, charged: file.charged as u64, known_at });
         process.note(Event::EndCapture(token));
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_book::Errand;
+use flotilla_book::ProposalKind;
 use flotilla_model::command::*;
 use flotilla_model::event::EventKind;
 use flotilla_model::*;
@@ -145,7 +145,7 @@ impl Game {
         if self.breaks(Broken::EmptyReport) {
             let empty = AccountSettlement { account: self.account, since: word.settlement.since, ..Default::default() };
             let accounts = vec![std::mem::replace(&mut word.settlement, empty)];
-            process.send(Errand::Word, Command::Account(AccountCommand::ScanReport(word)));
+            process.send(ProposalKind::Notice, Command::Account(AccountCommand::ScanReport(word)));
             return AccountCommand::Settle(Settle { accounts });
         }
         let under_way = [

@@ -1,6 +1,6 @@
 //! Carries commands and replies between the quota engines and the log, with repeated deliveries.
 
-use flotilla_book::{Action, Errand, Event};
+use flotilla_book::{Action, Event, ProposalKind};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
@@ -11,12 +11,16 @@ impl Game {
     pub(super) fn tell(&mut self, process: &mut Process, event: Event<'_>) {
         for action in process.note(event) {
             match action {
-                Action::Send(errand, command) => self.send(process, errand, command),
+                Action::Propose(errand, command) => self.send(process, errand, command),
                 Action::Settle(one) => {
-                    self.send(process, Errand::Parcel, AccountCommand::Settle(Settle { accounts: vec![one] }));
+                    self.send(
+                        process,
+                        ProposalKind::Settlement,
+                        AccountCommand::Settle(Settle { accounts: vec![one] }),
+                    );
                 }
                 Action::Decided { upload, outcome } => {
-                    self.seen.waits_granted += u64::from(outcome.is_ok() && matches!(event, Event::Look(_)));
+                    self.seen.waits_granted += u64::from(outcome.is_ok() && matches!(event, Event::Reconcile(_)));
                     self.seen.refused += u64::from(outcome.is_err());
                     let upload = process.uploads.iter_mut().find(|each| each.number == upload).unwrap();
                     let UploadStage::Asks(chunk) = upload.stage else { panic!("seed {}: nobody asks", self.seed) };
@@ -28,12 +32,12 @@ impl Game {
                     process.note(Event::WritesAwaited(scan));
                     self.observe(process);
                 }
-                Action::Charged | Action::RunsLow(_) | Action::Due { .. } | Action::Look => {}
+                Action::Charged | Action::RunsLow(_) | Action::SettlementDue { .. } | Action::Reconcile => {}
             }
         }
     }
 
-    fn send(&mut self, process: &mut Process, errand: Errand, mut command: AccountCommand) {
+    fn send(&mut self, process: &mut Process, errand: ProposalKind, mut command: AccountCommand) {
         match &mut command {
             // Scale the request down to the game's file sizes.
             AccountCommand::Grant(grant) => grant.ahead = Amount::new(self.roll(12) as i64, self.roll(3) as i64),
@@ -46,7 +50,7 @@ impl Game {
 
     pub(super) fn observe(&mut self, process: &mut Process) {
         process.view = self.world.state.clone();
-        self.tell(process, Event::Look(&process.view.clone()));
+        self.tell(process, Event::Reconcile(&process.view.clone()));
     }
 
     pub(super) fn settle(&mut self, process: &mut Process) {
@@ -68,7 +72,7 @@ impl Game {
         }
         let flight = process.flights.swap_remove(at);
         process.view = self.world.state.clone();
-        self.tell(process, Event::Heard(flight.errand, Some(&reply)));
+        self.tell(process, Event::Replied(flight.errand, Some(&reply)));
         if matches!(flight.command, Command::CloseSession(_)) {
             process.session = None;
         }

@@ -1,6 +1,6 @@
 //! Simulates a running process's sessions, uploads, captures and waiter updates.
 
-use flotilla_book::{Action, Book, Errand, Event, Spender, Want};
+use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
@@ -20,7 +20,7 @@ impl Game {
             process.view = self.world.state.clone();
             let incarnation = process.view.user(&name("demo")).unwrap().incarnation;
             process.session = Some((session, Spender { username: name("demo"), incarnation }));
-            (process.book, process.left) = (Book::open(&self.row(), process.node, process.epoch), None);
+            (process.book, process.left) = (QuotaEngine::open(&self.row(), process.node, process.epoch), None);
             process.note(Event::Enter);
         }
     }
@@ -52,12 +52,14 @@ impl Game {
         let actions = process.raise(upload, want);
         if !actions.contains(&Action::Charged) {
             process.uploads[at].stage = UploadStage::Asks(chunk);
-            return self
-                .tell(process, Event::Ask { upload, want: Want::More(want), spender, state: &process.view.clone() });
+            return self.tell(
+                process,
+                Event::Request { upload, want: ChargeAmount::More(want), spender, state: &process.view.clone() },
+            );
         }
         process.uploads[at].written += chunk;
         if let Some(&Action::RunsLow(limits)) = actions.get(1) {
-            self.tell(process, Event::AskAhead { spender, limits });
+            self.tell(process, Event::Prefetch { spender, limits });
         }
     }
 
@@ -104,7 +106,7 @@ impl Game {
         process.note(Event::Unlink(token));
         if process.open.contains_key(&inode) {
             process.held.push(file);
-            process.note(Event::Hold { token, item });
+            process.note(Event::HoldCredit { token, item });
         } else {
             process.note(Event::Credit(item));
             process.note(Event::EndCapture(token));
@@ -129,7 +131,7 @@ impl Game {
         let waits =
             process.uploads.iter().map(|upload| upload.number).find(|upload| process.book().is_waiting(*upload));
         if let Some(upload) = waits {
-            self.tell(process, Event::Impatient { upload, time_over, buffer_full: !time_over });
+            self.tell(process, Event::WaitExpired { upload, time_over, buffer_full: !time_over });
         }
     }
 
@@ -142,7 +144,9 @@ impl Game {
             && process.moving.is_empty();
         let Some(&(session, _)) = process.session.as_ref().filter(|_| quiet) else { return };
         match process.left {
-            Some(changes) if process.book().may_close(changes) => process.send(Errand::Word, close_command(session)),
+            Some(changes) if process.book().may_close(changes) => {
+                process.send(ProposalKind::Notice, close_command(session))
+            }
             Some(_) => {}
             None => {
                 process.note(Event::Leave);

@@ -7,23 +7,23 @@ use std::mem::take;
 use flotilla_model::command::MAX_LISTED_UPLOADS;
 use flotilla_model::{Amount, Limits, LogIndex, NodeId, OpenUpload, UploadOrder};
 
-/// The room that the first request prefetches. The amount doubles with each grant, up to `MOST_AHEAD`.
-pub const FIRST_AHEAD: Amount = Amount { bytes: 1 << 20, files: 64 };
-const MOST_AHEAD: Amount = Amount { bytes: 256 << 20, files: 1024 };
+/// The room that the first request prefetches. The amount doubles with each grant, up to `MAX_PREFETCH`.
+pub const INITIAL_PREFETCH: Amount = Amount { bytes: 1 << 20, files: 64 };
+const MAX_PREFETCH: Amount = Amount { bytes: 256 << 20, files: 1024 };
 
 /// Amounts of room, keyed by the limits under which they were granted. The key `None` holds room that needed no grant,
 /// because the account had no limit.
-pub(crate) type Parts = BTreeMap<Option<Limits>, Amount>;
+pub(crate) type AmountsByLimits = BTreeMap<Option<Limits>, Amount>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Room {
-    pots: BTreeMap<Limits, Pot>,
+pub(crate) struct ReservedQuota {
+    pools: BTreeMap<Limits, GrantPool>,
     holdings: BTreeMap<u64, Holding>,
 }
 
 /// The unspent room of all grants that were given under the same limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Pot {
+struct GrantPool {
     room: Amount,
     /// The log index of the pool's last grant. `granted` is its size.
     index: LogIndex,
@@ -33,18 +33,18 @@ struct Pot {
 /// The room that is charged to one upload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Holding {
-    parts: Parts,
+    parts: AmountsByLimits,
     /// The index of the first grant that the upload spent from. It gives the upload's age (protocol rule 5.1).
     first_grant: Option<LogIndex>,
-    comes_back: bool,
+    failed: bool,
     /// Whether the upload has a loan. Its room may then exceed the limit, so no other upload may reuse it (protocol
     /// rule 10.4).
     borrows: bool,
     /// Whether the upload held room at a scan's report. The walk may then have counted its data already.
-    doubtful: bool,
+    maybe_scanned: bool,
 }
 
-impl Room {
+impl ReservedQuota {
     pub fn begin(&mut self, upload: u64) {
         self.holdings.entry(upload).or_default();
     }
@@ -73,15 +73,15 @@ impl Room {
     }
 
     pub fn spendable(&self, limits: Limits) -> Amount {
-        self.pots.iter().filter(|(tag, _)| limits.may_spend(**tag)).map(|(_, pot)| pot.room).sum()
+        self.pools.iter().filter(|(tag, _)| limits.may_spend(**tag)).map(|(_, pool)| pool.room).sum()
     }
 
     /// Charges as much of `want` as the pools have, and returns the amount charged.
     pub fn spend(&mut self, upload: u64, limits: Limits, want: Amount) -> Amount {
         let mut left = want;
-        for (tag, pot) in self.pots.iter_mut().filter(|(tag, _)| limits.may_spend(**tag)) {
-            let part = take_part(&mut pot.room, &mut left);
-            self.holdings.entry(upload).or_default().add(Some((*tag, pot.index)), part);
+        for (tag, pool) in self.pools.iter_mut().filter(|(tag, _)| limits.may_spend(**tag)) {
+            let part = take_part(&mut pool.room, &mut left);
+            self.holdings.entry(upload).or_default().add(Some((*tag, pool.index)), part);
         }
         want - left
     }
@@ -93,36 +93,36 @@ impl Room {
 
     pub fn fill(&mut self, limits: Limits, amount: Amount, index: LogIndex) {
         if !amount.is_zero() {
-            let pot = self.pots.entry(limits).or_default();
-            *pot = Pot { room: pot.room + amount, index: pot.index.max(index), granted: amount };
+            let pool = self.pools.entry(limits).or_default();
+            *pool = GrantPool { room: pool.room + amount, index: pool.index.max(index), granted: amount };
         }
     }
 
     pub fn put_back(&mut self, limits: Limits, amount: Amount) {
-        self.pots.entry(limits).or_default().room += amount;
+        self.pools.entry(limits).or_default().room += amount;
     }
 
-    pub fn empty_pots(&mut self) -> impl Iterator<Item = (Limits, Amount)> {
-        self.pots.iter_mut().map(|(limits, pot)| (*limits, take(&mut pot.room)))
+    pub fn drain_pools(&mut self) -> impl Iterator<Item = (Limits, Amount)> {
+        self.pools.iter_mut().map(|(limits, pool)| (*limits, take(&mut pool.room)))
     }
 
     /// Takes room back from an upload, starting with the room granted under the highest limits.
-    pub fn take_back(&mut self, upload: u64, mut amount: Amount) -> Parts {
-        let Some(holding) = self.holdings.get_mut(&upload) else { return Parts::new() };
+    pub fn take_back(&mut self, upload: u64, mut amount: Amount) -> AmountsByLimits {
+        let Some(holding) = self.holdings.get_mut(&upload) else { return AmountsByLimits::new() };
         let taken = holding.parts.iter_mut().rev().map(|(tag, held)| (*tag, take_part(held, &mut amount))).collect();
         holding.parts.retain(|_, held| !held.is_zero());
         taken
     }
 
     /// Removes and returns all of an upload's room. The flag says whether a scan may have counted it already.
-    pub fn publish(&mut self, upload: u64) -> (Parts, bool) {
+    pub fn publish(&mut self, upload: u64) -> (AmountsByLimits, bool) {
         let Some(holding) = self.holdings.get_mut(&upload) else { return Default::default() };
-        let doubtful = take(&mut holding.doubtful) && !holding.parts.is_empty();
-        (take(&mut holding.parts), doubtful)
+        let maybe_scanned = take(&mut holding.maybe_scanned) && !holding.parts.is_empty();
+        (take(&mut holding.parts), maybe_scanned)
     }
 
-    pub fn expect_back(&mut self, upload: u64) {
-        self.holdings.entry(upload).and_modify(|holding| holding.comes_back = true);
+    pub fn mark_failed(&mut self, upload: u64) {
+        self.holdings.entry(upload).and_modify(|holding| holding.failed = true);
     }
 
     pub fn note_loan(&mut self, upload: u64) {
@@ -133,25 +133,26 @@ impl Room {
         self.holdings.get(&upload).is_some_and(|holding| holding.borrows)
     }
 
-    pub fn doubt_all(&mut self) {
-        self.holdings.values_mut().for_each(|holding| holding.doubtful |= !holding.parts.is_empty());
+    pub fn mark_maybe_scanned(&mut self) {
+        self.holdings.values_mut().for_each(|holding| holding.maybe_scanned |= !holding.parts.is_empty());
     }
 
     pub fn runs_low(&self, limits: Limits) -> bool {
-        let low = |pot: &Pot| pot.room.bytes < pot.granted.bytes / 2 || pot.room.files < pot.granted.files / 2;
-        self.pots.get(&limits).is_some_and(low)
+        let low =
+            |pool: &GrantPool| pool.room.bytes < pool.granted.bytes / 2 || pool.room.files < pool.granted.files / 2;
+        self.pools.get(&limits).is_some_and(low)
     }
 
     /// Returns the amount to request in addition to the immediate need.
-    pub fn ahead(&self, limits: Limits, want: Amount) -> Amount {
-        let last = self.pots.get(&limits).map_or(Amount::ZERO, |pot| pot.granted);
-        (last + last).max_each(FIRST_AHEAD).max_each(want).min_each(MOST_AHEAD)
+    pub fn prefetch_amount(&self, limits: Limits, want: Amount) -> Amount {
+        let last = self.pools.get(&limits).map_or(Amount::ZERO, |pool| pool.granted);
+        (last + last).max_each(INITIAL_PREFETCH).max_each(want).min_each(MAX_PREFETCH)
     }
 
     /// Records a finished prefetch. If it brought nothing, the next one is due when half of the remaining room is
     /// spent.
-    pub fn asked_ahead(&mut self, limits: Limits) {
-        self.pots.entry(limits).and_modify(|pot| pot.granted = pot.granted.min_each(pot.room));
+    pub fn end_prefetch(&mut self, limits: Limits) {
+        self.pools.entry(limits).and_modify(|pool| pool.granted = pool.granted.min_each(pool.room));
     }
 
     /// Lists the uploads that hold room, for a recall answer.
@@ -160,7 +161,7 @@ impl Room {
     /// wait rather than fail.
     pub fn open_uploads(&self, node: NodeId) -> Vec<OpenUpload> {
         let open = |(upload, holding): (&u64, &Holding)| {
-            Some(OpenUpload { order: self.order(*upload, node)?, room: self.held(*upload), failed: holding.comes_back })
+            Some(OpenUpload { order: self.order(*upload, node)?, room: self.held(*upload), failed: holding.failed })
         };
         let mut uploads: Vec<OpenUpload> = self.holdings.iter().filter_map(open).collect();
         uploads.sort_by_key(|upload| upload.order);
@@ -196,7 +197,7 @@ impl Room {
 
     /// Undoes [`Self::adopt_ungranted`] for room that uploads have returned to the pool.
     pub fn disown_unspent(&mut self, left: &mut Amount) {
-        self.pots.entry(Limits::NONE).and_modify(|pot| _ = take_part(&mut pot.room, left));
+        self.pools.entry(Limits::NONE).and_modify(|pool| _ = take_part(&mut pool.room, left));
     }
 }
 

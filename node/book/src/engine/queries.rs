@@ -2,33 +2,33 @@
 
 use flotilla_model::{Amount, Limits, LogIndex, State};
 
-use super::Book;
-use crate::key::BookKey;
-use crate::unsettled::Unsettled;
+use super::QuotaEngine;
+use crate::key::EngineKey;
+use crate::unsettled::UnsettledUsage;
 
-impl Book {
-    pub fn key(&self) -> BookKey {
+impl QuotaEngine {
+    pub fn key(&self) -> EngineKey {
         self.key
     }
 
     /// Returns the room that the upload holds.
     pub fn held(&self, upload: u64) -> Amount {
-        self.room.held(upload)
+        self.reserved.held(upload)
     }
 
     /// Returns whether the upload holds room that a user with these limits may not spend (protocol rule 4.4).
     pub fn is_outdated(&self, upload: u64, limits: Limits) -> bool {
-        self.room.is_outdated(upload, limits)
+        self.reserved.is_outdated(upload, limits)
     }
 
     /// Returns the granted room that no upload holds and that a user with these limits may spend.
     pub fn spendable(&self, limits: Limits) -> Amount {
-        self.room.spendable(limits)
+        self.reserved.spendable(limits)
     }
 
     /// Returns whether the upload's request is waiting in the log.
     pub fn is_waiting(&self, upload: u64) -> bool {
-        self.asks.is_waiting(upload)
+        self.requests.is_waiting(upload)
     }
 
     /// Returns the bytes of removed files whose credits are deferred, because they are still open on this node.
@@ -39,40 +39,41 @@ impl Book {
     /// Returns the index of the last scan that this node confirmed. For files written in place, sizes recorded before
     /// that scan are stale.
     pub fn last_scan(&self) -> LogIndex {
-        self.unseen.scan
+        self.disturbances.scan
     }
 
-    pub fn unsettled(&self) -> &Unsettled {
+    pub fn unsettled(&self) -> &UnsettledUsage {
         &self.unsettled
     }
 
     /// Returns whether there are changes to settle, or unspent room to return after the last session has left.
     pub fn is_dirty(&self) -> bool {
-        let has_idle_room = self.members == 0 && !self.room.spendable(Limits::NONE).is_zero();
-        !self.unsettled.has_told(self.unsettled.changes()) || has_idle_room
+        let has_idle_room = self.sessions == 0 && !self.reserved.spendable(Limits::NONE).is_zero();
+        !self.unsettled.has_settled(self.unsettled.changes()) || has_idle_room
     }
 
     /// Returns whether a session that left at this change count may be closed in the log.
     pub fn may_close(&self, changes: u64) -> bool {
-        self.unsettled.has_told(changes) && (self.members > 0 || !(self.is_dirty() || self.has_errands()))
+        self.unsettled.has_settled(changes)
+            && (self.sessions > 0 || !(self.is_dirty() || self.has_proposals_in_flight()))
     }
 
     /// Returns whether the driver may drop the engine. The engine must stay while its holder row exists. If the epoch
     /// ends, it has to report that nothing is running.
-    pub fn is_over(&self, state: &State) -> bool {
+    pub fn is_finished(&self, state: &State) -> bool {
         if !state.epoch_alive(self.key.node, self.key.epoch) {
-            return self.post.is_settled_dead();
+            return self.outbox.is_settled_dead();
         }
         let is_known = state.account(self.key.account).is_some_and(|row| self.key.holder_in(row).is_some());
         !is_known && !self.is_in_use() && !self.is_dirty()
     }
 
     pub(super) fn is_in_use(&self) -> bool {
-        let has_jobs = self.room.has_uploads() || self.captures.oldest().is_some() || !self.unseen.is_quiet();
-        self.members > 0 || has_jobs || self.has_errands()
+        let has_jobs = self.reserved.has_uploads() || self.captures.oldest().is_some() || !self.disturbances.is_quiet();
+        self.sessions > 0 || has_jobs || self.has_proposals_in_flight()
     }
 
-    fn has_errands(&self) -> bool {
-        self.asks.is_on_the_way() || self.post.is_carrying()
+    fn has_proposals_in_flight(&self) -> bool {
+        self.requests.has_in_flight() || self.outbox.has_in_flight()
     }
 }

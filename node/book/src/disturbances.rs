@@ -7,7 +7,7 @@ use flotilla_model::LogIndex;
 /// One engine's disturbances. The next settlement reports the finished ones. A scan report also includes those in
 /// progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Unseen {
+pub(crate) struct ScanDisturbances {
     /// The index of the last confirmed scan. File sizes recorded before it are stale.
     pub scan: LogIndex,
     /// The number of renames and shrinks in progress.
@@ -19,7 +19,7 @@ pub(crate) struct Unseen {
     pub shrunk: bool,
 }
 
-impl Unseen {
+impl ScanDisturbances {
     pub fn take(&mut self) -> bool {
         std::mem::take(&mut self.moved) | std::mem::take(&mut self.shrunk)
     }
@@ -68,7 +68,7 @@ impl Unseen {
         self.writing_before += std::mem::take(&mut self.writing);
     }
 
-    pub fn writes_from_before(&self) -> bool {
+    pub fn has_earlier_writes(&self) -> bool {
         self.writing_before > 0
     }
 
@@ -78,8 +78,8 @@ impl Unseen {
         self.moved = false;
     }
 
-    pub fn is_under_way(&self) -> bool {
-        self.moving > 0 || self.writes_from_before()
+    pub fn is_in_progress(&self) -> bool {
+        self.moving > 0 || self.has_earlier_writes()
     }
 }
 
@@ -89,27 +89,27 @@ mod tests {
 
     #[test]
     fn a_write_that_began_before_a_confirmation_is_told_when_it_is_over() {
-        let mut unseen = Unseen::default();
-        let before = unseen.begin_write();
-        unseen.begin_scan(7);
-        let behind = unseen.begin_write();
-        unseen.begin_scan(7);
-        assert!(unseen.writes_from_before() && unseen.is_under_way());
-        assert!(!unseen.end_write(behind) && !unseen.take());
-        assert!(unseen.end_write(before) && unseen.take());
-        assert!(unseen.is_quiet() && !unseen.take());
+        let mut disturbances = ScanDisturbances::default();
+        let before = disturbances.begin_write();
+        disturbances.begin_scan(7);
+        let after = disturbances.begin_write();
+        disturbances.begin_scan(7);
+        assert!(disturbances.has_earlier_writes() && disturbances.is_in_progress());
+        assert!(!disturbances.end_write(after) && !disturbances.take());
+        assert!(disturbances.end_write(before) && disturbances.take());
+        assert!(disturbances.is_quiet() && !disturbances.take());
     }
 
     #[test]
     fn a_confirmation_forgets_renames_that_are_over_and_no_shrinks() {
-        let mut unseen = Unseen::default();
-        unseen.begin_move();
-        unseen.begin_move();
-        unseen.end_move(false);
-        unseen.forget_moves();
-        assert!(unseen.is_under_way() && !unseen.take(), "one is under way, one was before the walk");
-        unseen.end_move(true);
-        unseen.forget_moves();
-        assert!(unseen.take() && !unseen.take());
+        let mut disturbances = ScanDisturbances::default();
+        disturbances.begin_move();
+        disturbances.begin_move();
+        disturbances.end_move(false);
+        disturbances.forget_moves();
+        assert!(disturbances.is_in_progress() && !disturbances.take(), "one is under way, one was before the walk");
+        disturbances.end_move(true);
+        disturbances.forget_moves();
+        assert!(disturbances.take() && !disturbances.take());
     }
 }
