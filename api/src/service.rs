@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
-use flotilla_cluster::{Cluster, Owed, Patience, Submitted, Unanswered, new_request_id};
+use flotilla_cluster::{Cluster, RetriedCommand, RetryError, RetryPolicy, SubmitOutcome, new_request_id};
 use flotilla_model::{
     Command, CommandId, CommandOutput, LogIndex, NodeId, Refusal, RequestId, Root, State, StorageName, Username,
 };
@@ -178,7 +178,7 @@ impl Service {
     }
 
     /// Returns the list of addresses that this node has temporarily banned from admin logins.
-    pub fn holds(&self) -> Arc<dyn flotilla_cluster::door::Holds> {
+    pub fn holds(&self) -> Arc<dyn flotilla_cluster::login_monitor::BanList> {
         Arc::clone(&self.throttle) as _
     }
 
@@ -221,10 +221,15 @@ impl Service {
         // that they do not fill it.
         let submitted = match self.cluster.lease().filter(|lease| caller.in_bulk && id.is_none() && !lease.is_dead()) {
             Some(lease) => {
-                let part = Owed { lease: &lease, actor, command: command.clone(), patience: Patience::AtMost(time) };
-                self.cluster.submit_owed(part, drop).await.map_err(|unanswered| match unanswered {
-                    Unanswered::Unavailable(error) => error.into(),
-                    Unanswered::Over => Refusal::StaleEpoch { node: lease.node(), epoch: lease.epoch() }.into(),
+                let part = RetriedCommand {
+                    lease: &lease,
+                    actor,
+                    command: command.clone(),
+                    retry_policy: RetryPolicy::AtMost(time),
+                };
+                self.cluster.submit_with_retry(part, drop).await.map_err(|unanswered| match unanswered {
+                    RetryError::Unavailable(error) => error.into(),
+                    RetryError::Over => Refusal::StaleEpoch { node: lease.node(), epoch: lease.epoch() }.into(),
                 })
             }
             None => self.cluster.submit(asked_as, &actor, command.clone(), time).await.map_err(ApiError::from),
@@ -245,7 +250,7 @@ impl Service {
         match id.and_then(|id| Some((id, state.answer_of(id)?.clone()))) {
             Some((id, reply)) => {
                 self.refuse_reused(&state, id).await?;
-                let answered = self.answered(id, None, Submitted { index: state.applied_index(), reply }).await?;
+                let answered = self.answered(id, None, SubmitOutcome { index: state.applied_index(), reply }).await?;
                 Ok(Changed { is_repeated: true, ..answered })
             }
             // The reply was discarded, and the current state does not reveal the outcome.
@@ -260,9 +265,9 @@ impl Service {
         &self,
         request_id: RequestId,
         user: Option<&Username>,
-        submitted: Submitted,
+        submitted: SubmitOutcome,
     ) -> Result<Changed, ApiError> {
-        let Submitted { index, reply } = submitted;
+        let SubmitOutcome { index, reply } = submitted;
         let refused =
             |refusal| ApiError { request_id: Some(request_id), log_index: Some(index), ..ApiError::from(refusal) };
         let done = reply.map_err(refused)?;

@@ -302,7 +302,7 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
     }
     // Wait for all voters, so that the cluster tolerates as many failures as its size implies.
     let token = std::fs::read_to_string(dir.join("admin.token"))?;
-    let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MOST_VOTERS);
+    let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MAX_VOTERS);
     while voters(arguments.ports(1).admin, token.trim()).await < wanted {
         every.tick().await;
         ensure!(tokio::time::Instant::now() < end, "fewer than {wanted} nodes have a vote after {START:?}");

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::{
-    ActiveTransfer, Agent, Cluster, LastRequest, Lease, ManageError, ProbeAnswer, Status, StorageRequest, SubmitError,
-    Submitted, Unavailable,
+    ActiveTransfer, Cluster, LastRequest, Lease, ManageError, NodeCallbacks, ProbeAnswer, Status, StorageRequest,
+    SubmitError, SubmitOutcome, Unavailable,
 };
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, SessionId, State};
 use futures::future::join_all;
@@ -194,7 +194,7 @@ impl Cluster for Handle {
         actor: &str,
         command: Command,
         deadline: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         self.refuse_if_removed().map_err(SubmitError::Unavailable)?;
         self.proposer.submit(id, actor, command, deadline).await
     }
@@ -228,7 +228,7 @@ impl Cluster for Handle {
         }
     }
 
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
         self.shared.set_agent(agent);
     }
 
@@ -266,7 +266,7 @@ impl Cluster for Handle {
         }
     }
 
-    async fn door(&self, node: NodeId, question: DoorQuestion, deadline: Duration) -> Option<DoorAnswer> {
+    async fn query_logins(&self, node: NodeId, question: LoginQuery, deadline: Duration) -> Option<LoginReport> {
         match self.ask(node, Manage::Door(question), deadline).await {
             Ok(Managed::Door(answer)) => Some(answer),
             _ => None,

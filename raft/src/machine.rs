@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::Changed;
+use flotilla_cluster::StateChange;
 use flotilla_model::{ApplyOutput, Effect, Entry, State};
 use futures::{Stream, StreamExt};
 use openraft::EntryPayload;
@@ -148,7 +148,7 @@ impl Machine {
     fn publish(&mut self, batch: &mut Batch, began: Instant) {
         let Some(last) = self.last_applied else { return };
         let entries = batch.answers.len() as u64;
-        let changed = Changed::Rows(std::mem::take(&mut batch.effects));
+        let changed = StateChange::Rows(std::mem::take(&mut batch.effects));
         self.shared.publish(self.state.clone(), last.index, &changed);
         self.shared.grew(entries, std::mem::take(&mut batch.bytes));
         metric::applied(last.index, began.elapsed());
@@ -215,7 +215,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
         let index = meta.last_log_id.map_or(0, |id| id.index);
         tracing::info!(event = "snapshot_installed", index);
-        self.shared.publish(self.state.clone(), index, &Changed::Everything);
+        self.shared.publish(self.state.clone(), index, &StateChange::Everything);
         Ok(())
     }
 

@@ -52,7 +52,7 @@ impl Manager {
                 let told = self.shared.agent().map(|agent| agent.last_requests()).unwrap_or_default();
                 Managed::LastRequests(told.into_iter().take(MAX_LAST_REQUESTS).collect())
             }
-            Manage::Door(question) => match self.shared.agent().and_then(|agent| agent.door(question)) {
+            Manage::Door(question) => match self.shared.agent().and_then(|agent| agent.query_logins(question)) {
                 Some(answer) => Managed::Door(answer),
                 None => Managed::Refused("this node is starting".to_owned()),
             },

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use arc_swap::ArcSwap;
-use flotilla_cluster::{Agent, Changed, Clock, Lease};
+use flotilla_cluster::{Clock, Lease, NodeCallbacks, StateChange};
 use flotilla_model::{Effect, LogIndex, LogTime, NodeId, State};
 use tokio::sync::{Notify, watch};
 
@@ -51,7 +51,7 @@ pub struct Shared {
     pub witness: crate::witness::Slot,
     state: ArcSwap<State>,
     applied: watch::Sender<LogIndex>,
-    agent: Mutex<Option<Arc<dyn Agent>>>,
+    agent: Mutex<Option<Arc<dyn NodeCallbacks>>>,
     book: Mutex<LeaseBook>,
 }
 
@@ -103,7 +103,7 @@ impl Shared {
         }
     }
 
-    pub fn agent(&self) -> Option<Arc<dyn Agent>> {
+    pub fn agent(&self) -> Option<Arc<dyn NodeCallbacks>> {
         self.agent.lock().expect("no agent panics while it reconciles").clone()
     }
 
@@ -113,14 +113,14 @@ impl Shared {
 
     /// Installs the node's callbacks and reconciles them with the whole state. It takes the same lock as
     /// [`Self::publish`], so they miss no batch.
-    pub fn set_agent(&self, agent: Arc<dyn Agent>) {
+    pub fn set_agent(&self, agent: Arc<dyn NodeCallbacks>) {
         let mut slot = self.agent.lock().expect("no agent panics while it reconciles");
-        agent.reconcile(&self.state(), &Changed::Everything);
+        agent.reconcile(&self.state(), &StateChange::Everything);
         *slot = Some(agent);
     }
 
     /// Makes a batch visible. Safety depends on the order: state, cuts, lease, applied index (protocol rule 1.2).
-    pub fn publish(&self, state: State, index: LogIndex, changed: &Changed) {
+    pub fn publish(&self, state: State, index: LogIndex, changed: &StateChange) {
         let state = Arc::new(state);
         self.state.store(Arc::clone(&state));
         if touches_nodes(changed) {
@@ -130,7 +130,7 @@ impl Shared {
             agent.reconcile(&state, changed);
         }
         let mut book = self.book();
-        if matches!(changed, Changed::Everything) {
+        if matches!(changed, StateChange::Everything) {
             book.note_everything(&state);
         }
         book.settle(&self.lease, &self.renewed);
@@ -150,9 +150,9 @@ impl Shared {
     }
 }
 
-fn touches_nodes(changed: &Changed) -> bool {
+fn touches_nodes(changed: &StateChange) -> bool {
     match changed {
-        Changed::Everything => true,
-        Changed::Rows(rows) => rows.iter().any(|effect| matches!(effect, Effect::Node(_))),
+        StateChange::Everything => true,
+        StateChange::Rows(rows) => rows.iter().any(|effect| matches!(effect, Effect::Node(_))),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_auth::Cidr;
 use flotilla_auth::name;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion, HeldOff, RefusedLogin};
+use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::command::Note;
 use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{Command, NodeId, RequestId, State};
@@ -43,7 +43,7 @@ impl Service {
     pub async fn refused_logins(&self, caller: &Caller, wanted: &Wanted) -> Result<Told<RefusedLogin>, ApiError> {
         caller.may(Verb::ListRefusedLogins)?;
         let range = Some(&wanted.address).filter(|text| !text.is_empty()).map(|text| range(text)).transpose()?;
-        let mut told = self.ask_doors(&DoorQuestion::Refused, refused).await;
+        let mut told = self.ask_doors(&LoginQuery::Refused, refused).await;
         let state = self.local_state();
         told.rows.retain(|(_, login)| {
             login.at >= wanted.since
@@ -56,9 +56,9 @@ impl Service {
     }
 
     /// Lists the banned addresses of all nodes. The bans that end last come first.
-    pub async fn held_addresses(&self, caller: &Caller) -> Result<Told<HeldOff>, ApiError> {
+    pub async fn held_addresses(&self, caller: &Caller) -> Result<Told<BannedAddress>, ApiError> {
         caller.may(Verb::ListHeldAddresses)?;
-        let mut told = self.ask_doors(&DoorQuestion::Held, held).await;
+        let mut told = self.ask_doors(&LoginQuery::Held, held).await;
         told.rows.sort_by_key(|(node, held)| (std::cmp::Reverse(held.until), *node));
         Ok(told)
     }
@@ -78,13 +78,14 @@ impl Service {
         }
         let noted = Note::AddressReleased { range: range.clone() };
         let changed = self.change(caller, id, Command::Note(noted)).await?;
-        let told = self.ask_doors(&DoorQuestion::Release { range }, released).await;
+        let told = self.ask_doors(&LoginQuery::Release { range }, released).await;
         Ok(Changed { unconfirmed: told.unanswered, ..changed })
     }
 
-    async fn ask_doors<T>(&self, question: &DoorQuestion, rows: fn(DoorAnswer) -> Option<Vec<T>>) -> Told<T> {
+    async fn ask_doors<T>(&self, question: &LoginQuery, rows: fn(LoginReport) -> Option<Vec<T>>) -> Told<T> {
         let nodes: Vec<NodeId> = self.local_state().nodes().map(|row| row.id).collect();
-        let ask = async |node: NodeId| (node, self.cluster.door(node, question.clone(), WITHIN).await.and_then(rows));
+        let ask =
+            async |node: NodeId| (node, self.cluster.query_logins(node, question.clone(), WITHIN).await.and_then(rows));
         let mut told = Told { rows: Vec::new(), unanswered: Vec::new() };
         for (node, answer) in join_all(nodes.into_iter().map(ask)).await {
             match answer {
@@ -96,16 +97,16 @@ impl Service {
     }
 }
 
-fn refused(answer: DoorAnswer) -> Option<Vec<RefusedLogin>> {
-    if let DoorAnswer::Refused(rows) = answer { Some(rows) } else { None }
+fn refused(answer: LoginReport) -> Option<Vec<RefusedLogin>> {
+    if let LoginReport::Refused(rows) = answer { Some(rows) } else { None }
 }
 
-fn held(answer: DoorAnswer) -> Option<Vec<HeldOff>> {
-    if let DoorAnswer::Held(rows) = answer { Some(rows) } else { None }
+fn held(answer: LoginReport) -> Option<Vec<BannedAddress>> {
+    if let LoginReport::Held(rows) = answer { Some(rows) } else { None }
 }
 
-fn released(answer: DoorAnswer) -> Option<Vec<()>> {
-    if answer == DoorAnswer::Released { Some(Vec::new()) } else { None }
+fn released(answer: LoginReport) -> Option<Vec<()>> {
+    if answer == LoginReport::Released { Some(Vec::new()) } else { None }
 }
 
 /// Returns whether a refused login is visible to the caller. An admin with a role sees only logins of that role's

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::net::IpAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
+use flotilla_cluster::login_monitor::{BanList, BannedAddress, MAX_ROWS, format_source};
 use parking_lot::Mutex;
 
 use crate::peer::network;
@@ -80,14 +80,14 @@ impl Throttle {
 }
 
 /// Covers only bans by source, because a name is delayed for just seconds.
-impl Holds for Throttle {
-    fn held(&self) -> Vec<HeldOff> {
+impl BanList for Throttle {
+    fn bans(&self) -> Vec<BannedAddress> {
         let tables = self.0.lock();
         let (now, wall) = (Instant::now(), SystemTime::now());
         let shown = |(source, row): (&IpAddr, &Failures)| {
             let until = wall + wait(&tables.sources, source, &BY_SOURCE, now)?;
-            Some(HeldOff {
-                source: shown_source(*source),
+            Some(BannedAddress {
+                source: format_source(*source),
                 door: "admin".into(),
                 until: until.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
                 reason: format!("{} failed logins of administrators", row.count),
@@ -194,13 +194,13 @@ mod tests {
             let _ = throttle.admit(HOME, &name.to_string()).map(Attempt::counts);
         }
         throttle.admit(HOME, "ann").err().expect("throttled");
-        let held = throttle.held();
+        let held = throttle.bans();
         let shown: Vec<_> = held.iter().map(|row| (row.source.as_str(), row.reason.as_str())).collect();
         assert_eq!(shown, [("192.0.2.1", "8 failed logins of administrators")]);
         throttle.release(&|source| Some(source) != HOME);
-        assert_eq!(throttle.held().len(), 1);
+        assert_eq!(throttle.bans().len(), 1);
         throttle.release(&|source| Some(source) == HOME);
-        assert!(throttle.held().is_empty() && throttle.admit(HOME, "ann").is_ok());
+        assert!(throttle.bans().is_empty() && throttle.admit(HOME, "ann").is_ok());
     }
 
     #[test]

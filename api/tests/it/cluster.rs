@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::{
-    ActiveTransfer, Agent, Clock, Clocks, Cluster, Lease, LocalCluster, ManageError, ProbeAnswer, Status, SubmitError,
-    Submitted, SystemClock, Unavailable,
+    ActiveTransfer, Clock, Clocks, Cluster, Lease, LocalCluster, ManageError, NodeCallbacks, ProbeAnswer, Status,
+    SubmitError, SubmitOutcome, SystemClock, Unavailable,
 };
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, SessionId, State};
 use tokio::sync::watch;
@@ -25,7 +25,7 @@ impl Clock for Ahead {
     }
 }
 
-type Door = Box<dyn Fn(DoorQuestion) -> Option<DoorAnswer> + Send>;
+type Door = Box<dyn Fn(LoginQuery) -> Option<LoginReport> + Send>;
 
 pub struct Switched {
     pub local: Arc<LocalCluster>,
@@ -126,7 +126,7 @@ impl Cluster for Switched {
         actor: &str,
         command: Command,
         deadline: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         self.count_change();
         self.has_quorum().map_err(|error| SubmitError::Unavailable(error.0))?;
         let answer = self.local.submit(id, actor, command, deadline).await;
@@ -153,15 +153,15 @@ impl Cluster for Switched {
             None => status,
         }
     }
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
-        self.local.set_agent(agent);
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
+        self.local.set_callbacks(agent);
     }
     async fn cuts_effective(&self, nodes: &[NodeId], _index: LogIndex, _deadline: Duration) -> Vec<NodeId> {
         *self.asked.lock().expect("no panic while held") = nodes.to_vec();
         let silent = self.unconfirmed.lock().expect("no panic while held");
         nodes.iter().filter(|node| silent.contains(node)).copied().collect()
     }
-    async fn door(&self, node: NodeId, question: DoorQuestion, _deadline: Duration) -> Option<DoorAnswer> {
+    async fn query_logins(&self, node: NodeId, question: LoginQuery, _deadline: Duration) -> Option<LoginReport> {
         self.doors.lock().expect("no panic while held").get(&node).and_then(|door| door(question))
     }
     async fn transfers(&self, _node: NodeId, _deadline: Duration) -> Option<Vec<ActiveTransfer>> {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use axum::http::{Method, StatusCode};
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion, HeldOff, RefusedLogin};
+use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::command::PutNode;
 use flotilla_model::{Command, NodeId};
 use serde_json::{Value, json};
@@ -47,16 +47,16 @@ async fn cluster() -> (Server, Arc<Mutex<Vec<String>>>) {
         let released = Arc::clone(&released);
         let answer = move |question| {
             Some(match question {
-                DoorQuestion::Refused => DoorAnswer::Refused(refused.clone()),
-                DoorQuestion::Held => DoorAnswer::Held(vec![HeldOff {
+                LoginQuery::Refused => LoginReport::Refused(refused.clone()),
+                LoginQuery::Held => LoginReport::Held(vec![BannedAddress {
                     source: "192.0.2.1".into(),
                     door: "sftp".into(),
                     until: 100 * node.0,
                     reason: "connections without a login".into(),
                 }]),
-                DoorQuestion::Release { range } => {
+                LoginQuery::Release { range } => {
                     released.lock().expect("no panic").push(range);
-                    DoorAnswer::Released
+                    LoginReport::Released
                 }
             })
         };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flotilla_auth::Cidr;
-use flotilla_cluster::door::{HeldOff, Holds, MAX_ROWS, shown_source};
+use flotilla_cluster::login_monitor::{BanList, BannedAddress, MAX_ROWS, format_source};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -162,12 +162,12 @@ impl Penalties {
 }
 
 impl Penalty {
-    fn shown(&self, source: IpAddr, now: Instant) -> HeldOff {
+    fn shown(&self, source: IpAddr, now: Instant) -> BannedAddress {
         let until = (SystemTime::now() + (self.runs_off - now)).duration_since(UNIX_EPOCH);
         let counted = self.offences.iter().zip(Offence::SHOWN).filter(|(times, _)| **times > 0);
         let offences: Vec<String> = counted.map(|(times, what)| format!("{times} after {what}")).collect();
-        HeldOff {
-            source: shown_source(source),
+        BannedAddress {
+            source: format_source(source),
             door: "sftp".into(),
             until: until.map_or(0, |since| since.as_millis() as u64),
             reason: format!("connections without a login: {}", offences.join(", ")),
@@ -175,8 +175,8 @@ impl Penalty {
     }
 }
 
-impl Holds for Penalties {
-    fn held(&self) -> Vec<HeldOff> {
+impl BanList for Penalties {
+    fn bans(&self) -> Vec<BannedAddress> {
         let (now, table) = (Instant::now(), self.table.lock());
         let longest = table.in_order[1].iter().rev().take_while(|(runs_off, _)| now < *runs_off).take(MAX_ROWS);
         longest.filter_map(|(_, source)| Some(table.by_source.get(source)?.shown(*source, now))).collect()
@@ -230,7 +230,7 @@ mod tests {
         penalties.note(address("192.0.2.2"), Offence::AuthFailed);
         penalties.note(address("2001:db8::7"), Offence::NoAuth);
         penalties.note(address("2001:db8::7"), Offence::Crashed);
-        let held = penalties.held();
+        let held = penalties.bans();
         let shown: Vec<_> = held.iter().map(|row| (row.source.as_str(), row.reason.as_str())).collect();
         let why = "connections without a login: ";
         let expected = [
@@ -244,7 +244,7 @@ mod tests {
         assert!(!penalties.refuses(address("192.0.2.1")));
         penalties.note(address("192.0.2.2"), Offence::Grace);
         assert!(!penalties.refuses(address("192.0.2.2")), "what was held against it is forgotten, too");
-        assert_eq!(penalties.held().len(), 1);
+        assert_eq!(penalties.bans().len(), 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
-use flotilla_cluster::{ActiveTransfer, Agent, Changed, LastRequest, ProbeAnswer, StorageRequest};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
+use flotilla_cluster::{ActiveTransfer, LastRequest, NodeCallbacks, ProbeAnswer, StateChange, StorageRequest};
 use flotilla_model::{NodeId, SessionId, State};
 
 use crate::door::Door;
@@ -24,13 +24,13 @@ pub(crate) struct NodeAgent {
 }
 
 #[async_trait]
-impl Agent for NodeAgent {
-    fn reconcile(&self, state: &Arc<State>, changed: &Changed) {
+impl NodeCallbacks for NodeAgent {
+    fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         match changed {
-            Changed::Rows(effects) => self.registry.reconcile_rows(state, self.node, effects),
+            StateChange::Rows(effects) => self.registry.reconcile_rows(state, self.node, effects),
             #[cfg(feature = "planted-bugs")]
-            Changed::Everything if flotilla_model::planted::is("snapshot-cuts-nobody") => {}
-            Changed::Everything => self.registry.reconcile_all(state),
+            StateChange::Everything if flotilla_model::planted::is("snapshot-cuts-nobody") => {}
+            StateChange::Everything => self.registry.reconcile_all(state),
         }
         self.ledger.reconcile(state, changed);
     }
@@ -54,7 +54,7 @@ impl Agent for NodeAgent {
         }
     }
 
-    fn door(&self, question: DoorQuestion) -> Option<DoorAnswer> {
+    fn query_logins(&self, question: LoginQuery) -> Option<LoginReport> {
         Some(self.door.answer(question))
     }
 

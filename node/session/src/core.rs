@@ -47,7 +47,7 @@ impl Core {
             door: Arc::clone(&door),
             storages: Arc::clone(&storages),
         };
-        cluster.set_agent(Arc::new(agent));
+        cluster.set_callbacks(Arc::new(agent));
         let journal = Arc::<crate::journal::Journal>::default();
         let mut watchers = vec![
             tokio::spawn(Arc::clone(&journal).run(Arc::clone(&cluster))),

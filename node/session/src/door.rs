@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use flotilla_auth::Cidr;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion, Holds, MAX_ROWS, RefusedLogin};
+use flotilla_cluster::login_monitor::{BanList, LoginQuery, LoginReport, MAX_ROWS, RefusedLogin};
 use parking_lot::Mutex;
 
 use self::book::Book;
@@ -25,7 +25,7 @@ const REASON_CHARS: usize = 1_000;
 #[derive(Default)]
 pub struct Door {
     refused: Book,
-    holds: Mutex<Vec<Arc<dyn Holds>>>,
+    holds: Mutex<Vec<Arc<dyn BanList>>>,
 }
 
 /// The client of a refused login. Fields that are not known yet are empty.
@@ -43,7 +43,7 @@ pub(crate) struct Visitor<'a> {
 
 impl Door {
     /// Registers a ban list, so that operators can list and lift its bans.
-    pub fn add(&self, holds: Arc<dyn Holds>) {
+    pub fn add(&self, holds: Arc<dyn BanList>) {
         self.holds().push(holds);
     }
 
@@ -83,26 +83,26 @@ impl Door {
         self.refused.note(refused, visitor.is_user);
     }
 
-    pub(crate) fn answer(&self, question: DoorQuestion) -> DoorAnswer {
+    pub(crate) fn answer(&self, question: LoginQuery) -> LoginReport {
         match question {
-            DoorQuestion::Refused => DoorAnswer::Refused(self.refused.rows()),
-            DoorQuestion::Held => {
-                let held = self.holds().iter().flat_map(|holds| holds.held()).take(MAX_ROWS).collect();
-                DoorAnswer::Held(held)
+            LoginQuery::Refused => LoginReport::Refused(self.refused.rows()),
+            LoginQuery::Held => {
+                let held = self.holds().iter().flat_map(|holds| holds.bans()).take(MAX_ROWS).collect();
+                LoginReport::Held(held)
             }
-            DoorQuestion::Release { range } => match range.parse::<Cidr>() {
+            LoginQuery::Release { range } => match range.parse::<Cidr>() {
                 Ok(range) => self.release(&range),
-                Err(error) => DoorAnswer::Unclear(error.to_string()),
+                Err(error) => LoginReport::Unclear(error.to_string()),
             },
         }
     }
 
-    fn release(&self, range: &Cidr) -> DoorAnswer {
+    fn release(&self, range: &Cidr) -> LoginReport {
         self.holds().iter().for_each(|holds| holds.release(&|source| range.contains(source)));
-        DoorAnswer::Released
+        LoginReport::Released
     }
 
-    fn holds(&self) -> parking_lot::MutexGuard<'_, Vec<Arc<dyn Holds>>> {
+    fn holds(&self) -> parking_lot::MutexGuard<'_, Vec<Arc<dyn BanList>>> {
         self.holds.lock()
     }
 }

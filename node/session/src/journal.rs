@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{Cluster, Owed, Patience};
+use flotilla_cluster::{Cluster, RetriedCommand, RetryPolicy};
 use flotilla_model::command::{FilesCommand, MAX_FILE_EVENTS};
 use flotilla_model::{Command, FileEvent};
 use parking_lot::Mutex;
@@ -45,7 +45,8 @@ impl Journal {
             let events: Vec<FileEvent> = self.waiting.lock().0.iter().take(MAX_FILE_EVENTS).cloned().collect();
             let (count, lost) = (events.len(), std::mem::take(&mut self.waiting.lock().1));
             let command = Command::Files(FilesCommand::Tell { events, lost });
-            let told = cluster.submit_owed(Owed::new(&lease, command, Patience::Endless), drop).await;
+            let told =
+                cluster.submit_with_retry(RetriedCommand::new(&lease, command, RetryPolicy::Endless), drop).await;
             let mut waiting = self.waiting.lock();
             waiting.0.drain(..count);
             // A failed batch may still be in the log, so it counts as lost and is not sent again.

@@ -46,7 +46,7 @@ use std::time::Duration;
 
 use flotilla_book::EngineKey;
 pub use flotilla_book::QuotaError;
-use flotilla_cluster::{Changed, Cluster, Lease};
+use flotilla_cluster::{Cluster, Lease, StateChange};
 use flotilla_model::{AccountId, Amount, Effect, LogIndex, SessionId, State, User, Username};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -186,16 +186,16 @@ impl Ledger {
         Ledger { inner }
     }
 
-    /// Takes in a newly applied state, and queues the changed accounts. `Agent::reconcile` calls it, so it must return
+    /// Takes in a newly applied state, and queues the changed accounts. `NodeCallbacks::reconcile` calls it, so it must return
     /// quickly.
-    pub fn reconcile(&self, state: &Arc<State>, changed: &Changed) {
+    pub fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         self.inner.take_first_grants(state, changed);
         match changed {
-            Changed::Everything => {
+            StateChange::Everything => {
                 self.inner.all_books().iter().for_each(take_up_limits);
                 self.inner.epoch_changed();
             }
-            Changed::Rows(effects) => {
+            StateChange::Rows(effects) => {
                 for effect in effects {
                     match effect {
                         Effect::Account(account) => {

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use flotilla_cluster::{
-    Agent, Lease, LocalCluster, ProbeAnswer, Status as ClusterStatus, SubmitError, Submitted, Unavailable,
+    Lease, LocalCluster, NodeCallbacks, ProbeAnswer, Status as ClusterStatus, SubmitError, SubmitOutcome, Unavailable,
 };
 use flotilla_model::{LogIndex, NodeId, SessionId, State};
 use tokio::sync::watch;
@@ -29,7 +29,7 @@ impl Cluster for Alone {
     fn lease_changes(&self) -> watch::Receiver<Option<Arc<Lease>>> {
         self.0.lease_changes()
     }
-    async fn submit(&self, _: CommandId, _: &str, _: Command, _: Duration) -> Result<Submitted, SubmitError> {
+    async fn submit(&self, _: CommandId, _: &str, _: Command, _: Duration) -> Result<SubmitOutcome, SubmitError> {
         Err(SubmitError::Unavailable("alone".into()))
     }
     async fn barrier(&self, deadline: Duration) -> Result<LogIndex, Unavailable> {
@@ -39,8 +39,8 @@ impl Cluster for Alone {
     fn status(&self) -> ClusterStatus {
         self.0.status()
     }
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
-        self.0.set_agent(agent);
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
+        self.0.set_callbacks(agent);
     }
     async fn cuts_effective(&self, nodes: &[NodeId], _: LogIndex, _: Duration) -> Vec<NodeId> {
         nodes.to_vec()

@@ -36,12 +36,12 @@ pub struct Lease {
     raw_deadline: AtomicU64,
     dead: AtomicBool,
     next_number: AtomicU64,
-    answered: std::sync::Mutex<Answered>,
+    answered: std::sync::Mutex<AnsweredNumbers>,
 }
 
 /// The command numbers that have been answered: all below `below`, and those in `above`.
 #[derive(Default)]
-struct Answered {
+struct AnsweredNumbers {
     below: u64,
     above: std::collections::BTreeSet<u64>,
 }
@@ -57,7 +57,7 @@ impl Lease {
             raw_deadline: AtomicU64::new(sent.raw + HOLDER_NS),
             dead: AtomicBool::new(false),
             next_number: AtomicU64::new(1),
-            answered: std::sync::Mutex::new(Answered { below: 1, ..Answered::default() }),
+            answered: std::sync::Mutex::new(AnsweredNumbers { below: 1, ..AnsweredNumbers::default() }),
         }
     }
 

@@ -4,27 +4,27 @@
 //! sled or tonic type appears here.
 
 pub mod clock;
-pub mod door;
 pub mod lease;
 pub mod local;
-mod owed;
+pub mod login_monitor;
+mod retry;
 pub mod voters;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 pub use clock::{Clock, Clocks, SystemClock};
-use door::{DoorAnswer, DoorQuestion};
 use flotilla_model::{Command, CommandId, Effect, LogIndex, NodeId, Reply, RequestId, SessionId, State};
 pub use lease::{Lease, LeaseLost};
 pub use local::LocalCluster;
-pub use owed::{Owed, Patience, Unanswered};
+use login_monitor::{LoginQuery, LoginReport};
+pub use retry::{RetriedCommand, RetryError, RetryPolicy};
 use tokio::sync::watch;
 pub use voters::{promotion, voter_notes};
 
 /// A command's reply, with the index at which it was applied.
 #[derive(Clone, Debug)]
-pub struct Submitted {
+pub struct SubmitOutcome {
     pub index: LogIndex,
     pub reply: Reply,
 }
@@ -90,7 +90,7 @@ pub struct Status {
 
 /// The rows that changed since the last reconciliation. After a snapshot or a restart, everything counts as changed.
 #[derive(Clone, Debug)]
-pub enum Changed {
+pub enum StateChange {
     Rows(Vec<Effect>),
     Everything,
 }
@@ -130,12 +130,12 @@ pub struct LastRequest {
 
 /// The callbacks through which the cluster delivers effects and peers' queries to the node. Effects arrive in order.
 #[async_trait]
-pub trait Agent: Send + Sync + 'static {
+pub trait NodeCallbacks: Send + Sync + 'static {
     /// Reconciles the node with the state.
     ///
     /// The cluster calls this after every applied batch, snapshot install and restart, **before** a renewal in that
     /// batch extends the lease. It must not await, and may block only on short locks.
-    fn reconcile(&self, state: &Arc<State>, changed: &Changed);
+    fn reconcile(&self, state: &Arc<State>, changed: &StateChange);
 
     /// Handles a request about this node's storages. Returns the remaining problems, one line each.
     async fn storages(&self, _request: StorageRequest) -> Vec<String> {
@@ -143,7 +143,7 @@ pub trait Agent: Send + Sync + 'static {
     }
 
     /// Queries this node's login monitor. Returns `None` if the node has none.
-    fn door(&self, _question: DoorQuestion) -> Option<DoorAnswer> {
+    fn query_logins(&self, _question: LoginQuery) -> Option<LoginReport> {
         None
     }
 
@@ -176,7 +176,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// or be decided in apply.
     fn state(&self) -> Arc<State>;
 
-    /// Watches the applied index. It changes with every batch, after [`Agent::reconcile`].
+    /// Watches the applied index. It changes with every batch, after [`NodeCallbacks::reconcile`].
     fn applied(&self) -> watch::Receiver<LogIndex>;
 
     /// Returns the lease of the current epoch, if there is one. A session retains the lease that it was opened under.
@@ -192,7 +192,7 @@ pub trait Cluster: Send + Sync + 'static {
         actor: &str,
         command: Command,
         deadline: std::time::Duration,
-    ) -> Result<Submitted, SubmitError>;
+    ) -> Result<SubmitOutcome, SubmitError>;
 
     /// Waits for a linearizable read. Afterwards [`Cluster::state`] includes every change acknowledged before the call.
     ///
@@ -207,8 +207,8 @@ pub trait Cluster: Send + Sync + 'static {
 
     fn status(&self) -> Status;
 
-    /// Installs the node's callbacks, and immediately reconciles with [`Changed::Everything`]. Call this only once.
-    fn set_agent(&self, agent: Arc<dyn Agent>);
+    /// Installs the node's callbacks, and immediately reconciles with [`StateChange::Everything`]. Call this only once.
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>);
 
     /// Waits until the cuts up to `index` are effective on `nodes`. Returns the nodes that did not confirm in time
     /// (protocol rule 3.3).
@@ -227,7 +227,7 @@ pub trait Cluster: Send + Sync + 'static {
         Err(ManageError::Refused(format!("node {node} has no process to drain")))
     }
 
-    /// Calls [`Agent::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an older
+    /// Calls [`NodeCallbacks::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an older
     /// version.
     async fn storages(
         &self,
@@ -239,7 +239,12 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Queries a node's login monitor. Returns `None` if the node times out, is unreachable or runs an older version.
-    async fn door(&self, _node: NodeId, _question: DoorQuestion, _deadline: std::time::Duration) -> Option<DoorAnswer> {
+    async fn query_logins(
+        &self,
+        _node: NodeId,
+        _question: LoginQuery,
+        _deadline: std::time::Duration,
+    ) -> Option<LoginReport> {
         None
     }
 
@@ -248,7 +253,7 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Calls [`Agent::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs an
+    /// Calls [`NodeCallbacks::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs an
     /// older version.
     async fn last_requests(&self, _node: NodeId, _deadline: std::time::Duration) -> Option<Vec<LastRequest>> {
         None

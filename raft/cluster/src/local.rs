@@ -9,10 +9,10 @@ use flotilla_model::command::*;
 use flotilla_model::*;
 use tokio::sync::watch;
 
-use crate::door::{DoorAnswer, DoorQuestion};
+use crate::login_monitor::{LoginQuery, LoginReport};
 use crate::{
-    ActiveTransfer, Agent, Changed, Clock, Cluster, LastRequest, Lease, ProbeAnswer, Status, SubmitError, Submitted,
-    SystemClock, Unavailable,
+    ActiveTransfer, Clock, Cluster, LastRequest, Lease, NodeCallbacks, ProbeAnswer, StateChange, Status, SubmitError,
+    SubmitOutcome, SystemClock, Unavailable,
 };
 
 /// A cluster that applies each command immediately, on the caller's thread.
@@ -28,7 +28,7 @@ pub struct LocalCluster {
     last: Mutex<LogIndex>,
     applied: watch::Sender<LogIndex>,
     lease: watch::Sender<Option<Arc<Lease>>>,
-    agent: OnceLock<Arc<dyn Agent>>,
+    callbacks: OnceLock<Arc<dyn NodeCallbacks>>,
 }
 
 impl LocalCluster {
@@ -46,7 +46,7 @@ impl LocalCluster {
             last: Mutex::new(0),
             applied: watch::Sender::new(0),
             lease: watch::Sender::new(None),
-            agent: OnceLock::new(),
+            callbacks: OnceLock::new(),
         });
         cluster.apply(Command::InitCluster(InitCluster { cluster_id: "local".into() }));
         cluster.apply(Command::PutNode(PutNode {
@@ -100,11 +100,11 @@ impl LocalCluster {
     }
 
     /// Applies an unnumbered command on behalf of the leader or an administrator.
-    pub fn apply(&self, command: Command) -> Submitted {
+    pub fn apply(&self, command: Command) -> SubmitOutcome {
         self.apply_as(CommandId::Unnumbered, "test", command)
     }
 
-    pub fn apply_as(&self, id: CommandId, actor: &str, command: Command) -> Submitted {
+    pub fn apply_as(&self, id: CommandId, actor: &str, command: Command) -> SubmitOutcome {
         let mut last = self.last.lock().expect("no panic while applying");
         let mut state = State::clone(&self.state());
         let index = *last + 1;
@@ -119,15 +119,15 @@ impl LocalCluster {
         let state = Arc::new(state);
         *last = index;
         self.state.store(Arc::clone(&state));
-        if let Some(agent) = self.agent.get() {
-            agent.reconcile(&state, &Changed::Rows(applied.effects));
+        if let Some(agent) = self.callbacks.get() {
+            agent.reconcile(&state, &StateChange::Rows(applied.effects));
         }
         self.applied.send_replace(index);
         let reply = applied.replies.into_iter().next().expect("one reply per command");
         if let (CommandId::Node { number, .. }, Some(lease)) = (id, self.lease()) {
             lease.answered(number);
         }
-        Submitted { index, reply }
+        SubmitOutcome { index, reply }
     }
 }
 
@@ -154,7 +154,7 @@ impl Cluster for LocalCluster {
         actor: &str,
         command: Command,
         _deadline: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         Ok(self.apply_as(id, actor, command))
     }
     async fn barrier(&self, _deadline: Duration) -> Result<LogIndex, Unavailable> {
@@ -176,25 +176,25 @@ impl Cluster for LocalCluster {
             away: Vec::new(),
         }
     }
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
-        agent.reconcile(&self.state(), &Changed::Everything);
-        let _ = self.agent.set(agent);
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
+        agent.reconcile(&self.state(), &StateChange::Everything);
+        let _ = self.callbacks.set(agent);
     }
     async fn cuts_effective(&self, _nodes: &[NodeId], _index: LogIndex, _deadline: Duration) -> Vec<NodeId> {
         Vec::new()
     }
-    async fn door(&self, node: NodeId, question: DoorQuestion, _deadline: Duration) -> Option<DoorAnswer> {
-        self.agent.get().filter(|_| node == self.node())?.door(question)
+    async fn query_logins(&self, node: NodeId, question: LoginQuery, _deadline: Duration) -> Option<LoginReport> {
+        self.callbacks.get().filter(|_| node == self.node())?.query_logins(question)
     }
     async fn transfers(&self, node: NodeId, _deadline: Duration) -> Option<Vec<ActiveTransfer>> {
-        self.agent.get().filter(|_| node == self.node()).map(|agent| agent.transfers())
+        self.callbacks.get().filter(|_| node == self.node()).map(|agent| agent.transfers())
     }
     async fn last_requests(&self, node: NodeId, _deadline: Duration) -> Option<Vec<LastRequest>> {
-        self.agent.get().filter(|_| node == self.node()).map(|agent| agent.last_requests())
+        self.callbacks.get().filter(|_| node == self.node()).map(|agent| agent.last_requests())
     }
 
     async fn probe(&self, _node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
-        match self.agent.get() {
+        match self.callbacks.get() {
             Some(agent) => Some(agent.probe(sessions).await),
             None => None,
         }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 /// The maximum number of voters. More would only make each commit wait for more disks.
-pub const MOST_VOTERS: usize = 7;
+pub const MAX_VOTERS: usize = 7;
 
 /// Returns the learners to promote in one membership change: one if the number of voters is even, two if it is odd.
 ///
 /// If the two were promoted one at a time, a single voter would lose its quorum when the first of them died in between.
 pub fn promotion<N: Ord + Copy>(voters: usize, ready: &BTreeSet<N>) -> BTreeSet<N> {
     let needed = if voters.is_multiple_of(2) { 1 } else { 2 };
-    let possible = voters + needed <= MOST_VOTERS && ready.len() >= needed;
+    let possible = voters + needed <= MAX_VOTERS && ready.len() >= needed;
     ready.iter().copied().take(if possible { needed } else { 0 }).collect()
 }
 

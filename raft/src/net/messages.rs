@@ -1,6 +1,6 @@
 //! Bodies of the calls that are neither openraft's nor proposals.
 
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::{ActiveTransfer, LastRequest, StorageRequest};
 use flotilla_model::{LogIndex, NodeId, SessionId};
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub enum Manage {
     /// Lists the time of each session's last request.
     LastRequests,
     /// Queries the login monitor for refused logins and bans.
-    Door(DoorQuestion),
+    Door(LoginQuery),
     Storages(StorageRequest),
 }
 
@@ -64,7 +64,7 @@ pub enum Managed {
     /// The operation has started and may still take effect.
     Unknown(String),
     LastRequests(Vec<LastRequest>),
-    Door(DoorAnswer),
+    Door(LoginReport),
     Storages(Vec<String>),
 }
 

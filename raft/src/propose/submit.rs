@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_cluster::{SubmitError, Submitted};
+use flotilla_cluster::{SubmitError, SubmitOutcome};
 use flotilla_model::{Command, CommandId, Envelope, LogIndex, NodeId, Refusal};
 use futures::future::join_all;
 use tokio::sync::mpsc;
@@ -43,12 +43,12 @@ impl Proposer {
         actor: &str,
         command: Command,
         within: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         let deadline = Instant::now() + within;
         let envelope = Envelope { id, actor: actor.to_owned(), command };
         if let Some(refusal) = too_large(&envelope) {
             self.note_answered(id);
-            return Ok(Submitted { index: self.shared.applied_index(), reply: Err(refusal) });
+            return Ok(SubmitOutcome { index: self.shared.applied_index(), reply: Err(refusal) });
         }
         let mut unknown = None;
         loop {
@@ -56,11 +56,11 @@ impl Proposer {
                 Ok(Outcome::Applied { index, reply }) => {
                     #[cfg(feature = "planted-bugs")]
                     if flotilla_model::planted::is("answer-before-apply") {
-                        return Ok(Submitted { index, reply });
+                        return Ok(SubmitOutcome { index, reply });
                     }
                     self.applied_here(index, deadline).await?;
                     self.note_answered(id);
-                    return Ok(Submitted { index, reply });
+                    return Ok(SubmitOutcome { index, reply });
                 }
                 Ok(Outcome::NotAppended(why)) => why,
                 Ok(Outcome::Unknown(why)) => unknown.insert(why).clone(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::links::Links;
 use async_trait::async_trait;
-use flotilla_cluster::{Agent, Changed, Cluster, ProbeAnswer};
+use flotilla_cluster::{Cluster, NodeCallbacks, ProbeAnswer, StateChange};
 use flotilla_model::command::PutToken;
 use flotilla_model::{Command, CommandId, NodeId, SessionId, State};
 use flotilla_raft::{Config, FolderError, Handle, PeerAddress, RaftNode, StartError, pki};
@@ -195,11 +195,11 @@ pub struct Recorder {
 }
 
 #[async_trait]
-impl Agent for Recorder {
-    fn reconcile(&self, state: &Arc<State>, changed: &Changed) {
+impl NodeCallbacks for Recorder {
+    fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         match changed {
-            Changed::Everything => self.everything.lock().expect("no panic").push(state.applied_index()),
-            Changed::Rows(_) => *self.rows.lock().expect("no panic") += 1,
+            StateChange::Everything => self.everything.lock().expect("no panic").push(state.applied_index()),
+            StateChange::Rows(_) => *self.rows.lock().expect("no panic") += 1,
         }
     }
 
@@ -223,8 +223,8 @@ impl Held {
 }
 
 #[async_trait]
-impl Agent for Held {
-    fn reconcile(&self, state: &Arc<State>, _changed: &Changed) {
+impl NodeCallbacks for Held {
+    fn reconcile(&self, state: &Arc<State>, _changed: &StateChange) {
         if (self.which)(state) {
             let _ = self.held.lock().expect("no panic").recv();
         }

@@ -79,7 +79,7 @@ async fn a_node_does_not_register_in_place_of_an_epoch_whose_lease_is_on_its_way
     let (id, lease) = (node.node(), node.wait_for_lease(LONG).await.expect("a lease"));
     let before = lease.epoch();
     let (held, holds) = Held::at(move |state| state.node(id).is_some_and(|row| row.last_epoch > before));
-    node.set_agent(held);
+    node.set_callbacks(held);
     let end = Command::Expire(Expire { node: id, epoch: before, last_renewal: u64::MAX });
     witness.handle.submit(CommandId::Unnumbered, "test", end, LONG).await.expect("an answer").reply.expect("ended");
     let epoch = || witness.handle.state().node(id).expect("its row").last_epoch;
@@ -97,7 +97,7 @@ async fn the_cuts_of_all_nodes_up_to_an_index_are_confirmed_and_a_dead_node_is_n
     let mut nodes = bed.start_all().await;
     let first = leader(&nodes).await;
     let recorder = Arc::new(Recorder::default());
-    nodes[first].handle.set_agent(Arc::clone(&recorder) as _);
+    nodes[first].handle.set_callbacks(Arc::clone(&recorder) as _);
     assert_eq!(recorder.everything.lock().expect("no panic").len(), 1, "the agent looks at everything at once");
     let all = [NodeId(1), NodeId(2), NodeId(3)];
     let index = nodes[first].handle.barrier(LONG).await.expect("a read");
@@ -116,7 +116,7 @@ async fn a_node_is_asked_about_its_sessions() {
     leader(&nodes).await;
     let session = flotilla_model::SessionId { node: NodeId(2), epoch: Epoch(9), number: 1 };
     assert_eq!(nodes[0].handle.probe(NodeId(2), vec![session]).await, None, "it has no agent yet");
-    nodes[1].handle.set_agent(Arc::new(Recorder::default()));
+    nodes[1].handle.set_callbacks(Arc::new(Recorder::default()));
     let answers = nodes[0].handle.probe(NodeId(2), vec![session]).await;
     assert_eq!(answers, Some(vec![flotilla_cluster::ProbeAnswer::Alive]));
 }

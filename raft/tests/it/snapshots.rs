@@ -39,7 +39,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_snapshot_and_reconciles
         put_tokens(&nodes[first], (round - 1) * 200, round * 200).await;
         nodes[away] = bed.start(away as u64 + 1).await;
         let recorder = Arc::new(Recorder::default());
-        nodes[away].handle.set_agent(Arc::clone(&recorder) as _);
+        nodes[away].handle.set_callbacks(Arc::clone(&recorder) as _);
         nodes[away].handle.barrier(LONG).await.expect("it takes part again");
         assert_eq!(nodes[away].handle.state().tokens().count(), round * 200, "broken promise P4");
         let everything = recorder.everything.lock().expect("no panic").clone();
@@ -62,7 +62,7 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed_however_long_th
     links.isolate(nodes[away].handle.node());
     nodes[away] = bed.start(away as u64 + 1).await;
     let (held, holds) = Held::at(|state| state.tokens().count() == 200);
-    nodes[away].handle.set_agent(held);
+    nodes[away].handle.set_callbacks(held);
     links.heal();
     let handle = &nodes[away].handle;
     soon(|| handle.state().tokens().count() == 200).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::lease::is_over;
-use flotilla_cluster::{Agent, Changed, Clocks, Lease, ProbeAnswer, SubmitError};
+use flotilla_cluster::{Clocks, Lease, NodeCallbacks, ProbeAnswer, StateChange, SubmitError};
 use flotilla_model::command::{CloseSession, OpenSession};
 use flotilla_model::{
     Amount, Command, CommandId, CommandOutput, LogIndex, NodeId, Reply, SessionId, State, User, Username,
@@ -52,8 +52,8 @@ pub fn lives(lease: &Lease, now: Clocks) -> bool {
 }
 
 #[async_trait]
-impl Agent for Sessions {
-    fn reconcile(&self, state: &Arc<State>, _changed: &Changed) {
+impl NodeCallbacks for Sessions {
+    fn reconcile(&self, state: &Arc<State>, _changed: &StateChange) {
         for (id, held) in self.held().iter_mut() {
             let gone = match state.session(*id) {
                 Some(row) => state.session_cut(row).is_some(),

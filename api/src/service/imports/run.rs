@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_cluster::Submitted;
+use flotilla_cluster::SubmitOutcome;
 use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep};
 use flotilla_model::{
     Command, CommandId, CommandOutput, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime,
@@ -86,7 +86,7 @@ impl Service {
         Ok(Advanced { misfits, unconfirmed: self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await })
     }
 
-    async fn propose(&self, caller: &Caller, command: Command) -> Result<Submitted, ApiError> {
+    async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
         Ok(self.cluster.submit(CommandId::Unnumbered, &caller.actor(), command, asked::within(DEADLINE)).await?)
     }
 }

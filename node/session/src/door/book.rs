@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_cluster::door::RefusedLogin;
+use flotilla_cluster::login_monitor::RefusedLogin;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

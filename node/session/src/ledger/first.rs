@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_book::{EngineKey, Event, INITIAL_PREFETCH};
-use flotilla_cluster::Changed;
+use flotilla_cluster::StateChange;
 use flotilla_model::{Amount, Effect, Session, SessionId, State, User};
 
 use super::Inner;
@@ -26,18 +26,18 @@ impl Inner {
 
     /// Passes the first grants of newly opened sessions to their quota engines. `reconcile` calls it once per state, in
     /// order.
-    pub(super) fn take_first_grants(self: &Arc<Self>, state: &Arc<State>, changed: &Changed) {
+    pub(super) fn take_first_grants(self: &Arc<Self>, state: &Arc<State>, changed: &StateChange) {
         let before = self.seen.lock().expect("no panic while locked").applied_index();
         let own = self.cluster.node();
         match changed {
-            Changed::Everything => {
+            StateChange::Everything => {
                 state
                     .sessions_of_node(own)
                     .filter(|row| row.opened_index > before)
                     .for_each(|row| self.take(state, row));
                 self.forget_reserved(|id| state.live_session(id).is_none());
             }
-            Changed::Rows(effects) => {
+            StateChange::Rows(effects) => {
                 let sessions: BTreeSet<SessionId> = effects
                     .iter()
                     .filter_map(|effect| match effect {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_cluster::{Lease, Owed, Patience, SubmitError};
+use flotilla_cluster::{Lease, RetriedCommand, RetryPolicy, SubmitError};
 use flotilla_model::command::AccountCommand;
 use flotilla_model::{Command, CommandId, Reply};
 
@@ -20,8 +20,8 @@ impl Inner {
         command: AccountCommand,
         numbered: impl FnMut(u64) + Send,
     ) -> Option<Reply> {
-        let owed = Owed::new(lease, counted(command), Patience::Endless);
-        Some(self.stop.run_until_cancelled(self.cluster.submit_owed(owed, numbered)).await?.ok()?.reply)
+        let owed = RetriedCommand::new(lease, counted(command), RetryPolicy::Endless);
+        Some(self.stop.run_until_cancelled(self.cluster.submit_with_retry(owed, numbered)).await?.ok()?.reply)
     }
 
     /// Submits a settlement. Pauses if the log does not accept it, because the quota engine will send it again.

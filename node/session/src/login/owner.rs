@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_cluster::{Lease, Owed, Patience, Unanswered};
+use flotilla_cluster::{Lease, RetriedCommand, RetryError, RetryPolicy};
 use flotilla_model::command::{CloseSession, OpenSession};
 use flotilla_model::{Command, Refusal, SessionId};
 use tokio::sync::oneshot;
@@ -88,10 +88,10 @@ impl Owner {
                 registry.remove(&not_taken);
             }
         };
-        let owed = Owed::new(&self.lease, Command::OpenSession(open), Patience::UnlessSent(patience));
-        match self.core.services.cluster.submit_owed(owed, enter).await {
+        let owed = RetriedCommand::new(&self.lease, Command::OpenSession(open), RetryPolicy::UnlessSent(patience));
+        match self.core.services.cluster.submit_with_retry(owed, enter).await {
             Ok(submitted) => submitted.reply.map_or_else(OpenReport::Refused, |_| OpenReport::Opened(id)),
-            Err(Unanswered::Over) => OpenReport::LeaseOver,
+            Err(RetryError::Over) => OpenReport::LeaseOver,
             Err(why) => OpenReport::Unavailable(why.to_string()),
         }
     }
@@ -123,8 +123,8 @@ impl Owner {
             (bytes_uploaded, bytes_downloaded) = session.bytes_moved();
         }
         let close = CloseSession { session: entry.id, reason, bytes_uploaded, bytes_downloaded };
-        let owed = Owed::new(&self.lease, Command::CloseSession(close), Patience::Endless);
+        let owed = RetriedCommand::new(&self.lease, Command::CloseSession(close), RetryPolicy::Endless);
         // Without an answer, the end of the epoch closes the session.
-        let _ = self.core.services.cluster.submit_owed(owed, drop).await;
+        let _ = self.core.services.cluster.submit_with_retry(owed, drop).await;
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flotilla_cluster::{Lease, Owed, Patience};
+use flotilla_cluster::{Lease, RetriedCommand, RetryPolicy};
 use flotilla_model::command::{MoveCommand, MoveFailure, MoveStep, RunnerStep};
 use flotilla_model::{Command, Move, MoveProgress, State, Username};
 use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError};
@@ -88,7 +88,8 @@ pub(super) async fn run(services: Arc<Services>, lease: Arc<Lease>, username: Us
 
 async fn submit(services: &Services, lease: &Lease, username: &Username, step: RunnerStep) -> Result<(), Trouble> {
     let command = Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Run(step) });
-    let submitted = services.cluster.submit_owed(Owed::new(lease, command, Patience::Endless), drop).await;
+    let submitted =
+        services.cluster.submit_with_retry(RetriedCommand::new(lease, command, RetryPolicy::Endless), drop).await;
     let reply = submitted.map_err(|why| Trouble::Passing(why.to_string()))?.reply;
     reply.map(drop).map_err(|refusal| Trouble::Passing(refusal.to_string()))
 }

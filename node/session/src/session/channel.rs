@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{Owed, Patience};
+use flotilla_cluster::{RetriedCommand, RetryPolicy};
 use flotilla_model::Command;
 use flotilla_model::command::AddSlot;
 use parking_lot::Mutex;
@@ -141,8 +141,8 @@ impl Session {
 
     async fn add_slot(&self) -> Result<(), NoSlot> {
         let command = Command::AddSlot(AddSlot { session: self.id });
-        let owed = Owed::new(&self.lease, command, Patience::UnlessSent(SLOT_WAIT));
-        let added = self.services.cluster.submit_owed(owed, drop).await;
+        let owed = RetriedCommand::new(&self.lease, command, RetryPolicy::UnlessSent(SLOT_WAIT));
+        let added = self.services.cluster.submit_with_retry(owed, drop).await;
         added.map_err(|why| NoSlot::Unavailable(why.to_string()))?.reply.map_err(NoSlot::Refused)?;
         self.channels.counts.lock().slots += 1;
         Ok(())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{Owed, Patience, Submitted};
+use flotilla_cluster::{RetriedCommand, RetryPolicy, SubmitOutcome};
 use flotilla_model::command::{AccountCommand, NoteStep, UploadCommand};
 use flotilla_model::level::{REPLACEMENTS, TRANSFERS};
 use flotilla_model::{Command, CreditedInode, SessionId, State};
@@ -38,22 +38,22 @@ impl Session {
     }
 
     /// Submits a command until it is answered. An error means that the lease is over and the outcome is unknown.
-    pub(crate) async fn submit(&self, command: Command) -> Result<Submitted, Failure> {
+    pub(crate) async fn submit(&self, command: Command) -> Result<SubmitOutcome, Failure> {
         let lease_ends = async {
             while !self.lease.is_dead() {
                 sleep(Duration::from_millis(100)).await;
             }
         };
-        let owed = Owed::new(&self.lease, command, Patience::Endless);
+        let owed = RetriedCommand::new(&self.lease, command, RetryPolicy::Endless);
         let submitted = tokio::select! {
             biased;
-            () = lease_ends => Err(flotilla_cluster::Unanswered::Over),
-            submitted = self.services.cluster.submit_owed(owed, drop) => submitted,
+            () = lease_ends => Err(flotilla_cluster::RetryError::Over),
+            submitted = self.services.cluster.submit_with_retry(owed, drop) => submitted,
         };
         submitted.map_err(|why| Failure::SessionOver(why.to_string()))
     }
 
-    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<Submitted, Failure> {
+    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<SubmitOutcome, Failure> {
         self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
     }
 

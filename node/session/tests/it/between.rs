@@ -110,7 +110,7 @@ impl Cluster for Between {
         actor: &str,
         command: Command,
         deadline: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         if self.no_quorum.load(Ordering::SeqCst) {
             return Err(SubmitError::Unavailable("no leader".into()));
         }
@@ -123,12 +123,12 @@ impl Cluster for Between {
         let asks = matches!(command, Command::Account(AccountCommand::Grant(_)));
         if asks && self.far_grants.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             let refusal = Refusal::NumberTooFar { number: 5_000, window: 4_096 };
-            return Ok(Submitted { index: self.inner.state().applied_index(), reply: Err(refusal) });
+            return Ok(SubmitOutcome { index: self.inner.state().applied_index(), reply: Err(refusal) });
         }
         let confirms = matches!(command, Command::Account(AccountCommand::Confirm(_)));
         if confirms && self.refused_confirmations.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             let refusal = Refusal::Account(AccountRefusal::TooLarge);
-            return Ok(Submitted { index: self.inner.state().applied_index(), reply: Err(refusal) });
+            return Ok(SubmitOutcome { index: self.inner.state().applied_index(), reply: Err(refusal) });
         }
         let is_open = matches!(command, Command::OpenSession(_));
         if matches!(command, Command::AddSlot(_)) && self.rival.lock().unwrap().is_some() {
@@ -157,8 +157,8 @@ impl Cluster for Between {
     fn status(&self) -> Status {
         self.inner.status()
     }
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
-        self.inner.set_agent(agent);
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
+        self.inner.set_callbacks(agent);
     }
     async fn cuts_effective(&self, nodes: &[NodeId], index: LogIndex, deadline: Duration) -> Vec<NodeId> {
         self.inner.cuts_effective(nodes, index, deadline).await

@@ -132,7 +132,7 @@ pub struct FleetNode {
     view: Mutex<Arc<State>>,
     applied: watch::Sender<LogIndex>,
     lease: watch::Sender<Option<Arc<Lease>>>,
-    agent: OnceLock<Arc<dyn Agent>>,
+    agent: OnceLock<Arc<dyn NodeCallbacks>>,
     inbox: mpsc::UnboundedSender<(Arc<State>, Vec<Effect>)>,
     pub ledger: OnceLock<Ledger>,
 }
@@ -140,8 +140,8 @@ pub struct FleetNode {
 struct LedgerAgent(Ledger);
 
 #[async_trait]
-impl Agent for LedgerAgent {
-    fn reconcile(&self, state: &Arc<State>, changed: &Changed) {
+impl NodeCallbacks for LedgerAgent {
+    fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         self.0.reconcile(state, changed);
     }
     async fn probe(&self, _sessions: Vec<SessionId>) -> Vec<ProbeAnswer> {
@@ -184,7 +184,7 @@ impl Fleet {
             let cluster = Arc::clone(node) as Arc<dyn Cluster>;
             let ledger =
                 Ledger::start(Arc::clone(&cluster), Storages::new(cluster, vec![storage], None), config.clone());
-            node.set_agent(Arc::new(LedgerAgent(ledger.clone())));
+            node.set_callbacks(Arc::new(LedgerAgent(ledger.clone())));
             let _ = node.ledger.set(ledger);
         }
         fleet
@@ -339,7 +339,7 @@ impl FleetNode {
                 let index = state.applied_index();
                 *node.view.lock().unwrap() = Arc::clone(&state);
                 if let Some(agent) = node.agent.get() {
-                    agent.reconcile(&state, &Changed::Rows(effects));
+                    agent.reconcile(&state, &StateChange::Rows(effects));
                 }
                 node.applied.send_replace(index);
             }
@@ -394,7 +394,7 @@ impl FleetNode {
         self.until_known(lease.number(), Command::CloseSession(close)).await;
     }
 
-    async fn until_known(&self, id: CommandId, command: Command) -> Submitted {
+    async fn until_known(&self, id: CommandId, command: Command) -> SubmitOutcome {
         loop {
             match self.submit(id, "test", command.clone(), Duration::from_secs(5)).await {
                 Ok(submitted) => return submitted,
@@ -427,7 +427,7 @@ impl Cluster for FleetNode {
         _actor: &str,
         command: Command,
         _deadline: Duration,
-    ) -> Result<Submitted, SubmitError> {
+    ) -> Result<SubmitOutcome, SubmitError> {
         let fleet = self.fleet();
         fleet.dice.pause(1_000).await;
         if fleet.dice.roll(20) == 0 {
@@ -443,7 +443,7 @@ impl Cluster for FleetNode {
         if let (CommandId::Node { number, .. }, Some(lease)) = (id, self.lease()) {
             lease.answered(number);
         }
-        Ok(Submitted { index, reply })
+        Ok(SubmitOutcome { index, reply })
     }
     async fn barrier(&self, _deadline: Duration) -> Result<LogIndex, Unavailable> {
         Ok(self.state().applied_index())
@@ -451,7 +451,7 @@ impl Cluster for FleetNode {
     fn status(&self) -> flotilla_cluster::Status {
         flotilla_cluster::Status::default()
     }
-    fn set_agent(&self, agent: Arc<dyn Agent>) {
+    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
         let _ = self.agent.set(agent);
     }
     async fn cuts_effective(&self, _nodes: &[NodeId], _index: LogIndex, _deadline: Duration) -> Vec<NodeId> {

@@ -2,7 +2,7 @@
 
 use flotilla_auth::PublicKey;
 use flotilla_cluster::Cluster;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion, RefusedLogin};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::{Filters, Status};
 use flotilla_session::*;
 
@@ -10,9 +10,9 @@ use crate::house::*;
 use crate::logins::{KEY, OTHER_KEY};
 
 async fn refused(house: &House) -> Vec<RefusedLogin> {
-    let told = house.cluster.door(house.cluster.node(), DoorQuestion::Refused, std::time::Duration::ZERO).await;
+    let told = house.cluster.query_logins(house.cluster.node(), LoginQuery::Refused, std::time::Duration::ZERO).await;
     match told {
-        Some(DoorAnswer::Refused(rows)) => rows,
+        Some(LoginReport::Refused(rows)) => rows,
         other => panic!("refused logins: {other:?}"),
     }
 }

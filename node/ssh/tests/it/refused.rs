@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_cluster::Cluster;
-use flotilla_cluster::door::{DoorAnswer, DoorQuestion, RefusedLogin};
+use flotilla_cluster::login_monitor::{LoginQuery, LoginReport, RefusedLogin};
 use flotilla_ssh::{Algorithms, Listen, PenaltyRules, ProxyProtocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,8 +13,8 @@ use crate::world::{PASSWORD, USER, World, eventually};
 
 async fn refused(world: &World) -> Vec<RefusedLogin> {
     eventually("the connection is over", || world.handle.connections() == 0).await;
-    match world.cluster.door(world.cluster.node(), DoorQuestion::Refused, Duration::ZERO).await {
-        Some(DoorAnswer::Refused(rows)) => rows,
+    match world.cluster.query_logins(world.cluster.node(), LoginQuery::Refused, Duration::ZERO).await {
+        Some(LoginReport::Refused(rows)) => rows,
         other => panic!("refused logins: {other:?}"),
     }
 }
@@ -148,10 +148,10 @@ async fn offered_keys_are_held_against_nobody() {
     let rows = refused(&world).await;
     let held = rows.iter().find(|row| row.cause == "held_off").expect("it is told why it is refused");
     assert!(held.reason.contains("failed too often"), "{}", held.reason);
-    let ask = async |question| world.cluster.door(world.cluster.node(), question, Duration::ZERO).await;
-    let Some(DoorAnswer::Held(held)) = ask(DoorQuestion::Held).await else { panic!("who is held off") };
+    let ask = async |question| world.cluster.query_logins(world.cluster.node(), question, Duration::ZERO).await;
+    let Some(LoginReport::Held(held)) = ask(LoginQuery::Held).await else { panic!("who is held off") };
     let shown: Vec<_> = held.iter().map(|row| (row.source.as_str(), row.door.as_str(), row.reason.as_str())).collect();
     assert_eq!(shown, [("127.0.0.1", "sftp", "connections without a login: 1 after wrong credentials")]);
-    ask(DoorQuestion::Release { range: "127.0.0.1".into() }).await.unwrap();
+    ask(LoginQuery::Release { range: "127.0.0.1".into() }).await.unwrap();
     openssh::batch(&world, "pwd\n").await.success();
 }

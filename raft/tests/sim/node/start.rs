@@ -48,7 +48,7 @@ impl Starting {
         let witness: Arc<dyn Witness> =
             Arc::new(NodeWitness { node: config.node.0, start: start.counter, oracle: Arc::clone(&world.oracle) });
         let _ = shared.witness.set(witness);
-        shared.set_agent(Arc::clone(&sessions) as Arc<dyn flotilla_cluster::Agent>);
+        shared.set_agent(Arc::clone(&sessions) as Arc<dyn flotilla_cluster::NodeCallbacks>);
         let machine = Machine::open(&snapshot_dir, Arc::clone(&shared)).map_err(|error| error.to_string())?;
         let network = Factory { net: world.net.clone(), node: config.node.0, log: log.shown() };
         let parts = Parts {

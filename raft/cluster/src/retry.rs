@@ -5,30 +5,30 @@ use std::time::Duration;
 use flotilla_model::{Command, CommandId, Refusal};
 use tokio::time::{Instant, sleep};
 
-use crate::{Cluster, Lease, SubmitError, Submitted};
+use crate::{Cluster, Lease, SubmitError, SubmitOutcome};
 
 /// The timeout of one attempt when there is no deadline.
-const ATTEMPT: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(100);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A node's command, with the lease that numbers it and its retry policy.
-pub struct Owed<'a> {
+pub struct RetriedCommand<'a> {
     pub lease: &'a Lease,
     pub actor: String,
     pub command: Command,
-    pub patience: Patience,
+    pub retry_policy: RetryPolicy,
 }
 
-impl<'a> Owed<'a> {
+impl<'a> RetriedCommand<'a> {
     /// Creates a command whose actor is the node itself.
-    pub fn new(lease: &'a Lease, command: Command, patience: Patience) -> Self {
-        Owed { lease, actor: format!("node {}", lease.node()), command, patience }
+    pub fn new(lease: &'a Lease, command: Command, retry_policy: RetryPolicy) -> Self {
+        RetriedCommand { lease, actor: format!("node {}", lease.node()), command, retry_policy }
     }
 }
 
 /// How long a command is retried.
 #[derive(Clone, Copy, Debug)]
-pub enum Patience {
+pub enum RetryPolicy {
     /// Retries for as long as the epoch lasts.
     Endless,
     /// Gives up after this time, unless an attempt may still be applied.
@@ -39,7 +39,7 @@ pub enum Patience {
 
 /// The reason why a retried command got no reply.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Unanswered {
+pub enum RetryError {
     #[error(transparent)]
     Unavailable(#[from] SubmitError),
     /// The epoch has ended, and the log accepts no more of its commands.
@@ -55,27 +55,29 @@ impl dyn Cluster {
     /// number.
     ///
     /// Dropping the future abandons the outcome, so a caller that needs it must run this in a task.
-    pub async fn submit_owed(
+    pub async fn submit_with_retry(
         &self,
-        owed: Owed<'_>,
+        retried: RetriedCommand<'_>,
         mut numbered: impl FnMut(u64) + Send,
-    ) -> Result<Submitted, Unanswered> {
-        let until = match owed.patience {
-            Patience::Endless => None,
-            Patience::UnlessSent(time) | Patience::AtMost(time) => Some(Instant::now() + time),
+    ) -> Result<SubmitOutcome, RetryError> {
+        let until = match retried.retry_policy {
+            RetryPolicy::Endless => None,
+            RetryPolicy::UnlessSent(time) | RetryPolicy::AtMost(time) => Some(Instant::now() + time),
         };
         loop {
-            let id = owed.lease.number();
+            let id = retried.lease.number();
             let CommandId::Node { number, .. } = id else { unreachable!("a lease numbers its node's commands") };
-            let _taken = Taken { lease: owed.lease, number };
+            let _taken = NumberGuard { lease: retried.lease, number };
             numbered(number);
-            let submitted = self.repeat(&owed, id, until).await?;
+            let submitted = self.repeat(&retried, id, until).await?;
             match submitted.reply {
-                Err(Refusal::StaleEpoch { .. }) => return Err(Unanswered::Over),
-                Err(Refusal::NumberTooFar { .. }) if until.is_some_and(|until| Instant::now() + PAUSE >= until) => {
+                Err(Refusal::StaleEpoch { .. }) => return Err(RetryError::Over),
+                Err(Refusal::NumberTooFar { .. })
+                    if until.is_some_and(|until| Instant::now() + RETRY_DELAY >= until) =>
+                {
                     return Err(SubmitError::Unavailable("this node has too many commands on the way".into()).into());
                 }
-                Err(Refusal::NumberTooFar { .. }) => sleep(PAUSE).await,
+                Err(Refusal::NumberTooFar { .. }) => sleep(RETRY_DELAY).await,
                 _ => return Ok(submitted),
             }
         }
@@ -83,33 +85,33 @@ impl dyn Cluster {
 
     async fn repeat(
         &self,
-        owed: &Owed<'_>,
+        retried: &RetriedCommand<'_>,
         id: CommandId,
         mut until: Option<Instant>,
-    ) -> Result<Submitted, Unanswered> {
+    ) -> Result<SubmitOutcome, RetryError> {
         loop {
-            let time = until.map_or(ATTEMPT, |until| until.saturating_duration_since(Instant::now()));
-            match self.submit(id, &owed.actor, owed.command.clone(), time).await {
-                Err(SubmitError::Unknown(_)) if !matches!(owed.patience, Patience::AtMost(_)) => until = None,
+            let time = until.map_or(ATTEMPT_TIMEOUT, |until| until.saturating_duration_since(Instant::now()));
+            match self.submit(id, &retried.actor, retried.command.clone(), time).await {
+                Err(SubmitError::Unknown(_)) if !matches!(retried.retry_policy, RetryPolicy::AtMost(_)) => until = None,
                 Err(SubmitError::Unavailable(_)) if until.is_none() => {}
                 outcome => return Ok(outcome?),
             }
-            let (state, epoch) = (self.state(), owed.lease.epoch());
-            if state.applied_index() >= epoch.0 && !state.epoch_alive(owed.lease.node(), epoch) {
-                return Err(Unanswered::Over);
+            let (state, epoch) = (self.state(), retried.lease.epoch());
+            if state.applied_index() >= epoch.0 && !state.epoch_alive(retried.lease.node(), epoch) {
+                return Err(RetryError::Over);
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
 /// Marks a command number as answered on drop. The number is never sent again, so later ones must not wait for it.
-struct Taken<'a> {
+struct NumberGuard<'a> {
     lease: &'a Lease,
     number: u64,
 }
 
-impl Drop for Taken<'_> {
+impl Drop for NumberGuard<'_> {
     fn drop(&mut self) {
         self.lease.answered(self.number);
     }

@@ -11,7 +11,7 @@ pub const MAX_ROWS: usize = 10_000;
 
 /// An operator's query to a node's login monitor. Another node may forward it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DoorQuestion {
+pub enum LoginQuery {
     Refused,
     Held,
     /// Lifts the bans in this range (`ADDRESS` or `ADDRESS/BITS`).
@@ -20,11 +20,11 @@ pub enum DoorQuestion {
     },
 }
 
-/// The reply to a [`DoorQuestion`].
+/// The reply to a [`LoginQuery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DoorAnswer {
+pub enum LoginReport {
     Refused(Vec<RefusedLogin>),
-    Held(Vec<HeldOff>),
+    Held(Vec<BannedAddress>),
     Released,
     /// The query is invalid, for this reason.
     Unclear(String),
@@ -51,7 +51,7 @@ pub struct RefusedLogin {
 
 /// A banned address. Its connections or logins are refused until the ban ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeldOff {
+pub struct BannedAddress {
     /// An address, or the network of an IPv6 address.
     pub source: String,
     /// The service that banned it: `sftp` or `admin`.
@@ -62,15 +62,15 @@ pub struct HeldOff {
 }
 
 /// The bans of one of a node's services.
-pub trait Holds: Send + Sync + 'static {
+pub trait BanList: Send + Sync + 'static {
     /// Returns the longest-lasting bans, at most [`MAX_ROWS`].
-    fn held(&self) -> Vec<HeldOff>;
+    fn bans(&self) -> Vec<BannedAddress>;
 
     /// Clears the penalties of the sources that match the predicate. An IPv6 network is tested by its first address.
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool);
 }
 
 /// Formats a source for display. An IPv6 address stands for its /64 network.
-pub fn shown_source(source: IpAddr) -> String {
+pub fn format_source(source: IpAddr) -> String {
     if source.is_ipv6() { format!("{source}/64") } else { source.to_string() }
 }
