@@ -121,7 +121,7 @@ LONG ?= 600
 NEW_SEED := $(shell date +%s)
 test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, the stores' faults, then the simulation and a run with all faults for LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
-	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::book::skew)::/)'
+	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores ARGS="-m long"
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)

@@ -13,8 +13,8 @@ use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault, VaultError};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
-use flotilla_raft::roster::{Voucher, vouched};
-use flotilla_raft::{Desk, Handle, JOIN_VERSION, JoinAnswer, JoinRequest, Welcome, pki};
+use flotilla_raft::roster::{Voucher, voucher_message};
+use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, Welcome, pki};
 use flotilla_ssh::RSA_RISK;
 use sha2::{Digest, Sha256};
 
@@ -88,7 +88,7 @@ impl NodeDesk {
     }
 
     /// Checks that the join token exists. Callers are unauthenticated, so an unknown secret must not cause a log entry.
-    async fn known_token(&self, request: &JoinRequest) -> Result<(), JoinAnswer> {
+    async fn known_token(&self, request: &JoinRequest) -> Result<(), JoinResponse> {
         let hash: [u8; 32] = Sha256::digest(&request.secret).into();
         let known = || {
             let state = self.handle.state();
@@ -98,7 +98,7 @@ impl NodeDesk {
             return Ok(());
         }
         if let Err(error) = self.handle.refusal_barrier(ADMIT_WITHIN).await {
-            return Err(JoinAnswer::Refused {
+            return Err(JoinResponse::Refused {
                 why: format!("{error}; the same token may be tried again"),
                 again: true,
             });
@@ -106,10 +106,10 @@ impl NodeDesk {
         if known() {
             return Ok(());
         }
-        Err(JoinAnswer::Refused { why: Refusal::from(MembershipRefusal::UnknownToken).to_string(), again: false })
+        Err(JoinResponse::Refused { why: Refusal::from(MembershipRefusal::UnknownToken).to_string(), again: false })
     }
 
-    async fn admit(&self, request: &JoinRequest) -> Result<NodeId, JoinAnswer> {
+    async fn admit(&self, request: &JoinRequest) -> Result<NodeId, JoinResponse> {
         let command = AdmitNode {
             token_hash: Sha256::digest(&request.secret).into(),
             public_key: request.public_key.clone(),
@@ -121,16 +121,16 @@ impl NodeDesk {
         let actor = format!("join of {}", request.name.chars().take(64).collect::<String>());
         let id = CommandId::Request(new_request_id());
         let submitted = self.handle.submit(id, &actor, Command::AdmitNode(command), ADMIT_WITHIN).await;
-        let again = |why: String| JoinAnswer::Refused { why, again: true };
+        let again = |why: String| JoinResponse::Refused { why, again: true };
         match submitted.map_err(|error| again(format!("{error}; the same token may be tried again")))?.reply {
             Ok(CommandOutput::Admitted { node }) => Ok(node),
             Ok(other) => Err(again(format!("an unexpected answer: {other:?}"))),
-            Err(refusal) => Err(JoinAnswer::Refused { why: refusal.to_string(), again: false }),
+            Err(refusal) => Err(JoinResponse::Refused { why: refusal.to_string(), again: false }),
         }
     }
 
     fn welcome(&self, node: NodeId, request: &JoinRequest) -> Result<Welcome> {
-        let message = vouched(&self.identity.member.cluster_id, node, &request.public_key);
+        let message = voucher_message(&self.identity.member.cluster_id, node, &request.public_key);
         let signature = pki::sign(&self.identity.key_pem, &message)?;
         let status = self.handle.status();
         Ok(Welcome {
@@ -155,10 +155,10 @@ fn after_join(voters: usize, nodes: usize) -> Vec<String> {
 }
 
 #[async_trait]
-impl Desk for NodeDesk {
-    async fn join(&self, request: JoinRequest) -> JoinAnswer {
+impl JoinHandler for NodeDesk {
+    async fn join(&self, request: JoinRequest) -> JoinResponse {
         if let Err(why) = self.check(&request) {
-            return JoinAnswer::Refused { why, again: false };
+            return JoinResponse::Refused { why, again: false };
         }
         if let Err(refused) = self.known_token(&request).await {
             return refused;
@@ -168,12 +168,12 @@ impl Desk for NodeDesk {
             Err(refused) => return refused,
         };
         match self.welcome(node, &request) {
-            Ok(welcome) => JoinAnswer::Welcome(Box::new(welcome)),
-            Err(error) => JoinAnswer::Refused { why: format!("{error:#}"), again: true },
+            Ok(welcome) => JoinResponse::Welcome(Box::new(welcome)),
+            Err(error) => JoinResponse::Refused { why: format!("{error:#}"), again: true },
         }
     }
 
-    fn keep_key(&self, key: &str) -> std::io::Result<()> {
+    fn store_key(&self, key: &str) -> std::io::Result<()> {
         self.keyring.add(key).map_err(|error| std::io::Error::other(format!("{error:#}")))
     }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use flotilla_raft::{JOIN_VERSION, JoinAnswer, JoinError, JoinRequest, Welcome, pki};
+use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome, pki};
 use sha2::{Digest, Sha256};
 
 use crate::addresses;
@@ -333,9 +333,9 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
         for contact in contacts {
             let request = JoinRequest { wall_ms: crate::desk::wall_ms(), ..request.clone() };
             match flotilla_raft::join(contact, token.ca_fingerprint, &request).await {
-                Ok(JoinAnswer::Welcome(welcome)) => return Ok(*welcome),
-                Ok(JoinAnswer::Refused { why, again: false }) => bail!("{contact} refuses: {why}"),
-                Ok(JoinAnswer::Refused { why, again: true }) => {
+                Ok(JoinResponse::Welcome(welcome)) => return Ok(*welcome),
+                Ok(JoinResponse::Refused { why, again: false }) => bail!("{contact} refuses: {why}"),
+                Ok(JoinResponse::Refused { why, again: true }) => {
                     _ = failures.insert(contact, format!("{contact}: {why}"))
                 }
                 Err(error) => {

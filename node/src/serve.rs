@@ -61,7 +61,7 @@ impl RunningNode {
     /// Waits until a signal or an administrator requests a drain. Returns the number of signals received.
     async fn run(&mut self, stop: &mut StopSignals) -> Result<u32> {
         let mut failure = self.services.handle.failure();
-        let mut drain_requested = self.services.handle.drain_asked();
+        let mut drain_requested = self.services.handle.drain_requested();
         tokio::select! {
             () = stop.recv() => Ok(1),
             _ = drain_requested.wait_for(|requested| *requested) => Ok(0),

@@ -84,7 +84,7 @@ fn renew(desk: &NodeDesk, config: &Config) -> Result<bool> {
     let shown = desk.handle.certificate();
     let left = pki::valid_until(&shown)?.duration_since(SystemTime::now()).unwrap_or_default();
     let names = crate::admin_tls::names(config);
-    let is_named = names.iter().map(|name| pki::is_for(&shown, name)).collect::<Result<Vec<_>, _>>()?;
+    let is_named = names.iter().map(|name| pki::covers_name(&shown, name)).collect::<Result<Vec<_>, _>>()?;
     if left > desk.certificate_life / 3 && !is_named.contains(&false) {
         return Ok(false);
     }

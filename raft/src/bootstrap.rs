@@ -13,8 +13,8 @@ use crate::config::Config;
 use crate::propose::Proposer;
 use crate::types::Raft;
 
-const WITHIN: Duration = Duration::from_secs(5);
-const AGAIN: Duration = Duration::from_millis(200);
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Sets the first membership, unless the log holds one.
 pub async fn initialise(raft: &Raft, config: &Config) -> Result<(), String> {
@@ -33,7 +33,7 @@ pub async fn record(proposer: Proposer, config: Config) {
             Ok(()) => return,
             Err(why) => {
                 tracing::debug!(why, "the cluster's first records are not there yet");
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -66,6 +66,7 @@ async fn record_once(proposer: &Proposer, config: &Config) -> Result<(), String>
 
 async fn submit(proposer: &Proposer, command: Command) -> Result<Result<(), Refusal>, String> {
     let id = CommandId::Request(flotilla_cluster::new_request_id());
-    let submitted = proposer.submit(id, "bootstrap", command, WITHIN).await.map_err(|error| error.to_string())?;
+    let submitted =
+        proposer.submit(id, "bootstrap", command, SUBMIT_TIMEOUT).await.map_err(|error| error.to_string())?;
     Ok(submitted.reply.map(|_| ()))
 }

@@ -16,14 +16,14 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::folder::Start;
-use crate::lease::{LeaderDuty, LeaseKeeper, Renewal};
-use crate::machine::Machine;
-use crate::members::MemberDuty;
-use crate::net::Calls;
-use crate::propose::{Forwarded, Forwarder, LeaderQueue, Outcome, Proposer};
-use crate::quorum::QuorumLog;
-use crate::read::{self, Reads};
+use crate::folder::StoreStart;
+use crate::lease::{LeaderLeaseTask, LeaseKeeper, Renewal};
+use crate::machine::StateMachine;
+use crate::members::MembershipTask;
+use crate::net::PeerRpc;
+use crate::propose::{ForwardedCommands, Forwarder, LeaderQueue, Outcome, Proposer};
+use crate::quorum::QuorumMonitor;
+use crate::read::{self, ReadBarriers};
 use crate::shared::{Leadership, Shared};
 use crate::snapshot::SnapshotFile;
 use crate::start_error::StartError;
@@ -32,9 +32,9 @@ use crate::types::{Raft, TypeConfig};
 use crate::{bootstrap, metric};
 
 /// The capacity of the leader's renewal queue. Each node sends one renewal per interval.
-const RENEWALS: usize = 1_024;
+const RENEWAL_QUEUE: usize = 1_024;
 /// The upper bound on the timeout of forwarded commands.
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_PROPOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running consensus core. Clones are cheap and refer to the same node.
 #[derive(Clone)]
@@ -42,39 +42,39 @@ pub struct Core {
     pub raft: Raft,
     pub shared: Arc<Shared>,
     pub proposer: Proposer,
-    pub reads: Reads,
+    pub reads: ReadBarriers,
 }
 
 /// The components that a [`Core`] is built from.
-pub struct Parts {
+pub struct CoreParts {
     pub settings: Arc<openraft::Config>,
     pub shared: Arc<Shared>,
     pub log: LogStore,
-    pub machine: Machine,
+    pub machine: StateMachine,
     /// The client for peer calls other than openraft's own.
-    pub calls: Arc<dyn Calls>,
+    pub calls: Arc<dyn PeerRpc>,
     /// The runtime for the tasks that renew and expire leases.
     pub leases: tokio::runtime::Handle,
-    pub start: Start,
+    pub start: StoreStart,
 }
 
 impl Core {
     /// Starts the core. All tasks except the lease tasks run on the current runtime.
-    pub async fn start<N>(config: &Config, parts: Parts, network: N) -> Result<Core, StartError>
+    pub async fn start<N>(config: &Config, parts: CoreParts, network: N) -> Result<Core, StartError>
     where
         N: RaftNetworkFactory<TypeConfig>,
         N::Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotFile>,
     {
-        let Parts { settings, shared, mut log, machine, calls, leases, start } = parts;
-        if let Some(snapshot) = machine.snapshot_reaches().map_err(StartError::Store)? {
+        let CoreParts { settings, shared, mut log, machine, calls, leases, start } = parts;
+        if let Some(snapshot) = machine.snapshot_log_id().map_err(StartError::Store)? {
             log.covered_by(snapshot).await.map_err(StartError::Store)?;
         }
         let raft = Raft::new(config.node.0, settings, network, log, machine).await;
         let raft = raft.map_err(|error| StartError::Engine(error.to_string()))?;
         follow_leadership(raft.clone(), Arc::clone(&shared), config.timing.election_max);
-        tokio::spawn(note_caught_up(raft.clone(), Arc::clone(&shared)));
+        tokio::spawn(record_caught_up(raft.clone(), Arc::clone(&shared)));
         watch_growth(raft.clone(), Arc::clone(&shared), config.snapshot_entries, config.snapshot_bytes);
-        let (renewals, received) = mpsc::channel(RENEWALS);
+        let (renewals, received) = mpsc::channel(RENEWAL_QUEUE);
         let proposer = Proposer {
             shared: Arc::clone(&shared),
             queue: LeaderQueue::spawn(raft.clone(), Arc::clone(&shared)),
@@ -82,9 +82,9 @@ impl Core {
             calls: Arc::clone(&calls),
             renewals,
         };
-        let duty = MemberDuty { raft: raft.clone(), shared: Arc::clone(&shared) };
+        let duty = MembershipTask { raft: raft.clone(), shared: Arc::clone(&shared) };
         tokio::spawn(duty.run());
-        let duty = LeaderDuty { shared: Arc::clone(&shared), queue: proposer.queue.clone(), renewals: received };
+        let duty = LeaderLeaseTask { shared: Arc::clone(&shared), queue: proposer.queue.clone(), renewals: received };
         leases.spawn(duty.run());
         let keeper = LeaseKeeper {
             shared: Arc::clone(&shared),
@@ -97,13 +97,13 @@ impl Core {
             bootstrap::initialise(&raft, config).await.map_err(StartError::Engine)?;
             tokio::spawn(bootstrap::record(proposer.clone(), config.clone()));
         }
-        let reads = Reads::spawn(raft.clone(), Arc::clone(&shared), calls, config.timing.refusal_round);
+        let reads = ReadBarriers::spawn(raft.clone(), Arc::clone(&shared), calls, config.timing.refusal_round);
         Ok(Core { raft, shared, proposer, reads })
     }
 
     /// Proposes a peer's commands as the leader. All are queued, in order, before the first is awaited.
-    pub async fn propose(&self, forwarded: Forwarded) -> Vec<Outcome> {
-        let deadline = Instant::now() + Duration::from_millis(forwarded.within_ms).min(LONGEST);
+    pub async fn propose(&self, forwarded: ForwardedCommands) -> Vec<Outcome> {
+        let deadline = Instant::now() + Duration::from_millis(forwarded.within_ms).min(MAX_PROPOSE_TIMEOUT);
         let queue = &self.proposer.queue;
         let outcomes = forwarded.commands.into_iter().map(|envelope| queue.push(envelope, None, deadline));
         let outcomes: Vec<_> = outcomes.collect();
@@ -125,7 +125,7 @@ impl Core {
 fn follow_leadership(raft: Raft, shared: Arc<Shared>, election_max: Duration) {
     tokio::spawn(async move {
         let mut changes = raft.server_metrics();
-        let mut quorum = QuorumLog::new(raft.clone(), shared.node.0, election_max);
+        let mut quorum = QuorumMonitor::new(raft.clone(), shared.node.0, election_max);
         loop {
             let (term, leader, voters) = {
                 let now = changes.borrow_watched();
@@ -142,20 +142,20 @@ fn follow_leadership(raft: Raft, shared: Arc<Shared>, election_max: Duration) {
                 metric::leadership(term, leader);
                 quorum.leadership(term, leader);
             }
-            quorum.counts_on_others(leader, voters);
+            quorum.update_voters(leader, voters);
             let changed = tokio::select! {
                 changed = changes.changed() => changed,
-                () = quorum.watch_answers() => continue,
+                () = quorum.watch_acks() => continue,
             };
             if changed.is_err() {
-                return note_failure(&raft, &shared);
+                return record_failure(&raft, &shared);
             }
         }
     });
 }
 
 /// Publishes the fatal error that stopped openraft, if any, and clears the leader. A failed store stops it permanently.
-fn note_failure(raft: &Raft, shared: &Shared) {
+fn record_failure(raft: &Raft, shared: &Shared) {
     let why = match &raft.metrics().borrow_watched().running_state {
         Ok(_) | Err(Fatal::Stopped) => return,
         Err(fatal) => fatal.to_string(),
@@ -166,7 +166,7 @@ fn note_failure(raft: &Raft, shared: &Shared) {
 }
 
 /// Marks the node as caught up once it has applied the commit index of a current leader. There is no timeout.
-async fn note_caught_up(raft: Raft, shared: Arc<Shared>) {
+async fn record_caught_up(raft: Raft, shared: Arc<Shared>) {
     if raft.wait_for_recovery(None).await.is_ok() {
         shared.caught_up.store(true, Ordering::Release);
     }

@@ -35,7 +35,7 @@ pub enum FolderError {
 
 /// Identifies a store and one start of a process on it. It is synced before the node contacts a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Start {
+pub struct StoreStart {
     /// A random id, generated with the folder.
     pub identity: u128,
     /// Counts the starts of processes on this folder.
@@ -51,13 +51,13 @@ struct Owner {
 }
 
 /// A locked data folder. The lock is released on drop, or when the process exits.
-pub struct Folder {
+pub struct DataFolder {
     path: PathBuf,
-    start: Start,
+    start: StoreStart,
     _lock: File,
 }
 
-impl Folder {
+impl DataFolder {
     /// Locks the folder, checks that it is ours and takes the next start number.
     pub fn open(path: &Path, cluster: &str, node: NodeId) -> Result<Self, FolderError> {
         let io = |error| FolderError::Io(path.to_owned(), error);
@@ -67,10 +67,10 @@ impl Folder {
         check_version(path)?;
         check_owner(path, &Owner { cluster: cluster.to_owned(), node: node.0 })?;
         let start = next_start(path)?;
-        Ok(Folder { path: path.to_owned(), start, _lock: lock })
+        Ok(DataFolder { path: path.to_owned(), start, _lock: lock })
     }
 
-    pub fn start(&self) -> &Start {
+    pub fn start(&self) -> &StoreStart {
         &self.start
     }
 
@@ -134,14 +134,14 @@ fn check_owner(path: &Path, owner: &Owner) -> Result<(), FolderError> {
     }
 }
 
-fn next_start(path: &Path) -> Result<Start, FolderError> {
+fn next_start(path: &Path) -> Result<StoreStart, FolderError> {
     let file = path.join("START");
-    let start = match read_value::<Start>(&file)? {
-        Some(last) => Start { identity: last.identity, counter: last.counter + 1, nonce: random() },
+    let start = match read_value::<StoreStart>(&file)? {
+        Some(last) => StoreStart { identity: last.identity, counter: last.counter + 1, nonce: random() },
         None if path.join("log").exists() => {
             return Err(FolderError::Damaged(file, "it is missing, but there is a log".to_owned()));
         }
-        None => Start { identity: random(), counter: 1, nonce: random() },
+        None => StoreStart { identity: random(), counter: 1, nonce: random() },
     };
     write_value(&file, &start)?;
     Ok(start)

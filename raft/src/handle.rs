@@ -18,16 +18,16 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::manage::Manager;
-use crate::net::{CallError, Desk, Manage, Managed, Peers, Tls};
+use crate::net::{CallError, JoinHandler, ManageRequest, ManageResponse, Peers, Tls};
 use crate::propose::Proposer;
-use crate::read::{Purpose, Reads};
+use crate::read::{Purpose, ReadBarriers};
 use crate::roster::Roster;
 use crate::shared::Shared;
 use crate::types::Raft;
 
 /// The timeout of a probe call: 2 s for the probe itself (protocol rule 2.5), and 0.5 s for the network.
-const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
-const TRANSFER_LOOK: Duration = Duration::from_millis(50);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A handle to a running node. Clones are cheap and refer to the same node.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub struct Handle {
     pub(crate) shared: Arc<Shared>,
     pub(crate) raft: Raft,
     pub(crate) proposer: Proposer,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadBarriers,
     pub(crate) peers: Arc<Peers>,
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) tls: Tls,
@@ -50,29 +50,31 @@ impl Handle {
         }
         let manager = self.manager.clone();
         let moved = self.runtime.spawn(async move { manager.transfer(None, within).await });
-        matches!(moved.await, Ok(Managed::Leads(_)))
+        matches!(moved.await, Ok(ManageResponse::Leads(_)))
     }
 
     /// Returns a watch that becomes true when an operator requests a drain.
-    pub fn drain_asked(&self) -> watch::Receiver<bool> {
+    pub fn drain_requested(&self) -> watch::Receiver<bool> {
         self.manager.drain.subscribe()
     }
 
     /// Gives a cluster key to the other members; returns those that have it.
     pub async fn offer_key(&self, key: &str, within: Duration) -> Vec<NodeId> {
         let offers = self.others().into_iter().map(|node| async move {
-            let question = Manage::OfferKey(key.to_owned());
-            let answer = self.ask(node, question, within).await;
-            matches!(answer, Ok(Managed::Done)).then_some(node)
+            let request = ManageRequest::OfferKey(key.to_owned());
+            let answer = self.send_manage(node, request, within).await;
+            matches!(answer, Ok(ManageResponse::Done)).then_some(node)
         });
         join_all(offers).await.into_iter().flatten().collect()
     }
 
     /// Fetches the cluster keys of the other members.
     pub async fn fetch_keys(&self, within: Duration) -> Vec<String> {
-        let answers = self.others().into_iter().map(|node| self.ask(node, Manage::Keys, within));
+        let answers = self.others().into_iter().map(|node| self.send_manage(node, ManageRequest::Keys, within));
         let answers = join_all(answers).await.into_iter();
-        answers.filter_map(|answer| if let Ok(Managed::Keys(keys)) = answer { Some(keys) } else { None }).collect()
+        answers
+            .filter_map(|answer| if let Ok(ManageResponse::Keys(keys)) = answer { Some(keys) } else { None })
+            .collect()
     }
 
     fn others(&self) -> Vec<NodeId> {
@@ -80,24 +82,29 @@ impl Handle {
         members.members.keys().copied().filter(|node| *node != self.shared.node).collect()
     }
 
-    async fn ask(&self, node: NodeId, question: Manage, within: Duration) -> Result<Managed, ManageError> {
+    async fn send_manage(
+        &self,
+        node: NodeId,
+        request: ManageRequest,
+        within: Duration,
+    ) -> Result<ManageResponse, ManageError> {
         if node == self.shared.node {
-            return Ok(self.manager.answer(node, question).await);
+            return Ok(self.manager.handle(node, request).await);
         }
-        self.peers.manage(node, &question, within).await.map_err(|error| match error {
+        self.peers.manage(node, &request, within).await.map_err(|error| match error {
             CallError::NotSent(why) => ManageError::Unavailable(format!("node {node} is out of reach: {why}")),
             CallError::Unanswered(why) => ManageError::Unknown(format!("node {node} does not answer: {why}")),
         })
     }
 
     /// Sets the join handler. Only the first call has an effect.
-    pub fn set_desk(&self, desk: Arc<dyn Desk>) {
-        let _ = self.manager.desk.set(desk);
+    pub fn set_join_handler(&self, join_handler: Arc<dyn JoinHandler>) {
+        let _ = self.manager.join_handler.set(join_handler);
     }
 
     /// Returns the current members and their keys, against which peers are authenticated.
     pub fn roster(&self) -> Arc<Roster> {
-        self.shared.rosters.now()
+        self.shared.rosters.current()
     }
 
     /// Returns the certificate that this node presents to peers, as PEM.
@@ -159,7 +166,7 @@ impl Handle {
         }
         let asking = async {
             while !self.peers.cuts_effective(node, index, within).await.unwrap_or(false) {
-                sleep(TRANSFER_LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(within, asking).await.is_ok()
@@ -224,12 +231,12 @@ impl Cluster for Handle {
             quorum_ack_age_ms: quorum_ack,
             caught_up: self.shared.caught_up.load(Ordering::Acquire),
             trouble: self.trouble(),
-            away: self.peers.away().peers(),
+            away: self.peers.outages().peers(),
         }
     }
 
-    fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>) {
-        self.shared.set_agent(agent);
+    fn set_callbacks(&self, callbacks: Arc<dyn NodeCallbacks>) {
+        self.shared.set_callbacks(callbacks);
     }
 
     async fn cuts_effective(&self, nodes: &[NodeId], index: LogIndex, deadline: Duration) -> Vec<NodeId> {
@@ -243,55 +250,55 @@ impl Cluster for Handle {
         if to == Some(leader) {
             return Ok(leader);
         }
-        let question = Manage::Transfer { to, within_ms: deadline.as_millis() as u64 };
-        match self.ask(leader, question, deadline + TRANSFER_LOOK).await? {
-            Managed::Leads(leader) => Ok(leader),
-            Managed::Refused(why) => Err(ManageError::Refused(why)),
-            Managed::Unknown(why) => Err(ManageError::Unknown(why)),
+        let request = ManageRequest::Transfer { to, within_ms: deadline.as_millis() as u64 };
+        match self.send_manage(leader, request, deadline + POLL_INTERVAL).await? {
+            ManageResponse::Leads(leader) => Ok(leader),
+            ManageResponse::Refused(why) => Err(ManageError::Refused(why)),
+            ManageResponse::Unknown(why) => Err(ManageError::Unknown(why)),
             _ => Err(ManageError::Refused("the leader sent an unexpected response".to_owned())),
         }
     }
 
     async fn drain(&self, node: NodeId, deadline: Duration) -> Result<(), ManageError> {
-        match self.ask(node, Manage::Drain, deadline).await? {
-            Managed::Refused(why) => Err(ManageError::Refused(why)),
+        match self.send_manage(node, ManageRequest::Drain, deadline).await? {
+            ManageResponse::Refused(why) => Err(ManageError::Refused(why)),
             _ => Ok(()),
         }
     }
 
     async fn storages(&self, node: NodeId, request: StorageRequest, deadline: Duration) -> Option<Vec<String>> {
-        match tokio::time::timeout(deadline, self.ask(node, Manage::Storages(request), deadline)).await {
-            Ok(Ok(Managed::Storages(problems))) => Some(problems),
+        match tokio::time::timeout(deadline, self.send_manage(node, ManageRequest::Storages(request), deadline)).await {
+            Ok(Ok(ManageResponse::Storages(problems))) => Some(problems),
             _ => None,
         }
     }
 
-    async fn query_logins(&self, node: NodeId, question: LoginQuery, deadline: Duration) -> Option<LoginReport> {
-        match self.ask(node, Manage::Door(question), deadline).await {
-            Ok(Managed::Door(answer)) => Some(answer),
+    async fn query_logins(&self, node: NodeId, request: LoginQuery, deadline: Duration) -> Option<LoginReport> {
+        match self.send_manage(node, ManageRequest::Door(request), deadline).await {
+            Ok(ManageResponse::Door(answer)) => Some(answer),
             _ => None,
         }
     }
 
     async fn transfers(&self, node: NodeId, deadline: Duration) -> Option<Vec<ActiveTransfer>> {
-        match self.ask(node, Manage::Transfers, deadline).await {
-            Ok(Managed::Transfers(told)) => Some(told),
+        match self.send_manage(node, ManageRequest::Transfers, deadline).await {
+            Ok(ManageResponse::Transfers(rows)) => Some(rows),
             _ => None,
         }
     }
 
     async fn last_requests(&self, node: NodeId, deadline: Duration) -> Option<Vec<LastRequest>> {
-        match self.ask(node, Manage::LastRequests, deadline).await {
-            Ok(Managed::LastRequests(told)) => Some(told),
+        match self.send_manage(node, ManageRequest::LastRequests, deadline).await {
+            Ok(ManageResponse::LastRequests(rows)) => Some(rows),
             _ => None,
         }
     }
 
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
         if node != self.shared.node {
-            return self.peers.probe(node, sessions, PROBE_WITHIN).await.ok().flatten();
+            return self.peers.probe(node, sessions, PROBE_TIMEOUT).await.ok().flatten();
         }
-        let agent = self.shared.agent()?;
-        timeout(PROBE_WITHIN, agent.probe(sessions)).await.ok()
+        let callbacks = self.shared.callbacks()?;
+        timeout(PROBE_TIMEOUT, callbacks.probe(sessions)).await.ok()
     }
 }

@@ -37,9 +37,9 @@ mod witness;
 pub use config::{Config, PeerAddress, Route, StoreChoice, Timing};
 pub use folder::FolderError;
 pub use handle::Handle;
-pub use net::{Desk, JOIN_VERSION, JoinAnswer, JoinError, JoinRequest, Welcome, join};
+pub use net::{JOIN_VERSION, JoinError, JoinHandler, JoinRequest, JoinResponse, Welcome, join};
 pub use node::RaftNode;
-pub use recover::{RecoverError, Recovered, recover};
+pub use recover::{RecoverError, RecoveryReport, recover};
 pub use restore::restore_folder;
 pub use start_error::StartError;
 #[doc(hidden)]

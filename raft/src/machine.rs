@@ -25,10 +25,10 @@ use crate::types::{LogId, Membership, RaftEntry, Replies, Snapshot, SnapshotMeta
 const BATCH_ENTRIES: usize = 256;
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// A batch that takes longer is logged as slow. The budget is 10 ms, plus one last entry of at most 20 ms.
-const SLOW: Duration = Duration::from_millis(30);
+const SLOW_BATCH: Duration = Duration::from_millis(30);
 
 /// Adapts [`State`] to openraft's [`RaftStateMachine`].
-pub struct Machine {
+pub struct StateMachine {
     state: State,
     last_applied: Option<LogId>,
     membership: Membership,
@@ -46,9 +46,9 @@ struct Batch {
     bytes: u64,
 }
 
-impl Machine {
+impl StateMachine {
     pub fn open(dir: &Path, shared: Arc<Shared>) -> io::Result<Self> {
-        Ok(Machine {
+        Ok(StateMachine {
             state: State::default(),
             last_applied: None,
             membership: Membership::default(),
@@ -59,7 +59,7 @@ impl Machine {
     }
 
     /// Returns the last log id that the snapshot on disk covers.
-    pub fn snapshot_reaches(&self) -> io::Result<Option<LogId>> {
+    pub fn snapshot_log_id(&self) -> io::Result<Option<LogId>> {
         Ok(self.snapshots.current()?.and_then(|snapshot| snapshot.meta.last_log_id))
     }
 
@@ -92,7 +92,7 @@ impl Machine {
     }
 
     /// Applies a locally created entry and replaces the membership. This is for offline recovery.
-    pub fn put_last(&mut self, id: LogId, entry: &Entry, membership: Membership) {
+    pub fn apply_recovery_entry(&mut self, id: LogId, entry: &Entry, membership: Membership) {
         self.state.apply(id.index, entry);
         self.last_applied = Some(id);
         self.membership = membership;
@@ -117,7 +117,7 @@ impl Machine {
                 self.apply_entry(entry.log_id.index, &payload.0, batch)?
             }
         };
-        self.note_term(entry.log_id.leader_id.term);
+        self.record_term(entry.log_id.leader_id.term);
         #[cfg(feature = "simulation")]
         if let Some(witness) = self.shared.witness.get() {
             let bytes = if let EntryPayload::Normal(payload) = &seen { Some(&*payload.0) } else { None };
@@ -130,13 +130,13 @@ impl Machine {
         let entry = Entry::decode(bytes)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {error}")))?;
         let ApplyOutput { replies, effects, .. } = self.state.apply(index, &entry);
-        self.shared.book().observe(&entry, &replies, &self.state);
+        self.shared.lease_tracker().observe(&entry, &replies, &self.state);
         batch.effects.extend(effects);
         Ok(replies)
     }
 
     /// Records the base of the leader's log time at the first entry of a term. Followers do not use it.
-    fn note_term(&mut self, term: u64) {
+    fn record_term(&mut self, term: u64) {
         if term == self.last_term {
             return;
         }
@@ -150,9 +150,9 @@ impl Machine {
         let entries = batch.answers.len() as u64;
         let changed = StateChange::Rows(std::mem::take(&mut batch.effects));
         self.shared.publish(self.state.clone(), last.index, &changed);
-        self.shared.grew(entries, std::mem::take(&mut batch.bytes));
+        self.shared.record_growth(entries, std::mem::take(&mut batch.bytes));
         metric::applied(last.index, began.elapsed());
-        if began.elapsed() > SLOW {
+        if began.elapsed() > SLOW_BATCH {
             let ms = began.elapsed().as_millis() as u64;
             tracing::warn!(event = "slow_apply", ms, entries, index = last.index, "applying a batch took long");
         }
@@ -164,7 +164,7 @@ impl Machine {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 

@@ -10,80 +10,86 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::net::{DeskSlot, Manage, Managed};
+use crate::net::{JoinHandlerSlot, ManageRequest, ManageResponse};
 use crate::shared::Shared;
 use crate::types::Raft;
 
 /// The retry interval of a leadership transfer.
-const TRANSFER_AGAIN: Duration = Duration::from_millis(500);
-const LONGEST: Duration = Duration::from_secs(10);
+const TRANSFER_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The handler of [`Manage`] requests. Clones are cheap.
+/// The handler of [`ManageRequest`] requests. Clones are cheap.
 #[derive(Clone)]
 pub struct Manager {
     pub raft: Raft,
     pub shared: Arc<Shared>,
-    pub desk: DeskSlot,
+    pub join_handler: JoinHandlerSlot,
     /// Set to true when an operator requests a drain.
     pub drain: Arc<watch::Sender<bool>>,
 }
 
 impl Manager {
-    pub async fn answer(&self, from: NodeId, asked: Manage) -> Managed {
+    pub async fn handle(&self, from: NodeId, asked: ManageRequest) -> ManageResponse {
         // A peer that was admitted only by a voucher may take part in consensus, but not in administration.
-        if !self.shared.rosters.now().members.contains_key(&from) {
+        if !self.shared.rosters.current().members.contains_key(&from) {
             tracing::warn!(event = "manage_refused", node = from.0, "a node that is not known as a member asks");
-            return Managed::Refused(format!("node {from} is not known here as a member: only members are answered"));
+            return ManageResponse::Refused(format!(
+                "node {from} is not known here as a member: only members are answered"
+            ));
         }
         match asked {
-            Manage::Transfer { to, within_ms } => {
-                self.transfer(to, Duration::from_millis(within_ms).min(LONGEST)).await
+            ManageRequest::Transfer { to, within_ms } => {
+                self.transfer(to, Duration::from_millis(within_ms).min(MAX_TRANSFER_TIMEOUT)).await
             }
-            Manage::Drain => {
+            ManageRequest::Drain => {
                 tracing::info!(event = "drain_asked", by = from.0);
                 self.drain.send_replace(true);
-                Managed::Done
+                ManageResponse::Done
             }
-            Manage::Transfers => {
-                let told = self.shared.agent().map(|agent| agent.transfers()).unwrap_or_default();
-                Managed::Transfers(told.into_iter().take(MAX_TRANSFERS).collect())
+            ManageRequest::Transfers => {
+                let rows = self.shared.callbacks().map(|callbacks| callbacks.transfers()).unwrap_or_default();
+                ManageResponse::Transfers(rows.into_iter().take(MAX_TRANSFERS).collect())
             }
-            Manage::LastRequests => {
-                let told = self.shared.agent().map(|agent| agent.last_requests()).unwrap_or_default();
-                Managed::LastRequests(told.into_iter().take(MAX_LAST_REQUESTS).collect())
+            ManageRequest::LastRequests => {
+                let rows = self.shared.callbacks().map(|callbacks| callbacks.last_requests()).unwrap_or_default();
+                ManageResponse::LastRequests(rows.into_iter().take(MAX_LAST_REQUESTS).collect())
             }
-            Manage::Door(question) => match self.shared.agent().and_then(|agent| agent.query_logins(question)) {
-                Some(answer) => Managed::Door(answer),
-                None => Managed::Refused("this node is starting".to_owned()),
-            },
-            Manage::Storages(request) => match self.shared.agent() {
-                Some(agent) => Managed::Storages(agent.storages(request).await),
-                None => Managed::Refused("this node is starting".to_owned()),
-            },
-            Manage::OfferKey(key) => match self.desk.get() {
-                None => Managed::Refused("this node is starting".to_owned()),
-                Some(desk) => {
-                    desk.keep_key(&key).map_or_else(|error| Managed::Refused(error.to_string()), |()| Managed::Done)
+            ManageRequest::Door(question) => {
+                match self.shared.callbacks().and_then(|callbacks| callbacks.query_logins(question)) {
+                    Some(answer) => ManageResponse::Door(answer),
+                    None => ManageResponse::Refused("this node is starting".to_owned()),
                 }
+            }
+            ManageRequest::Storages(request) => match self.shared.callbacks() {
+                Some(callbacks) => ManageResponse::Storages(callbacks.storages(request).await),
+                None => ManageResponse::Refused("this node is starting".to_owned()),
             },
-            Manage::Keys => match self.desk.get() {
-                None => Managed::Refused("this node is starting".to_owned()),
-                Some(desk) => Managed::Keys(desk.keys()),
+            ManageRequest::OfferKey(key) => match self.join_handler.get() {
+                None => ManageResponse::Refused("this node is starting".to_owned()),
+                Some(join_handler) => join_handler
+                    .store_key(&key)
+                    .map_or_else(|error| ManageResponse::Refused(error.to_string()), |()| ManageResponse::Done),
+            },
+            ManageRequest::Keys => match self.join_handler.get() {
+                None => ManageResponse::Refused("this node is starting".to_owned()),
+                Some(join_handler) => ManageResponse::Keys(join_handler.keys()),
             },
         }
     }
 
     /// Hands leadership over, if this node leads.
-    pub async fn transfer(&self, to: Option<NodeId>, within: Duration) -> Managed {
+    pub async fn transfer(&self, to: Option<NodeId>, within: Duration) -> ManageResponse {
         if let Err(why) = self.may_lead(to) {
-            return Managed::Refused(why);
+            return ManageResponse::Refused(why);
         }
         let moved = timeout(within, self.step_aside(to)).await;
         match (moved, to) {
-            (Ok(leader), Some(to)) if leader != to => Managed::Unknown(format!("node {leader} leads, not node {to}")),
-            (Ok(leader), _) => Managed::Leads(leader),
+            (Ok(leader), Some(to)) if leader != to => {
+                ManageResponse::Unknown(format!("node {leader} leads, not node {to}"))
+            }
+            (Ok(leader), _) => ManageResponse::Leads(leader),
             // The target may still become the leader at any time.
-            (Err(_), _) => Managed::Unknown(format!(
+            (Err(_), _) => ManageResponse::Unknown(format!(
                 "leadership did not move within {} ms: is another voter alive and close to the log's end?",
                 within.as_millis()
             )),
@@ -96,7 +102,7 @@ impl Manager {
         let state = self.shared.state();
         let mut voters = metrics.membership_config.membership().voter_ids();
         let Some(to) = to else {
-            let other = voters.any(|voter| may_follow(&self.shared, &state, voter));
+            let other = voters.any(|voter| may_succeed(&self.shared, &state, voter));
             return if other { Ok(()) } else { Err("no other node has a vote, so no other can lead".to_owned()) };
         };
         if voters.any(|voter| voter == to.0) {
@@ -120,13 +126,13 @@ impl Manager {
                 }
                 None => {}
             }
-            let _ = timeout(TRANSFER_AGAIN, leadership.changed()).await;
+            let _ = timeout(TRANSFER_RETRY_DELAY, leadership.changed()).await;
         }
     }
 }
 
 /// Returns whether `voter` may succeed this leader. It must be another node that is not being removed.
-fn may_follow(shared: &Shared, state: &State, voter: u64) -> bool {
+fn may_succeed(shared: &Shared, state: &State, voter: u64) -> bool {
     voter != shared.node.0 && state.node(NodeId(voter)).is_some_and(|row| !row.leaving)
 }
 
@@ -140,5 +146,5 @@ pub fn next_leader(raft: &Raft, shared: &Shared) -> Option<u64> {
         let alive = state.node(NodeId(*voter)).is_some_and(|row| row.alive);
         (alive, progress.get(voter).cloned().flatten().map(|id| id.index))
     };
-    voters.into_iter().filter(|voter| may_follow(shared, &state, *voter)).max_by_key(reaches)
+    voters.into_iter().filter(|voter| may_succeed(shared, &state, *voter)).max_by_key(reaches)
 }

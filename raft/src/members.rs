@@ -21,11 +21,11 @@ use crate::shared::Shared;
 use crate::types::Raft;
 
 /// A learner may vote once it is at most this many entries behind.
-const CLOSE_ENTRIES: u64 = 200;
+const MAX_PROMOTION_LAG: u64 = 200;
 /// The leader's polling interval. Roster changes wake the task, but a learner's progress does not.
-const LOOK: Duration = Duration::from_millis(250);
-const CHANGE_WITHIN: Duration = Duration::from_secs(10);
-const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The next membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ enum Step {
 }
 
 /// The leader's view of the actual and the desired membership.
-struct View {
+struct MembershipView {
     me: u64,
     configs: Vec<BTreeSet<u64>>,
     /// Voters and learners with their addresses.
@@ -54,7 +54,7 @@ struct View {
     ready: BTreeSet<u64>,
 }
 
-fn next_step(view: &View) -> Option<Step> {
+fn next_step(view: &MembershipView) -> Option<Step> {
     if let [_, last] = view.configs.as_slice() {
         return Some(Step::Finish(last.clone()));
     }
@@ -79,28 +79,28 @@ fn next_step(view: &View) -> Option<Step> {
 }
 
 /// The task that changes Raft's membership while this node leads.
-pub struct MemberDuty {
+pub struct MembershipTask {
     pub raft: Raft,
     pub shared: Arc<Shared>,
 }
 
-impl MemberDuty {
+impl MembershipTask {
     pub async fn run(self) {
         let mut leadership = self.shared.leadership.subscribe();
         let mut roster = self.shared.rosters.changes();
         loop {
             if self.shared.leader() == Some(self.shared.node) {
                 if let Some(step) = next_step(&self.view()) {
-                    self.take(step).await;
+                    self.execute(step).await;
                 }
-                let _ = timeout(LOOK, roster.changed()).await;
+                let _ = timeout(POLL_INTERVAL, roster.changed()).await;
             } else if leadership.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    fn view(&self) -> View {
+    fn view(&self) -> MembershipView {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let state = self.shared.state();
@@ -108,10 +108,10 @@ impl MemberDuty {
         let progress = metrics.replication.unwrap_or_default();
         let close = |node: &u64| {
             let matching = progress.get(node).cloned().flatten();
-            matching.is_some_and(|id| id.index + CLOSE_ENTRIES >= last)
+            matching.is_some_and(|id| id.index + MAX_PROMOTION_LAG >= last)
         };
         let alive = |node: &u64| state.node(NodeId(*node)).is_some_and(|row| row.alive && !row.leaving);
-        View {
+        MembershipView {
             me: self.shared.node.0,
             configs: membership.get_joint_config().clone(),
             nodes: membership.nodes().map(|(node, address)| (*node, address.addr.clone())).collect(),
@@ -121,7 +121,7 @@ impl MemberDuty {
         }
     }
 
-    async fn take(&self, step: Step) {
+    async fn execute(&self, step: Step) {
         tracing::info!(event = "membership_step", step = format!("{step:?}"));
         let change = match step {
             Step::HandOver => return self.step_aside().await,
@@ -132,7 +132,7 @@ impl MemberDuty {
             Step::RemoveVoter(node) => ChangeMembers::RemoveVoters(BTreeSet::from([node])),
             Step::RemoveLearner(node) => ChangeMembers::RemoveNodes(BTreeSet::from([node])),
         };
-        match timeout(CHANGE_WITHIN, self.raft.change_membership(change, false)).await {
+        match timeout(CHANGE_TIMEOUT, self.raft.change_membership(change, false)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::warn!(%error, event = "membership_step_failed"),
             Err(_) => tracing::warn!(event = "membership_step_failed", error = "no quorum in time"),
@@ -140,9 +140,9 @@ impl MemberDuty {
     }
 
     async fn step_aside(&self) {
-        let Some(next) = next_leader(&self.raft, &self.shared) else { return sleep(LOOK).await };
-        let _ = timeout(TRANSFER_WITHIN, self.raft.trigger().transfer_leader(next)).await;
-        sleep(LOOK).await;
+        let Some(next) = next_leader(&self.raft, &self.shared) else { return sleep(POLL_INTERVAL).await };
+        let _ = timeout(TRANSFER_TIMEOUT, self.raft.trigger().transfer_leader(next)).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -151,7 +151,7 @@ impl MemberDuty {
 pub async fn follow_roster(shared: Arc<Shared>, peers: Arc<Peers>) {
     let mut changes = shared.rosters.changes();
     loop {
-        let roster = shared.rosters.now();
+        let roster = shared.rosters.current();
         for (node, member) in &roster.members {
             peers.set_address(*node, &member.address);
         }
@@ -175,9 +175,9 @@ fn wanted(state: &State) -> BTreeMap<u64, String> {
 mod tests {
     use super::*;
 
-    fn view(voters: &[u64], learners: &[u64], wanted: &[u64], ready: &[u64]) -> View {
+    fn view(voters: &[u64], learners: &[u64], wanted: &[u64], ready: &[u64]) -> MembershipView {
         let address = |node: &u64| (*node, format!("h{node}:1"));
-        View {
+        MembershipView {
             me: 1,
             configs: vec![voters.iter().copied().collect()],
             nodes: voters.iter().chain(learners).map(address).collect(),

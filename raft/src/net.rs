@@ -1,7 +1,6 @@
 //! The peer network: mutual TLS, a hello on every connection, three connections per peer.
 
 mod append_stream;
-mod away;
 mod calls;
 mod codec;
 mod connect;
@@ -10,18 +9,21 @@ mod hello;
 mod join;
 mod memory;
 mod messages;
+mod outages;
 mod peers;
 mod server;
 mod service;
 mod tls;
 
-pub use calls::{CallError, Calls};
+pub use calls::{CallError, PeerRpc};
 pub use connect::reach;
 pub use factory::NetworkFactory;
-pub use hello::Introduction;
-pub use join::{Desk, DeskSlot, JoinAnswer, JoinError, JoinRequest, VERSION as JOIN_VERSION, Welcome, join};
+pub use hello::HelloContext;
+pub use join::{
+    JoinError, JoinHandler, JoinHandlerSlot, JoinRequest, JoinResponse, VERSION as JOIN_VERSION, Welcome, join,
+};
 pub use memory::PeerMemory;
-pub use messages::{Manage, Managed};
+pub use messages::{ManageRequest, ManageResponse};
 pub use peers::Peers;
 pub use server::PeerServer;
 pub use service::PeerService;

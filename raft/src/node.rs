@@ -13,21 +13,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::core::{self, Core};
-use crate::folder::Folder;
+use crate::folder::DataFolder;
 use crate::handle::Handle;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::manage::Manager;
-use crate::net::{Calls, DeskSlot, Introduction, NetworkFactory, PeerMemory, PeerServer, PeerService, Peers, Tls};
-use crate::roster::Rosters;
+use crate::net::{
+    HelloContext, JoinHandlerSlot, NetworkFactory, PeerMemory, PeerRpc, PeerServer, PeerService, Peers, Tls,
+};
+use crate::roster::RosterStore;
 use crate::shared::Shared;
 use crate::start_error::StartError;
-use crate::store::{Closer, LogStore};
+use crate::store::{CloseGuard, LogStore};
 use crate::{engine, lease, members, priority};
 
 /// The timeout of the leadership transfer at shutdown.
-const TRANSFER_WITHIN: Duration = Duration::from_secs(3);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest time that a hung disk can delay shutdown. The log needs no clean close.
-const CLOSE_WITHIN: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running node. Dropping it stops it immediately, like a kill. [`Self::shutdown`] stops it gracefully.
 pub struct RaftNode {
@@ -86,13 +88,13 @@ impl RaftNode {
 
     /// Hands leadership over, stops the engine and returns when its store is closed.
     pub async fn shutdown(mut self) {
-        self.handle.transfer_leadership(TRANSFER_WITHIN).await;
+        self.handle.transfer_leadership(TRANSFER_TIMEOUT).await;
         let raft = self.handle.raft.clone();
         if let Some(engine) = &self.engine {
             let _ = engine.spawn(async move { raft.shutdown().await.is_ok() }).await;
         }
         self.stop_threads();
-        let _ = tokio::time::timeout(CLOSE_WITHIN, &mut self.closed).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, &mut self.closed).await;
     }
 
     fn stop_threads(&mut self) {
@@ -123,7 +125,7 @@ fn runtime(name: &str, threads: usize) -> Result<Runtime, StartError> {
         .map_err(StartError::Threads)
 }
 
-struct Parts {
+struct NodeParts {
     handle: Handle,
     peer_address: SocketAddr,
     stop: CancellationToken,
@@ -134,7 +136,7 @@ struct Parts {
 ///
 /// Clones of the store can outlive the runtime. An append stream holds one, and may enter a connection's queue just
 /// after the runtime has dropped the task that drains it.
-async fn close_with_runtime(_log: Closer) {
+async fn close_with_runtime(_log: CloseGuard) {
     std::future::pending().await
 }
 
@@ -146,11 +148,11 @@ fn spawn_start(
     config: Config,
     listener: StdListener,
     leases: tokio::runtime::Handle,
-) -> JoinHandle<Result<Parts, StartError>> {
+) -> JoinHandle<Result<NodeParts, StartError>> {
     engine.spawn(start(config, listener, leases))
 }
 
-async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Handle) -> Result<Parts, StartError> {
+async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Handle) -> Result<NodeParts, StartError> {
     let listen = |error| StartError::Listen(config.listen, error);
     listener.set_nonblocking(true).map_err(listen)?;
     let listener = TcpListener::from_std(listener).map_err(listen)?;
@@ -158,41 +160,41 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let settings = engine::config(&config).map_err(StartError::Settings)?;
     let tls = Tls::new(&config.cluster_id, &config.ca_pem, &config.certificate_pem, &config.key_pem)
         .map_err(|error| StartError::Tls(error.to_string()))?;
-    let folder = Arc::new(Folder::open(&config.data_dir, &config.cluster_id, config.node)?);
+    let folder = Arc::new(DataFolder::open(&config.data_dir, &config.cluster_id, config.node)?);
     let (open, closed) = oneshot::channel();
     let guard = (Arc::clone(&folder), open);
     let log = LogStore::open_chosen(config.store, &folder.log_dir(), guard).map_err(StartError::Store)?;
-    tokio::spawn(close_with_runtime(log.closer()));
-    let rosters = Rosters::open(&config.cluster_id, &folder.roster_file(), config.first_roster())?;
-    let addresses = rosters.now().members.iter().map(|(node, member)| (*node, member.address.clone())).collect();
+    tokio::spawn(close_with_runtime(log.close_guard()));
+    let rosters = RosterStore::open(&config.cluster_id, &folder.roster_file(), config.first_roster())?;
+    let addresses = rosters.current().members.iter().map(|(node, member)| (*node, member.address.clone())).collect();
     let start = folder.start().counter;
     let shared = Shared::new(config.node, start, Arc::clone(&config.clock), Arc::clone(&rosters));
-    let machine = Machine::open(&folder.snapshot_dir(), Arc::clone(&shared)).map_err(StartError::Store)?;
-    let us = Arc::new(Introduction {
+    let machine = StateMachine::open(&folder.snapshot_dir(), Arc::clone(&shared)).map_err(StartError::Store)?;
+    let us = Arc::new(HelloContext {
         cluster_id: config.cluster_id.clone(),
         node: config.node,
         start: folder.start().clone(),
-        log: log.shown(),
+        log: log.view(),
         memory: Arc::new(PeerMemory::open(&folder.peers_file())?),
         rosters: Arc::clone(&rosters),
         voucher: config.voucher.clone(),
         refused: watch::Sender::new(None),
-        told: Default::default(),
+        logged: Default::default(),
     });
     let runtime = tokio::runtime::Handle::current();
     let route = Arc::clone(&config.route);
     let peers = Peers::new(tls.clone(), Arc::clone(&us), config.timing.connect, addresses, route, runtime.clone());
-    let network = NetworkFactory { peers: Arc::clone(&peers), call_within: config.timing.call };
+    let network = NetworkFactory { peers: Arc::clone(&peers), call_timeout: config.timing.call };
     let stop = CancellationToken::new();
-    let calls: Arc<dyn Calls> = Arc::clone(&peers) as Arc<dyn Calls>;
+    let calls: Arc<dyn PeerRpc> = Arc::clone(&peers) as Arc<dyn PeerRpc>;
     let start = folder.start().clone();
-    let parts = core::Parts { settings, shared: Arc::clone(&shared), log, machine, calls, leases, start };
+    let parts = core::CoreParts { settings, shared: Arc::clone(&shared), log, machine, calls, leases, start };
     let core = Core::start(&config, parts, network).await?;
-    let desk = DeskSlot::default();
+    let join_handler = JoinHandlerSlot::default();
     let manager = Manager {
         raft: core.raft.clone(),
         shared: Arc::clone(&shared),
-        desk: Arc::clone(&desk),
+        join_handler: Arc::clone(&join_handler),
         drain: Arc::new(watch::Sender::new(false)),
     };
     let service = PeerService {
@@ -203,12 +205,12 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
         manager: manager.clone(),
     };
     tokio::spawn(lease::end_when_removed(Arc::clone(&shared), Arc::clone(&us)));
-    let server = PeerServer { tls: tls.clone(), us, service, desk, stop: stop.clone() };
+    let server = PeerServer { tls: tls.clone(), us, service, join_handler, stop: stop.clone() };
     tokio::spawn(server.run(listener));
     tokio::spawn(Arc::clone(&peers).keep_connected(Arc::clone(&rosters)));
-    tokio::spawn(rosters.keep());
+    tokio::spawn(rosters.persist_changes());
     tokio::spawn(members::follow_roster(Arc::clone(&shared), Arc::clone(&peers)));
     let Core { raft, proposer, reads, .. } = core;
     let handle = Handle { shared, raft, proposer, reads, peers, runtime, tls, manager };
-    Ok(Parts { handle, peer_address, stop, closed })
+    Ok(NodeParts { handle, peer_address, stop, closed })
 }

@@ -21,7 +21,7 @@ pub const NODE_CERTIFICATE_LIFE: Duration = Duration::from_secs(30 * 24 * 3_600)
 /// How far a certificate's validity is backdated, to allow for clock skew.
 const BACKDATED: Duration = Duration::from_secs(24 * 3_600);
 /// The length of an uncompressed P-256 point, which ends its SubjectPublicKeyInfo.
-const POINT: usize = 65;
+const POINT_BYTES: usize = 65;
 
 /// Why a certificate could not be made or read.
 #[derive(Debug, thiserror::Error)]
@@ -123,7 +123,7 @@ pub fn valid_until(certificate_pem: &str) -> Result<SystemTime, PkiError> {
 }
 
 /// Returns whether the certificate covers this address or DNS name.
-pub fn is_for(certificate_pem: &str, name: &str) -> Result<bool, PkiError> {
+pub fn covers_name(certificate_pem: &str, name: &str) -> Result<bool, PkiError> {
     let der = der(certificate_pem)?;
     let parsed = ParsedCertificate::try_from(&der).map_err(|error| PkiError::Read(error.to_string()))?;
     Ok(ServerName::try_from(name).is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
@@ -145,7 +145,7 @@ pub fn sign(key_pem: &str, message: &[u8]) -> Result<Vec<u8>, PkiError> {
 
 /// Verifies a signature with a public key (DER SubjectPublicKeyInfo).
 pub fn verify(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
-    let Some(at) = public_key.len().checked_sub(POINT) else { return false };
+    let Some(at) = public_key.len().checked_sub(POINT_BYTES) else { return false };
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &public_key[at..]).verify(message, signature).is_ok()
 }
 
@@ -179,10 +179,10 @@ mod tests {
         let names = ["192.0.2.1", "2001:db8::1", "sftp1.example.net"].map(str::to_owned);
         let certificate = certify(&ca, "c", 3, &key, NODE_CERTIFICATE_LIFE, &names).unwrap();
         for name in names.iter().map(String::as_str).chain(["node-3.flotilla.invalid"]) {
-            assert!(is_for(&certificate, name).unwrap(), "{name}");
+            assert!(covers_name(&certificate, name).unwrap(), "{name}");
         }
         for name in ["192.0.2.2", "example.net", "node-4.flotilla.invalid", "no name"] {
-            assert!(!is_for(&certificate, name).unwrap(), "{name}");
+            assert!(!covers_name(&certificate, name).unwrap(), "{name}");
         }
     }
 }

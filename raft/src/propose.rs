@@ -32,7 +32,7 @@ pub enum Outcome {
 
 /// A group of commands sent to the leader.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Forwarded {
+pub struct ForwardedCommands {
     pub commands: Vec<Envelope>,
     pub within_ms: u64,
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::types::Raft;
 
-pub struct QuorumLog {
+pub struct QuorumMonitor {
     raft: Raft,
     own: u64,
     /// The time without a quorum's response after which a leader has lost it. By then the others elect a new one.
@@ -23,23 +23,23 @@ pub struct QuorumLog {
     term: u64,
 }
 
-impl QuorumLog {
+impl QuorumMonitor {
     pub fn new(raft: Raft, own: u64, within: Duration) -> Self {
-        QuorumLog { raft, own, within, lost: None, leads: None, term: 0 }
+        QuorumMonitor { raft, own, within, lost: None, leads: None, term: 0 }
     }
 
     /// Logs a change of the leader or the term.
     pub fn leadership(&mut self, term: u64, leader: Option<u64>) {
         (self.term, self.leads) = (term, None);
         match leader {
-            Some(leader) => self.has_leader(leader),
-            None => self.is_lost("no leader is known", Duration::ZERO),
+            Some(leader) => self.report_leader(leader),
+            None => self.report_lost("no leader is known", Duration::ZERO),
         }
     }
 
     /// Updates whether this node leads other voters. openraft reports no acknowledgements for a sole voter, which is
     /// its own quorum.
-    pub fn counts_on_others(&mut self, leader: Option<u64>, voters: usize) {
+    pub fn update_voters(&mut self, leader: Option<u64>, voters: usize) {
         if leader == Some(self.own) && voters > 1 {
             self.leads.get_or_insert_with(Instant::now);
         } else {
@@ -48,7 +48,7 @@ impl QuorumLog {
     }
 
     /// Monitors quorum acknowledgements while this node leads. It never returns, and is cancel safe.
-    pub async fn watch_answers(&mut self) {
+    pub async fn watch_acks(&mut self) {
         let Some(leads) = self.leads else { return std::future::pending().await };
         let mut answers = self.raft.data_metrics();
         loop {
@@ -56,11 +56,11 @@ impl QuorumLog {
             let silent = answered.map_or(leads.elapsed(), |silent| silent.min(leads.elapsed()));
             if silent < self.within {
                 if self.lost.is_some() {
-                    self.has_leader(self.own);
+                    self.report_leader(self.own);
                 }
                 sleep(self.within - silent).await;
             } else {
-                self.is_lost("no quorum answers this leader", silent);
+                self.report_lost("no quorum answers this leader", silent);
                 if answers.changed().await.is_err() {
                     return std::future::pending().await;
                 }
@@ -68,12 +68,12 @@ impl QuorumLog {
         }
     }
 
-    fn has_leader(&mut self, leader: u64) {
+    fn report_leader(&mut self, leader: u64) {
         let without_ms = self.lost.take().map_or(0, |since| since.elapsed().as_millis() as u64);
         tracing::info!(event = "leader_known", term = self.term, leader, without_ms);
     }
 
-    fn is_lost(&mut self, why: &str, silent: Duration) {
+    fn report_lost(&mut self, why: &str, silent: Duration) {
         if self.lost.is_none() {
             self.lost = Some(Instant::now() - silent);
             tracing::warn!(event = "quorum_lost", term = self.term, why);

@@ -14,14 +14,14 @@ use openraft::ReadPolicy;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use crate::net::Calls;
+use crate::net::PeerRpc;
 use crate::shared::Shared;
 use crate::types::Raft;
 
 /// The maximum number of reads in the next round. The channel holds as many again.
 const QUEUE: usize = 8_192;
-const ROUND_WITHIN: Duration = Duration::from_secs(2);
-const AGAIN: Duration = Duration::from_millis(50);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Returns the index that must be applied before a read that starts now. Fails unless this node leads.
 pub async fn leader_index(raft: &Raft) -> Result<LogIndex, String> {
@@ -48,18 +48,18 @@ struct Waiter {
 
 /// Provides read barriers. Clones are cheap.
 #[derive(Clone)]
-pub struct Reads {
+pub struct ReadBarriers {
     queue: mpsc::Sender<Waiter>,
     shared: Arc<Shared>,
 }
 
-impl Reads {
-    pub fn spawn(raft: Raft, shared: Arc<Shared>, calls: Arc<dyn Calls>, shortest: Duration) -> Self {
+impl ReadBarriers {
+    pub fn spawn(raft: Raft, shared: Arc<Shared>, calls: Arc<dyn PeerRpc>, refusal_interval: Duration) -> Self {
         let (queue, waiters) = mpsc::channel(QUEUE);
-        let line = Line { waiters, waiting: Vec::new() };
-        let rounds = Rounds { raft, shared: Arc::clone(&shared), calls, line, shortest };
+        let line = WaiterQueue { waiters, waiting: Vec::new() };
+        let rounds = RoundTask { raft, shared: Arc::clone(&shared), calls, line, refusal_interval };
         tokio::spawn(rounds.run());
-        Reads { queue, shared }
+        ReadBarriers { queue, shared }
     }
 
     /// Waits for a round begun after this call, and until its index is applied here.
@@ -86,12 +86,12 @@ impl Reads {
 }
 
 /// The callers that wait for a round.
-struct Line {
+struct WaiterQueue {
     waiters: mpsc::Receiver<Waiter>,
     waiting: Vec<Waiter>,
 }
 
-impl Line {
+impl WaiterQueue {
     /// Moves callers into `waiting`, up to its capacity, until a round is due. It is due immediately for a read, and at
     /// `next_refusal` if only refusals wait. Returns `None` when the channel is closed.
     async fn round_due(&mut self, next_refusal: Instant) -> Option<()> {
@@ -126,7 +126,7 @@ impl Line {
     }
 
     /// Removes cancelled callers after a failed round. The others join the next round.
-    fn drop_those_who_left(&mut self) {
+    fn drop_cancelled(&mut self) {
         self.waiting.retain(|waiter| !waiter.answer.is_closed());
     }
 
@@ -141,20 +141,20 @@ impl Line {
     }
 }
 
-struct Rounds {
+struct RoundTask {
     raft: Raft,
     shared: Arc<Shared>,
-    calls: Arc<dyn Calls>,
-    line: Line,
+    calls: Arc<dyn PeerRpc>,
+    line: WaiterQueue,
     /// The minimum time between a round and a following one that only refusals need.
-    shortest: Duration,
+    refusal_interval: Duration,
 }
 
-impl Rounds {
+impl RoundTask {
     async fn run(mut self) {
         let mut next_refusal = Instant::now();
         while self.line.round_due(next_refusal).await.is_some() {
-            next_refusal = Instant::now() + self.shortest;
+            next_refusal = Instant::now() + self.refusal_interval;
             let leader = self.shared.leader();
             let round = async {
                 tokio::select! {
@@ -162,14 +162,14 @@ impl Rounds {
                     () = self.shared.led_by_another(leader) => Err("another node leads".to_owned()),
                 }
             };
-            match timeout(ROUND_WITHIN, round).await {
+            match timeout(ROUND_TIMEOUT, round).await {
                 Ok(Ok(index)) => self.line.answer(index),
                 failed => {
                     if let Ok(Err(why)) = failed {
                         tracing::debug!(why, "read round failed");
                     }
-                    sleep(AGAIN).await;
-                    self.line.drop_those_who_left();
+                    sleep(RETRY_DELAY).await;
+                    self.line.drop_cancelled();
                 }
             }
         }
@@ -180,7 +180,7 @@ impl Rounds {
         match leader {
             None => Err("no leader is known".to_owned()),
             Some(leader) if leader == self.shared.node => leader_index(&self.raft).await,
-            Some(leader) => self.calls.read_index(leader, ROUND_WITHIN).await.map_err(|error| error.to_string()),
+            Some(leader) => self.calls.read_index(leader, ROUND_TIMEOUT).await.map_err(|error| error.to_string()),
         }
     }
 }
@@ -191,9 +191,9 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn line() -> (mpsc::Sender<Waiter>, Line) {
+    fn line() -> (mpsc::Sender<Waiter>, WaiterQueue) {
         let (queue, waiters) = mpsc::channel(QUEUE);
-        (queue, Line { waiters, waiting: Vec::new() })
+        (queue, WaiterQueue { waiters, waiting: Vec::new() })
     }
 
     fn ask(queue: &mpsc::Sender<Waiter>, purpose: Purpose) -> oneshot::Receiver<LogIndex> {
@@ -247,14 +247,14 @@ mod tests {
             let spaced = Instant::now() + 20 * MS;
             let first = fill();
             line.round_due(spaced).await.expect("somebody may ask");
-            line.drop_those_who_left();
+            line.drop_cancelled();
             let _second = fill();
             line.round_due(spaced).await.expect("somebody may ask");
             assert_eq!(line.waiting.len(), QUEUE, "{purpose:?}");
             let late = Waiter { purpose, answer: oneshot::channel().0 };
             assert!(queue.try_send(late).is_err(), "{purpose:?}: it is refused");
             drop(first);
-            line.drop_those_who_left();
+            line.drop_cancelled();
             line.round_due(spaced).await.expect("somebody may ask");
             assert_eq!(line.waiting.len(), QUEUE, "{purpose:?}: those behind have moved up");
             let _room = ask(&queue, purpose);

@@ -16,10 +16,10 @@ use openraft::vote::RaftLeaderId;
 use tokio::sync::watch;
 
 use crate::config::Config;
-use crate::folder::{self, Folder};
-use crate::machine::Machine;
-use crate::net::{Introduction, PeerMemory, Tls, reach};
-use crate::roster::{Roster, Rosters};
+use crate::folder::{self, DataFolder};
+use crate::machine::StateMachine;
+use crate::net::{HelloContext, PeerMemory, Tls, reach};
+use crate::roster::{Roster, RosterStore};
 use crate::shared::Shared;
 use crate::start_error::StartError;
 use crate::store::LogStore;
@@ -50,7 +50,7 @@ pub enum RecoverError {
 
 /// The result of a recovery.
 #[derive(Clone, Debug)]
-pub struct Recovered {
+pub struct RecoveryReport {
     /// Index of the last entry that this node has.
     pub index: u64,
     /// The nodes that were removed.
@@ -58,17 +58,18 @@ pub struct Recovered {
 }
 
 /// Makes this node the only member of its cluster. The node must be stopped, which the folder's lock enforces.
-pub async fn recover(config: &Config) -> Result<Recovered, RecoverError> {
-    let folder = Arc::new(Folder::open(&config.data_dir, &config.cluster_id, config.node).map_err(StartError::from)?);
-    let rosters = Rosters::open(&config.cluster_id, &folder.roster_file(), config.first_roster());
+pub async fn recover(config: &Config) -> Result<RecoveryReport, RecoverError> {
+    let folder =
+        Arc::new(DataFolder::open(&config.data_dir, &config.cluster_id, config.node).map_err(StartError::from)?);
+    let rosters = RosterStore::open(&config.cluster_id, &folder.roster_file(), config.first_roster());
     let rosters = rosters.map_err(StartError::from)?;
     let mut log = LogStore::open_chosen(config.store, &folder.log_dir(), Arc::clone(&folder))?;
     let shared = Shared::new(config.node, folder.start().counter, Arc::clone(&config.clock), Arc::clone(&rosters));
-    let mut machine = Machine::open(&folder.snapshot_dir(), shared)?;
+    let mut machine = StateMachine::open(&folder.snapshot_dir(), shared)?;
     machine.replay(&mut log).await?;
     let (last, membership) = machine.applied_state().await?;
     let last = last.ok_or(RecoverError::NoMembers)?;
-    let others = others(&membership, config.node, &rosters.now());
+    let others = others(&membership, config.node, &rosters.current());
     if others.is_empty() {
         return Err(RecoverError::Alone);
     }
@@ -76,7 +77,7 @@ pub async fn recover(config: &Config) -> Result<Recovered, RecoverError> {
     let term = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term) + 1;
     let dropped: Vec<NodeId> = others.into_keys().collect();
     write(config, &folder, &mut log, machine, last.index, term, &dropped).await?;
-    Ok(Recovered { index: last.index, dropped })
+    Ok(RecoveryReport { index: last.index, dropped })
 }
 
 /// Returns the other members in Raft's membership or the roster, with their addresses.
@@ -88,25 +89,25 @@ fn others(membership: &Membership, own: NodeId, roster: &Roster) -> BTreeMap<Nod
 
 async fn refuse_if_quorum(
     config: &Config,
-    folder: &Folder,
+    folder: &DataFolder,
     log: &LogStore,
-    rosters: &Arc<Rosters>,
+    rosters: &Arc<RosterStore>,
     membership: &Membership,
     others: &BTreeMap<NodeId, String>,
 ) -> Result<(), RecoverError> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let tls = Tls::new(&config.cluster_id, &config.ca_pem, &config.certificate_pem, &config.key_pem);
     let tls = tls.map_err(|error| StartError::Tls(error.to_string()))?;
-    let us = Introduction {
+    let us = HelloContext {
         cluster_id: config.cluster_id.clone(),
         node: config.node,
         start: folder.start().clone(),
-        log: log.shown(),
+        log: log.view(),
         memory: Arc::new(PeerMemory::open(&folder.peers_file()).map_err(StartError::from)?),
         rosters: Arc::clone(rosters),
         voucher: config.voucher.clone(),
         refused: watch::Sender::new(None),
-        told: Default::default(),
+        logged: Default::default(),
     };
     let mut answering = Vec::new();
     for (node, address) in others.iter().filter(|(node, _)| voters.contains(&node.0)) {
@@ -127,9 +128,9 @@ async fn refuse_if_quorum(
 /// the log.
 async fn write(
     config: &Config,
-    folder: &Folder,
+    folder: &DataFolder,
     log: &mut LogStore,
-    mut machine: Machine,
+    mut machine: StateMachine,
     last: u64,
     term: u64,
     dropped: &[NodeId],
@@ -149,7 +150,7 @@ async fn write(
     let nodes = BTreeMap::from([(config.node.0, BasicNode::new(address))]);
     let membership = openraft::Membership::new(vec![own], nodes).expect("the one voter is among the nodes");
     let membership = Membership::new(Some(id), membership);
-    machine.put_last(id, &entry, membership);
+    machine.apply_recovery_entry(id, &entry, membership);
     machine.get_snapshot_builder().await.build_snapshot().await?;
     log.save_vote(&Vote::new(term, config.node.0)).await?;
     log.purge(id).await?;

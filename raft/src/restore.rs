@@ -7,7 +7,7 @@ use flotilla_model::State;
 use openraft::impls::BasicNode;
 
 use crate::config::Config;
-use crate::folder::{Folder, FolderError, sync_dir};
+use crate::folder::{DataFolder, FolderError, sync_dir};
 use crate::snapshot;
 use crate::types::{LogId, Membership, SnapshotMeta};
 
@@ -26,7 +26,7 @@ pub fn restore_folder(config: &Config, state: &State) -> Result<(), FolderError>
     // Term 0 never has a leader, so the node's first election comes after it.
     let log_id = LogId::new_term_index(0, state.applied_index());
     let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership: Membership::new(Some(log_id), membership) };
-    let folder = Folder::open(path, &config.cluster_id, config.node)?;
+    let folder = DataFolder::open(path, &config.cluster_id, config.node)?;
     fs::create_dir_all(folder.snapshot_dir()).map_err(io)?;
     snapshot::write_first(&folder.snapshot_dir(), &meta, state).map_err(io)?;
     sync_dir(path).map_err(io)

@@ -15,11 +15,11 @@ use flotilla_model::{LogIndex, NodeId, State};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::folder::{self, FolderError, Start};
+use crate::folder::{self, FolderError, StoreStart};
 use crate::pki;
 
 /// The delay before a failed write of the roster file is retried.
-const WRITE_AGAIN: Duration = Duration::from_secs(1);
+const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A member as the log holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub struct Member {
     /// The DER SubjectPublicKeyInfo. If empty, any key that the cluster's CA signed is accepted (tests only).
     pub public_key: Vec<u8>,
     /// The last start that it registered, if any.
-    pub start: Option<Start>,
+    pub start: Option<StoreStart>,
 }
 
 /// A member's signed statement that a node has joined, for peers that do not know that node yet.
@@ -40,7 +40,7 @@ pub struct Voucher {
 }
 
 /// Returns the message that a voucher signs.
-pub fn vouched(cluster_id: &str, node: NodeId, public_key: &[u8]) -> Vec<u8> {
+pub fn voucher_message(cluster_id: &str, node: NodeId, public_key: &[u8]) -> Vec<u8> {
     [format!("flotilla member {cluster_id} {node} ").as_bytes(), public_key].concat()
 }
 
@@ -56,7 +56,7 @@ pub struct Roster {
 impl Roster {
     pub(crate) fn of(state: &State) -> Roster {
         let member = |row: &Arc<flotilla_model::Node>| {
-            let start = Start { identity: row.store, counter: row.start, nonce: row.nonce };
+            let start = StoreStart { identity: row.store, counter: row.start, nonce: row.nonce };
             let start = (row.store != 0).then_some(start);
             (row.id, Member { address: row.peer_address.clone(), public_key: row.public_key.clone(), start })
         };
@@ -83,12 +83,14 @@ impl Roster {
             return Err(format!(
                 "{} and never comes back under that number: \
                  empty its data folder and join with a new token (`flotilla cluster token`)",
-                removed(node)
+                removal_message(node)
             ));
         }
         let vouches = |voucher: &&Voucher| {
             let by = self.members.get(&voucher.by);
-            by.is_some_and(|by| pki::verify(&by.public_key, &vouched(cluster_id, node, public_key), &voucher.signature))
+            by.is_some_and(|by| {
+                pki::verify(&by.public_key, &voucher_message(cluster_id, node, public_key), &voucher.signature)
+            })
         };
         match voucher.filter(vouches) {
             Some(voucher) => Ok(Some(voucher.by)),
@@ -111,36 +113,41 @@ impl Roster {
 
 /// Returns the start of the refusal for a removed node. The node recognises its removal by this text, so versions may
 /// differ only in the text that follows.
-pub(crate) fn removed(node: NodeId) -> String {
+pub(crate) fn removal_message(node: NodeId) -> String {
     format!("node {node} was removed from the cluster")
 }
 
 /// The current roster and its file. Reads are cheap, because every request needs one.
-pub struct Rosters {
+pub struct RosterStore {
     pub cluster_id: String,
     file: PathBuf,
-    now: ArcSwap<Roster>,
+    current: ArcSwap<Roster>,
     changed: watch::Sender<LogIndex>,
 }
 
-impl Rosters {
+impl RosterStore {
     /// Loads the roster file. Falls back to `first`, which comes from the configuration or a join response.
     pub fn open(cluster_id: &str, file: &Path, first: Roster) -> Result<Arc<Self>, FolderError> {
         let kept: Option<Roster> = folder::read_value(file)?;
         let now = kept.unwrap_or(first);
         let changed = watch::Sender::new(now.index);
         let cluster_id = cluster_id.to_owned();
-        Ok(Arc::new(Rosters { cluster_id, file: file.to_owned(), now: ArcSwap::from_pointee(now), changed }))
+        Ok(Arc::new(RosterStore { cluster_id, file: file.to_owned(), current: ArcSwap::from_pointee(now), changed }))
     }
 
     /// Returns an empty roster without a file.
     pub fn empty() -> Arc<Self> {
-        let now = ArcSwap::from_pointee(Roster::default());
-        Arc::new(Rosters { cluster_id: String::new(), file: PathBuf::new(), now, changed: watch::Sender::new(0) })
+        let current = ArcSwap::from_pointee(Roster::default());
+        Arc::new(RosterStore {
+            cluster_id: String::new(),
+            file: PathBuf::new(),
+            current,
+            changed: watch::Sender::new(0),
+        })
     }
 
-    pub fn now(&self) -> Arc<Roster> {
-        self.now.load_full()
+    pub fn current(&self) -> Arc<Roster> {
+        self.current.load_full()
     }
 
     pub fn changes(&self) -> watch::Receiver<LogIndex> {
@@ -148,12 +155,12 @@ impl Rosters {
     }
 
     pub fn admits(&self, node: NodeId, public_key: &[u8], voucher: Option<&Voucher>) -> Result<Option<NodeId>, String> {
-        self.now.load().admits(&self.cluster_id, node, public_key, voucher)
+        self.current.load().admits(&self.cluster_id, node, public_key, voucher)
     }
 
     /// Checks that an admitted peer is still allowed.
     pub fn still_admits(&self, node: NodeId, public_key: &[u8], vouched_by: Option<NodeId>) -> bool {
-        self.now.load().still_admits(node, public_key, vouched_by)
+        self.current.load().still_admits(node, public_key, vouched_by)
     }
 
     /// Updates the roster from the state. Ignores an older state, which occurs while the log is replayed.
@@ -161,7 +168,7 @@ impl Rosters {
         if state.settings().is_none() {
             return;
         }
-        let (known, mut new) = (self.now.load(), Roster::of(state));
+        let (known, mut new) = (self.current.load(), Roster::of(state));
         // Retain members from the join response that this log has not reached yet.
         let ahead = known.members.iter().filter(|(node, _)| **node > new.last_node);
         new.members.extend(ahead.map(|(node, member)| (*node, member.clone())));
@@ -170,17 +177,17 @@ impl Rosters {
             return;
         }
         let index = new.index;
-        self.now.store(Arc::new(new));
+        self.current.store(Arc::new(new));
         self.changed.send_replace(index);
     }
 
     /// Writes each change to the file, retrying until it succeeds. Runs until its runtime stops.
-    pub async fn keep(self: Arc<Self>) {
+    pub async fn persist_changes(self: Arc<Self>) {
         let mut changes = self.changes();
         // A change may have come before this task was first polled.
         changes.mark_changed();
         while changes.changed().await.is_ok() {
-            let roster = self.now();
+            let roster = self.current();
             // Do not save a roster that comes from the configuration, which may still be edited.
             if roster.index == 0 {
                 continue;
@@ -193,7 +200,7 @@ impl Rosters {
                 Err(error) => error.to_string(),
             };
             tracing::warn!(error = failed, "the members' file could not be written: trying again");
-            tokio::time::sleep(WRITE_AGAIN).await;
+            tokio::time::sleep(WRITE_RETRY_DELAY).await;
             changes.mark_changed();
         }
     }
@@ -223,7 +230,7 @@ mod tests {
         let public = |key: &str| pki::public_key(key).unwrap();
         let members = BTreeMap::from([(NodeId(1), member(&public(&member_key)))]);
         let roster = Roster { index: 9, last_node: NodeId(1), members };
-        let signature = pki::sign(&member_key, &vouched("c", NodeId(2), &public(&new_key))).unwrap();
+        let signature = pki::sign(&member_key, &voucher_message("c", NodeId(2), &public(&new_key))).unwrap();
         let voucher = Voucher { by: NodeId(1), signature: signature.clone() };
         let by = roster.admits("c", NodeId(2), &public(&new_key), Some(&voucher)).unwrap();
         assert_eq!(by, Some(NodeId(1)));
@@ -250,16 +257,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("later");
         let file = folder.join("ROSTER");
-        let rosters = Rosters::open("c", &file, Roster::default()).unwrap();
+        let rosters = RosterStore::open("c", &file, Roster::default()).unwrap();
         let members = BTreeMap::from([(NodeId(1), member(b"one"))]);
         let roster = Roster { index: 9, last_node: NodeId(1), members };
-        rosters.now.store(Arc::new(roster.clone()));
+        rosters.current.store(Arc::new(roster.clone()));
         rosters.changed.send_replace(9);
-        tokio::spawn(Arc::clone(&rosters).keep());
+        tokio::spawn(Arc::clone(&rosters).persist_changes());
         // The paused clock does not advance during a write.
-        tokio::time::sleep(WRITE_AGAIN / 2).await;
+        tokio::time::sleep(WRITE_RETRY_DELAY / 2).await;
         std::fs::create_dir(&folder).unwrap();
-        tokio::time::sleep(WRITE_AGAIN).await;
+        tokio::time::sleep(WRITE_RETRY_DELAY).await;
         assert_eq!(folder::read_value::<Roster>(&file).unwrap(), Some(roster));
     }
 }

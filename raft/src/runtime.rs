@@ -6,4 +6,4 @@ pub use openraft::impls::TokioRuntime as Runtime;
 #[cfg(feature = "simulation")]
 pub mod seeded;
 #[cfg(feature = "simulation")]
-pub use seeded::Seeded as Runtime;
+pub use seeded::SeededRuntime as Runtime;

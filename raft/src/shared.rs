@@ -9,8 +9,8 @@ use flotilla_cluster::{Clock, Lease, NodeCallbacks, StateChange};
 use flotilla_model::{Effect, LogIndex, LogTime, NodeId, State};
 use tokio::sync::{Notify, watch};
 
-use crate::lease::LeaseBook;
-use crate::roster::Rosters;
+use crate::lease::LeaseTracker;
+use crate::roster::RosterStore;
 
 /// The origin of a leader's log time: the state's time when it applied the first entry of its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,20 +46,20 @@ pub struct Shared {
     /// The fatal error that stopped openraft, such as a failed store.
     pub failed: watch::Sender<Option<String>>,
     /// The members and their keys.
-    pub rosters: Arc<Rosters>,
+    pub rosters: Arc<RosterStore>,
     #[cfg(feature = "simulation")]
     pub witness: crate::witness::Slot,
     state: ArcSwap<State>,
     applied: watch::Sender<LogIndex>,
-    agent: Mutex<Option<Arc<dyn NodeCallbacks>>>,
-    book: Mutex<LeaseBook>,
+    callbacks: Mutex<Option<Arc<dyn NodeCallbacks>>>,
+    lease_tracker: Mutex<LeaseTracker>,
 }
 
 impl Shared {
-    pub fn new(node: NodeId, start: u64, clock: Arc<dyn Clock>, rosters: Arc<Rosters>) -> Arc<Self> {
+    pub fn new(node: NodeId, start: u64, clock: Arc<dyn Clock>, rosters: Arc<RosterStore>) -> Arc<Self> {
         Arc::new(Shared {
             node,
-            book: Mutex::new(LeaseBook::new(node, start, Arc::clone(&clock))),
+            lease_tracker: Mutex::new(LeaseTracker::new(node, start, Arc::clone(&clock))),
             clock,
             leadership: watch::Sender::default(),
             term_base: watch::Sender::new(None),
@@ -75,7 +75,7 @@ impl Shared {
             witness: Default::default(),
             state: ArcSwap::from_pointee(State::default()),
             applied: watch::Sender::new(0),
-            agent: Mutex::new(None),
+            callbacks: Mutex::new(None),
         })
     }
 
@@ -103,20 +103,20 @@ impl Shared {
         }
     }
 
-    pub fn agent(&self) -> Option<Arc<dyn NodeCallbacks>> {
-        self.agent.lock().expect("no agent panics while it reconciles").clone()
+    pub fn callbacks(&self) -> Option<Arc<dyn NodeCallbacks>> {
+        self.callbacks.lock().expect("no agent panics while it reconciles").clone()
     }
 
-    pub fn book(&self) -> MutexGuard<'_, LeaseBook> {
-        self.book.lock().expect("no panic in the lease book")
+    pub fn lease_tracker(&self) -> MutexGuard<'_, LeaseTracker> {
+        self.lease_tracker.lock().expect("no panic in the lease book")
     }
 
     /// Installs the node's callbacks and reconciles them with the whole state. It takes the same lock as
     /// [`Self::publish`], so they miss no batch.
-    pub fn set_agent(&self, agent: Arc<dyn NodeCallbacks>) {
-        let mut slot = self.agent.lock().expect("no agent panics while it reconciles");
-        agent.reconcile(&self.state(), &StateChange::Everything);
-        *slot = Some(agent);
+    pub fn set_callbacks(&self, callbacks: Arc<dyn NodeCallbacks>) {
+        let mut slot = self.callbacks.lock().expect("no agent panics while it reconciles");
+        callbacks.reconcile(&self.state(), &StateChange::Everything);
+        *slot = Some(callbacks);
     }
 
     /// Makes a batch visible. Safety depends on the order: state, cuts, lease, applied index (protocol rule 1.2).
@@ -126,19 +126,19 @@ impl Shared {
         if touches_nodes(changed) {
             self.rosters.follow(&state);
         }
-        if let Some(agent) = &*self.agent.lock().expect("no agent panics while it reconciles") {
-            agent.reconcile(&state, changed);
+        if let Some(callbacks) = &*self.callbacks.lock().expect("no agent panics while it reconciles") {
+            callbacks.reconcile(&state, changed);
         }
-        let mut book = self.book();
+        let mut tracker = self.lease_tracker();
         if matches!(changed, StateChange::Everything) {
-            book.note_everything(&state);
+            tracker.observe_snapshot(&state);
         }
-        book.settle(&self.lease, &self.renewed);
-        drop(book);
+        tracker.settle(&self.lease, &self.renewed);
+        drop(tracker);
         self.applied.send_replace(index);
     }
 
-    pub fn grew(&self, entries: u64, bytes: u64) {
+    pub fn record_growth(&self, entries: u64, bytes: u64) {
         self.grown_entries.fetch_add(entries, Ordering::Relaxed);
         self.grown_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.grown.notify_one();

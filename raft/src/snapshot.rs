@@ -23,13 +23,13 @@ const SUFFIX: &str = ".fls";
 pub struct SnapshotFile {
     pub path: PathBuf,
     /// Set for a file from a peer. It removes the temporary file, complete or not, when the last clone is dropped.
-    _received: Option<Arc<Received>>,
+    _received: Option<Arc<TempFileGuard>>,
 }
 
 #[derive(Debug)]
-struct Received(PathBuf);
+struct TempFileGuard(PathBuf);
 
-impl Drop for Received {
+impl Drop for TempFileGuard {
     fn drop(&mut self) {
         // An installed snapshot has been renamed, so the file may be missing.
         match fs::remove_file(&self.0) {
@@ -42,7 +42,7 @@ impl Drop for Received {
 }
 
 impl SnapshotFile {
-    fn kept(path: PathBuf) -> Self {
+    fn stored(path: PathBuf) -> Self {
         SnapshotFile { path, _received: None }
     }
 
@@ -55,21 +55,21 @@ impl SnapshotFile {
     /// Returns the temporary file for an incoming snapshot.
     pub fn receiving(dir: &Path, number: u64) -> Self {
         let path = dir.join(format!("receiving-{number}"));
-        SnapshotFile { path: path.clone(), _received: Some(Arc::new(Received(path))) }
+        SnapshotFile { path: path.clone(), _received: Some(Arc::new(TempFileGuard(path))) }
     }
 }
 
-type Current = Arc<Mutex<Option<(SnapshotMeta, PathBuf)>>>;
+type CurrentSnapshot = Arc<Mutex<Option<(SnapshotMeta, PathBuf)>>>;
 
 /// The snapshot folder and its current snapshot.
 pub struct Snapshots {
     dir: PathBuf,
-    current: Current,
+    current: CurrentSnapshot,
 }
 
 pub struct SnapshotBuilder {
     dir: PathBuf,
-    current: Current,
+    current: CurrentSnapshot,
     meta: SnapshotMeta,
     state: State,
 }
@@ -106,7 +106,7 @@ impl Snapshots {
         let (dir, current) = (self.dir.clone(), Arc::clone(&self.current));
         blocking::run(move || {
             let (meta, state) = file::read(&snapshot.path)?;
-            keep(&dir, &current, &meta, &snapshot.path)?;
+            publish(&dir, &current, &meta, &snapshot.path)?;
             Ok((meta, state))
         })
         .await
@@ -114,7 +114,7 @@ impl Snapshots {
 
     pub fn current(&self) -> io::Result<Option<Snapshot>> {
         let current = lock(&self.current).clone();
-        Ok(current.map(|(meta, path)| Snapshot { meta, snapshot: SnapshotFile::kept(path) }))
+        Ok(current.map(|(meta, path)| Snapshot { meta, snapshot: SnapshotFile::stored(path) }))
     }
 }
 
@@ -123,10 +123,10 @@ pub fn write_first(dir: &Path, meta: &SnapshotMeta, state: &State) -> io::Result
     let index = meta.last_log_id.map_or(0, |id| id.index);
     let temporary = dir.join(format!("building-{index}"));
     file::write(&temporary, meta, state)?;
-    keep(dir, &Current::default(), meta, &temporary)
+    publish(dir, &CurrentSnapshot::default(), meta, &temporary)
 }
 
-fn lock(current: &Current) -> std::sync::MutexGuard<'_, Option<(SnapshotMeta, PathBuf)>> {
+fn lock(current: &CurrentSnapshot) -> std::sync::MutexGuard<'_, Option<(SnapshotMeta, PathBuf)>> {
     current.lock().expect("no panic while the current snapshot is locked")
 }
 
@@ -137,7 +137,7 @@ fn index_of(path: &Path) -> Option<u64> {
 /// Gives a synced file its final name, and removes the older of it and the current snapshot.
 ///
 /// No IO happens under the lock, because openraft reads the current snapshot on a thread that must not block.
-fn keep(dir: &Path, current: &Current, meta: &SnapshotMeta, from: &Path) -> io::Result<()> {
+fn publish(dir: &Path, current: &CurrentSnapshot, meta: &SnapshotMeta, from: &Path) -> io::Result<()> {
     let index = meta.last_log_id.map_or(0, |id| id.index);
     let path = dir.join(format!("{index:020}{SUFFIX}"));
     if from != path {
@@ -171,12 +171,12 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             let temporary = dir.join(format!("building-{index}"));
             let began = std::time::Instant::now();
             file::write(&temporary, &meta, &state)?;
-            keep(&dir, &current, &meta, &temporary)?;
+            publish(&dir, &current, &meta, &temporary)?;
             let (ms, users) = (began.elapsed().as_millis() as u64, state.user_count());
             tracing::info!(event = "snapshot_written", index, users, ms, "a snapshot is written");
             metrics::counter!("flotilla_raft_snapshots_total").increment(1);
             let path = dir.join(format!("{index:020}{SUFFIX}"));
-            Ok(Snapshot { meta, snapshot: SnapshotFile::kept(path) })
+            Ok(Snapshot { meta, snapshot: SnapshotFile::stored(path) })
         })
         .await
     }
@@ -211,7 +211,7 @@ mod tests {
             }
             let _ = release.send(());
         };
-        let (installed, ()) = tokio::join!(snapshots.install(SnapshotFile::kept(received.clone())), goes_on);
+        let (installed, ()) = tokio::join!(snapshots.install(SnapshotFile::stored(received.clone())), goes_on);
         installed.expect("it is whole");
         assert!(holder.join().expect("no panic"), "nothing else went on meanwhile");
     }
@@ -221,13 +221,13 @@ mod tests {
     fn snapshots_that_get_their_places_at_once_do_not_fail_over_each_others_files() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let meta = |index| SnapshotMeta { last_log_id: Some(LogId::new_term_index(1, index)), ..Default::default() };
-        let current = Current::default();
+        let current = CurrentSnapshot::default();
         for round in 1..200 {
             let (older, newer) = (round * 2, round * 2 + 1);
             let put = |index: u64, from: &str| {
                 let from = dir.path().join(from);
                 fs::write(&from, b"a snapshot")?;
-                keep(dir.path(), &current, &meta(index), &from)
+                publish(dir.path(), &current, &meta(index), &from)
             };
             put(older, "first").expect("it is alone");
             std::thread::scope(|scope| {

@@ -1,11 +1,11 @@
 //! Internals that integration tests and model checks need. This is not a stable interface.
 
-pub use crate::lease::{Frozen, FrozenLease, LeaseBook, Note, due_expiry};
-pub use crate::machine::Machine;
+pub use crate::lease::{FrozenLease, FrozenTracker, LeaseTracker, RenewalRecord, due_expiry};
+pub use crate::machine::StateMachine;
 pub use crate::pki::Identity;
-pub use crate::roster::Rosters;
+pub use crate::roster::RosterStore;
 pub use crate::shared::Shared;
-pub use crate::store::{LogStore, Space};
+pub use crate::store::{LogStore, SpaceBudget};
 pub use crate::types::{LogId, Payload, RaftEntry, TypeConfig, Vote};
 
 /// The settings that the running engine uses.
@@ -16,17 +16,17 @@ pub fn engine_config(handle: &crate::Handle) -> std::sync::Arc<openraft::Config>
 /// The parts from which the simulation (`raft/tests/sim`) builds its nodes.
 #[cfg(feature = "simulation")]
 pub mod simulation {
-    pub use crate::core::{Core, Parts};
+    pub use crate::core::{Core, CoreParts};
     pub use crate::engine::config as settings;
-    pub use crate::folder::Start;
+    pub use crate::folder::StoreStart;
     pub use crate::lease::Renewal;
-    pub use crate::net::{CallError, Calls};
-    pub use crate::propose::{Forwarded, Outcome};
+    pub use crate::net::{CallError, PeerRpc};
+    pub use crate::propose::{ForwardedCommands, Outcome};
     pub use crate::read::Purpose;
     pub use crate::runtime::seeded::set_seed;
     pub use crate::snapshot::SnapshotFile;
-    pub use crate::store::backend::{LogBackend, LogReads, Op, Recovered};
-    pub use crate::store::{Done, Shown, Writer};
+    pub use crate::store::backend::{LogBackend, LogReads, Op, StoreContents};
+    pub use crate::store::{LogView, WriteCallback, Writer};
     pub use crate::types::{Raft, Replies, Snapshot, SnapshotMeta};
     pub use crate::witness::Witness;
 }

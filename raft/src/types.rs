@@ -61,7 +61,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = crate::runtime::Runtime,
 );
 
-pub type Raft = openraft::Raft<TypeConfig, crate::machine::Machine>;
+pub type Raft = openraft::Raft<TypeConfig, crate::machine::StateMachine>;
 pub type RaftEntry = openraft::alias::EntryOf<TypeConfig>;
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;

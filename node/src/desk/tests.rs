@@ -46,7 +46,7 @@ impl Founder {
         }
     }
 
-    async fn join(&self, secret: &[u8], public_key: &[u8]) -> JoinAnswer {
+    async fn join(&self, secret: &[u8], public_key: &[u8]) -> JoinResponse {
         let request = JoinRequest {
             version: JOIN_VERSION,
             cluster_id: CLUSTER.into(),
@@ -71,14 +71,14 @@ async fn a_wrong_secret_is_refused_and_leaves_nothing_in_the_log() {
     let before = founder.desk.handle.status().last_log_index;
     for attempt in 0..TRIES {
         match founder.join(&attempt.to_le_bytes(), &public_key).await {
-            JoinAnswer::Refused { why, again: false } => assert!(why.contains("join token"), "{why}"),
+            JoinResponse::Refused { why, again: false } => assert!(why.contains("join token"), "{why}"),
             _ => panic!("try {attempt} was not refused for good"),
         }
     }
     // The node's own renewals come every few seconds.
     let written = founder.desk.handle.status().last_log_index - before;
     assert!(written < TRIES, "{written} entries for {TRIES} wrong secrets");
-    assert!(matches!(founder.join(SECRET, &public_key).await, JoinAnswer::Welcome(_)), "the right one lets in");
+    assert!(matches!(founder.join(SECRET, &public_key).await, JoinResponse::Welcome(_)), "the right one lets in");
     founder.raft.shutdown().await;
 }
 
@@ -91,7 +91,7 @@ async fn a_cluster_key_that_no_majority_has_does_not_come_into_use() {
     assert_ne!(alone, keys, "the only member is a majority");
 
     let public_key = pki::public_key(&pki::make_key().unwrap()).unwrap();
-    assert!(matches!(founder.join(SECRET, &public_key).await, JoinAnswer::Welcome(_)));
+    assert!(matches!(founder.join(SECRET, &public_key).await, JoinResponse::Welcome(_)));
     let mut applied = founder.desk.handle.applied();
     while founder.desk.handle.roster().members.len() < 2 {
         applied.changed().await.unwrap();

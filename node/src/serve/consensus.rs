@@ -58,7 +58,7 @@ pub(super) fn check_pins(config: &Config, member: &Member) -> Result<()> {
 }
 
 /// Runs `cluster recover`, which turns a surviving node into a cluster of one.
-pub fn recover(config: &std::path::Path) -> Result<flotilla_raft::Recovered> {
+pub fn recover(config: &std::path::Path) -> Result<flotilla_raft::RecoveryReport> {
     let config = ConfigArgs::of(config).load()?.config;
     crate::owner::act_awaiting(&config.node.data, async {
         let identity = Identity::open(&config.node.data)?;

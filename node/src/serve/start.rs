@@ -46,7 +46,7 @@ impl RunningNode {
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
         stop.interruptible(Bootstrap::once(&identity.bootstrap_file(), cluster)).await?;
-        handle.set_desk(Arc::clone(vault) as _);
+        handle.set_join_handler(Arc::clone(vault) as _);
         let cluster_id = identity.member.cluster_id.clone();
         let (host_keys, revision) = stop.interruptible(wait_host_keys(handle, keyring, &cluster_id)).await?;
 

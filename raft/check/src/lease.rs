@@ -4,7 +4,7 @@
 //! Property: once the committed log has ended an epoch, no session of that epoch passes its lease check. Its slots may
 //! already belong to other sessions.
 //!
-//! Product code: `State::apply`, `LeaseBook`, `due_expiry`, and the deadlines and latch of the lease object.
+//! Product code: `State::apply`, `LeaseTracker`, `due_expiry`, and the deadlines and latch of the lease object.
 //!
 //! Bounds: [`Budget`] limits terms, renewals, registrations, restarts, snapshots, repeats and true time. Time advances
 //! in coarse steps, and also to the exact microsecond at which a lease ends or a leader may expire it. Loss, delay,
@@ -20,7 +20,7 @@ use flotilla_cluster::lease::{EXPIRY_NS, TTL_MS};
 use flotilla_cluster::{Clock, Clocks};
 use flotilla_model::command::{Expire, Renew};
 use flotilla_model::{Command, Envelope, Epoch, NodeId};
-use flotilla_raft::testing::{Frozen, FrozenLease, LeaseBook};
+use flotilla_raft::testing::{FrozenLease, FrozenTracker, LeaseTracker};
 use stateright::{Model, Property};
 pub use variant::Variant;
 
@@ -68,7 +68,7 @@ pub enum Wire {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
     pub applied: usize,
-    pub book: Frozen,
+    pub book: FrozenTracker,
 }
 
 /// The clock rates of the three machines, in thousandths of true time. The first machine is the holder.
@@ -177,9 +177,9 @@ impl S {
         [when(clocks.boot - BOOT, boot[replica]), when(clocks.raw - RAW, raw[replica])]
     }
 
-    pub fn book(&self, replica: usize) -> LeaseBook {
+    pub fn book(&self, replica: usize) -> LeaseTracker {
         let clock = Arc::new(At(self.clocks(replica)));
-        LeaseBook::thaw(NodeId(replica as u64 + 1), 1, clock, &self.replicas[replica].book)
+        LeaseTracker::thaw(NodeId(replica as u64 + 1), 1, clock, &self.replicas[replica].book)
     }
 
     /// Returns the next moment at which the passing of time alone may change something.
@@ -187,7 +187,7 @@ impl S {
         let coarse = (self.now / COARSE_US + 1) * COARSE_US;
         let old = |at: Clocks| Clocks { boot: at.boot + model.expiry_ns(), raw: at.raw + model.expiry_ns() };
         let lease = self.replicas[0].book.lease.map(|lease| self.reaches(0, lease.deadline));
-        let note = self.replicas[self.leader].book.notes.first();
+        let note = self.replicas[self.leader].book.renewals.first();
         let note = note.map(|(_, note)| self.reaches(self.leader, old(note.at)));
         let fine = [lease, note].into_iter().flatten().flatten().flatten().filter(|at| *at > self.now).min();
         let next = fine.map_or(coarse, |at| at.min(coarse));

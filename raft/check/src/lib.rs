@@ -2,7 +2,7 @@
 //! scan.
 //!
 //! A model simulates the environment: requests, time, pauses, and lost, repeated or late messages. It calls the product
-//! for every decision: `State::apply` for the log, `LeaseBook` and the lease object for leases, and the quota engine
+//! for every decision: `State::apply` for the log, `LeaseTracker` and the lease object for leases, and the quota engine
 //! for quota. Only [`objects`] and [`replace`] implement their rules themselves.
 //!
 //! Each model documents its properties and bounds. It also has variants that break a rule on purpose. A search that

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::net::Introduction;
+use crate::net::HelloContext;
 use crate::shared::Shared;
 
 /// Kills the lease whenever a peer refuses this node as removed. Peers may disconnect it before it has applied its
 /// removal, so its own log may never show that.
-pub async fn end_when_removed(shared: Arc<Shared>, us: Arc<Introduction>) {
+pub async fn end_when_removed(shared: Arc<Shared>, us: Arc<HelloContext>) {
     let (mut refusals, mut leases) = (us.refused.subscribe(), shared.lease.subscribe());
     loop {
         if let Some(lease) = leases.borrow_and_update().as_ref().filter(|_| us.removal().is_some()) {

@@ -20,7 +20,7 @@ use super::factory::rpc_error;
 use super::messages::{body, frame, start_of};
 use super::peers::{Client, Peers};
 use super::wire::Frame;
-use crate::folder::Start;
+use crate::folder::StoreStart;
 use crate::types::TypeConfig;
 
 /// The maximum number of requests in flight, here and in the follower's queue. Each holds up to 2 MiB of entries.
@@ -29,16 +29,16 @@ const IN_FLIGHT: usize = 64;
 pub type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// A request in flight, with the data needed to interpret its response.
-struct Sent {
+struct SentRequest {
     at: Instant,
     term: u64,
     committed: u64,
     _permit: OwnedSemaphorePermit,
 }
 
-type InFlight = Arc<Mutex<VecDeque<Sent>>>;
+type InFlight = Arc<Mutex<VecDeque<SentRequest>>>;
 
-fn lock(sent: &InFlight) -> std::sync::MutexGuard<'_, VecDeque<Sent>> {
+fn lock(sent: &InFlight) -> std::sync::MutexGuard<'_, VecDeque<SentRequest>> {
     sent.lock().expect("no panic while the requests under way are locked")
 }
 
@@ -59,22 +59,22 @@ pub async fn open(
     let Some(first) = requests.next().await else { return Ok(Box::pin(futures::stream::empty())) };
     let requests = futures::stream::once(std::future::ready(first)).chain(requests);
     let sent = InFlight::default();
-    let frames = sending(requests, Arc::clone(&sent));
+    let frames = request_frames(requests, Arc::clone(&sent));
     let answers = match tokio::time::timeout(within, client.stream_append(frames)).await {
-        Err(_) => return Err(silent(within)),
+        Err(_) => return Err(timeout_error(within)),
         Ok(Err(status)) => return Err(rpc_error(classify(&status))),
         Ok(Ok(answers)) => answers,
     };
     let start = start_of(&answers).map_err(|why| RPCError::Network(NetworkError::from_string(why)))?;
-    Ok(Box::pin(receiving(Receiving { answers: answers.into_inner(), start, sent, peers, node, within })))
+    Ok(Box::pin(response_stream(ResponseReader { answers: answers.into_inner(), start, sent, peers, node, within })))
 }
 
-fn silent(within: Duration) -> RPCError<TypeConfig> {
+fn timeout_error(within: Duration) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(format!("an append has no answer within {} ms", within.as_millis())))
 }
 
 /// Encodes the requests, with at most [`IN_FLIGHT`] unanswered. A slow follower thus throttles the reading of the log.
-fn sending(
+fn request_frames(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     sent: InFlight,
 ) -> impl Stream<Item = Frame> + Send + 'static {
@@ -84,15 +84,15 @@ fn sending(
         let request = requests.next().await?;
         let term = request.vote.leader_id.term;
         let committed = request.leader_commit.map_or(0, |id| id.index);
-        lock(&sent).push_back(Sent { at: Instant::now(), term, committed, _permit: permit });
+        lock(&sent).push_back(SentRequest { at: Instant::now(), term, committed, _permit: permit });
         Some((frame(&request), (requests, room, sent)))
     })
 }
 
-struct Receiving {
+struct ResponseReader {
     answers: Streaming<Frame>,
     /// The start of the peer's store that all responses on this stream come from.
-    start: Start,
+    start: StoreStart,
     sent: InFlight,
     peers: Arc<Peers>,
     node: NodeId,
@@ -100,7 +100,7 @@ struct Receiving {
 }
 
 /// Yields the responses, up to and including the first that is not an acknowledgement.
-fn receiving(receiving: Receiving) -> impl Stream<Item = Answer> + Send + 'static {
+fn response_stream(receiving: ResponseReader) -> impl Stream<Item = Answer> + Send + 'static {
     futures::stream::unfold(Some(receiving), |receiving| async move {
         let mut receiving = receiving?;
         let answer = receiving.next().await?;
@@ -109,7 +109,7 @@ fn receiving(receiving: Receiving) -> impl Stream<Item = Answer> + Send + 'stati
     })
 }
 
-impl Receiving {
+impl ResponseReader {
     async fn next(&mut self) -> Option<Answer> {
         let answer = match self.next_frame().await? {
             Ok(answer) => answer,
@@ -123,7 +123,7 @@ impl Receiving {
         if let (Ok(Some(matched)), Some(sent)) = (&result, sent) {
             // Record the acknowledgement, so that a store that later lacks these entries is refused.
             let memory = &self.peers.us().memory;
-            if let Err(why) = memory.acknowledged(self.node, &self.start, sent.term, matched.index, sent.committed) {
+            if let Err(why) = memory.record_ack(self.node, &self.start, sent.term, matched.index, sent.committed) {
                 return Some(Err(RPCError::Network(NetworkError::from_string(why))));
             }
         }
@@ -139,7 +139,7 @@ impl Receiving {
                 Ok(Ok(frame)) => return frame.map(Ok),
                 Ok(Err(status)) => return Some(Err(rpc_error(classify(&status)))),
                 Err(_) if lock(&self.sent).front().is_some_and(|sent| sent.at.elapsed() >= self.within) => {
-                    return Some(Err(silent(self.within)));
+                    return Some(Err(timeout_error(self.within)));
                 }
                 Err(_) => {}
             }

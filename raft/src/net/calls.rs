@@ -13,12 +13,12 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
-use super::messages::{EffectiveQuestion, Manage, Managed, ProbeQuestion, body, frame};
+use super::messages::{CutsRequest, ManageRequest, ManageResponse, ProbeRequest, body, frame};
 use super::peers::Peers;
 use super::wire::Frame;
 use crate::lease::Renewal;
-use crate::propose::{Forwarded, Outcome};
-use crate::roster::Rosters;
+use crate::propose::{ForwardedCommands, Outcome};
+use crate::roster::RosterStore;
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -32,25 +32,25 @@ pub enum CallError {
 }
 
 /// Sends a request and decodes its response, with a timeout.
-pub async fn call<Q, A, F, C>(question: &Q, within: Duration, send: F) -> Result<A, CallError>
+pub async fn call<Q, A, F, C>(request: &Q, within: Duration, send: F) -> Result<A, CallError>
 where
     Q: Serialize,
     A: DeserializeOwned,
     F: FnOnce(Frame) -> C,
     C: Future<Output = Result<Response<Frame>, Status>>,
 {
-    respond(question, within, send).await.map(Response::into_inner)
+    call_with_metadata(request, within, send).await.map(Response::into_inner)
 }
 
 /// Like [`call`], but also returns the response's metadata.
-pub async fn respond<Q, A, F, C>(question: &Q, within: Duration, send: F) -> Result<Response<A>, CallError>
+pub async fn call_with_metadata<Q, A, F, C>(request: &Q, within: Duration, send: F) -> Result<Response<A>, CallError>
 where
     Q: Serialize,
     A: DeserializeOwned,
     F: FnOnce(Frame) -> C,
     C: Future<Output = Result<Response<Frame>, Status>>,
 {
-    let answer = match timeout(within, send(frame(question))).await {
+    let answer = match timeout(within, send(frame(request))).await {
         Err(_) => return Err(CallError::Unanswered(format!("no answer within {} ms", within.as_millis()))),
         Ok(Err(status)) => return Err(classify(&status)),
         Ok(Ok(answer)) => answer,
@@ -78,9 +78,14 @@ fn unknown_node(node: NodeId) -> CallError {
 
 /// The peer calls that the core makes for commands, its lease and reads. openraft has its own network.
 #[async_trait]
-pub trait Calls: Send + Sync + 'static {
+pub trait PeerRpc: Send + Sync + 'static {
     /// Forwards commands to the leader. Returns one outcome for each.
-    async fn propose(&self, node: NodeId, group: &Forwarded, within: Duration) -> Result<Vec<Outcome>, CallError>;
+    async fn propose(
+        &self,
+        node: NodeId,
+        group: &ForwardedCommands,
+        within: Duration,
+    ) -> Result<Vec<Outcome>, CallError>;
     /// Sends a renewal. Returns whether the peer accepted it as the leader.
     async fn renew(&self, node: NodeId, renewal: &Renewal, within: Duration) -> Result<bool, CallError>;
     /// Runs one ReadIndex round at the leader.
@@ -88,8 +93,13 @@ pub trait Calls: Send + Sync + 'static {
 }
 
 #[async_trait]
-impl Calls for Peers {
-    async fn propose(&self, node: NodeId, group: &Forwarded, within: Duration) -> Result<Vec<Outcome>, CallError> {
+impl PeerRpc for Peers {
+    async fn propose(
+        &self,
+        node: NodeId,
+        group: &ForwardedCommands,
+        within: Duration,
+    ) -> Result<Vec<Outcome>, CallError> {
         let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
         call(group, within, |frame| async move { client.propose(frame).await }).await
     }
@@ -108,36 +118,41 @@ impl Calls for Peers {
 }
 
 /// The interval and the timeout of the checks in [`Peers::keep_connected`].
-const LOOK_AFTER: Duration = Duration::from_millis(1_500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(1_500);
 
 impl Peers {
     /// Keeps the control connection to every member open, and never returns.
     ///
     /// A revoking command waits at most 1 s for peers to confirm their cuts (protocol rule 3.3). That leaves no time
     /// for dialling, TLS, the hello, or the disk write that a peer's first hello causes.
-    pub async fn keep_connected(self: Arc<Self>, rosters: Arc<Rosters>) {
+    pub async fn keep_connected(self: Arc<Self>, rosters: Arc<RosterStore>) {
         loop {
             let others: Vec<NodeId> =
-                rosters.now().members.keys().copied().filter(|node| *node != self.us().node).collect();
-            self.away().retain(&others);
-            let looks = others.iter().map(|node| self.cuts_effective(*node, 0, LOOK_AFTER));
-            for (node, look) in others.iter().zip(join_all(looks).await) {
-                self.away().tell(*node, look.err().map(|error| error.to_string()));
+                rosters.current().members.keys().copied().filter(|node| *node != self.us().node).collect();
+            self.outages().retain(&others);
+            let checks = others.iter().map(|node| self.cuts_effective(*node, 0, CHECK_INTERVAL));
+            for (node, check) in others.iter().zip(join_all(checks).await) {
+                self.outages().report(*node, check.err().map(|error| error.to_string()));
             }
-            tokio::time::sleep(LOOK_AFTER).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
     /// Whether the peer's cuts up to the index became effective in time.
     pub async fn cuts_effective(&self, node: NodeId, index: LogIndex, within: Duration) -> Result<bool, CallError> {
         let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.control;
-        let question = EffectiveQuestion { index, within_ms: within.as_millis() as u64 };
-        call(&question, within, |frame| async move { client.cuts_effective(frame).await }).await
+        let request = CutsRequest { index, within_ms: within.as_millis() as u64 };
+        call(&request, within, |frame| async move { client.cuts_effective(frame).await }).await
     }
 
-    pub async fn manage(&self, node: NodeId, question: &Manage, within: Duration) -> Result<Managed, CallError> {
+    pub async fn manage(
+        &self,
+        node: NodeId,
+        request: &ManageRequest,
+        within: Duration,
+    ) -> Result<ManageResponse, CallError> {
         let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
-        call(question, within, |frame| async move { client.manage(frame).await }).await
+        call(request, within, |frame| async move { client.manage(frame).await }).await
     }
 
     pub async fn probe(
@@ -147,6 +162,6 @@ impl Peers {
         within: Duration,
     ) -> Result<Option<Vec<ProbeAnswer>>, CallError> {
         let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
-        call(&ProbeQuestion { sessions }, within, |frame| async move { client.probe(frame).await }).await
+        call(&ProbeRequest { sessions }, within, |frame| async move { client.probe(frame).await }).await
     }
 }

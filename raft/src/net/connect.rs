@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
-use super::hello::Introduction;
+use super::hello::HelloContext;
 use super::tls::Tls;
 
 /// The HTTP/2 window. It is large so that a snapshot chunk or a large append does not wait for flow control.
@@ -20,7 +20,7 @@ const CONNECTION_WINDOW: u32 = 8 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// Returns a channel that connects on first use, and reconnects after a failure.
-pub fn channel(tls: &Tls, us: &Arc<Introduction>, node: NodeId, address: &str, within: Duration) -> Channel {
+pub fn channel(tls: &Tls, us: &Arc<HelloContext>, node: NodeId, address: &str, within: Duration) -> Channel {
     let (tls, us, address) = (tls.clone(), Arc::clone(us), address.to_owned());
     // The authority is not used to connect: the connector is bound to its address.
     Endpoint::from_static("http://peer.flotilla.invalid")
@@ -41,23 +41,23 @@ pub fn channel(tls: &Tls, us: &Arc<Introduction>, node: NodeId, address: &str, w
 /// inner error means that TLS or the hello failed.
 pub async fn reach(
     tls: &Tls,
-    us: &Introduction,
+    us: &HelloContext,
     node: NodeId,
     address: &str,
     within: Duration,
 ) -> io::Result<io::Result<()>> {
     let tcp = dial(address, within).await?;
-    Ok(introduce(tls, us, tcp, node, address, within).await.map(|_| ()))
+    Ok(handshake(tls, us, tcp, node, address, within).await.map(|_| ()))
 }
 
 async fn connect(
     tls: &Tls,
-    us: &Introduction,
+    us: &HelloContext,
     node: NodeId,
     address: &str,
     within: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
-    introduce(tls, us, dial(address, within).await?, node, address, within).await
+    handshake(tls, us, dial(address, within).await?, node, address, within).await
 }
 
 async fn dial(address: &str, within: Duration) -> io::Result<TcpStream> {
@@ -65,9 +65,9 @@ async fn dial(address: &str, within: Duration) -> io::Result<TcpStream> {
 }
 
 /// Performs the TLS handshake, checks the peer's node id and exchanges hellos.
-async fn introduce(
+async fn handshake(
     tls: &Tls,
-    us: &Introduction,
+    us: &HelloContext,
     tcp: TcpStream,
     node: NodeId,
     address: &str,

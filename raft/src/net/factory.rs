@@ -18,11 +18,11 @@ use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::append_stream;
-use super::calls::{CallError, call, respond};
+use super::calls::{CallError, call, call_with_metadata};
 use super::messages::{SnapshotHead, body, frame, start_of};
 use super::peers::{Client, PeerChannels, Peers};
 use super::wire::Frame;
-use crate::folder::Start;
+use crate::folder::StoreStart;
 use crate::snapshot::SnapshotFile;
 use crate::types::{LogId, Snapshot, TypeConfig, Vote};
 
@@ -31,12 +31,12 @@ const CHUNK: usize = 1 << 20;
 
 pub struct NetworkFactory {
     pub peers: Arc<Peers>,
-    pub call_within: Duration,
+    pub call_timeout: Duration,
 }
 
 /// The connection that a client sends its appends on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Lane {
+enum ChannelKind {
     Control,
     Append,
 }
@@ -45,14 +45,14 @@ enum Lane {
 pub struct Network {
     peers: Arc<Peers>,
     node: NodeId,
-    lane: Lane,
-    call_within: Duration,
+    channel_kind: ChannelKind,
+    call_timeout: Duration,
 }
 
 impl NetworkFactory {
-    fn network(&self, target: u64, node: &BasicNode, lane: Lane) -> Network {
+    fn network(&self, target: u64, node: &BasicNode, channel_kind: ChannelKind) -> Network {
         self.peers.set_address(NodeId(target), &node.addr);
-        Network { peers: Arc::clone(&self.peers), node: NodeId(target), lane, call_within: self.call_within }
+        Network { peers: Arc::clone(&self.peers), node: NodeId(target), channel_kind, call_timeout: self.call_timeout }
     }
 }
 
@@ -60,11 +60,11 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = Network;
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Network {
-        self.network(target, node, Lane::Append)
+        self.network(target, node, ChannelKind::Append)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &BasicNode) -> Network {
-        self.network(target, node, Lane::Control)
+        self.network(target, node, ChannelKind::Control)
     }
 }
 
@@ -86,16 +86,16 @@ impl Network {
     }
 
     /// Records the peer's acknowledgement, so that a store that later lacks these entries is refused.
-    fn remember(
+    fn record_ack(
         &self,
-        start: &Start,
+        start: &StoreStart,
         vote: &Vote,
         last: Option<LogId>,
         committed: Option<LogId>,
     ) -> Result<(), String> {
         let Some(last) = last else { return Ok(()) };
         let committed = committed.map_or(0, |id| id.index);
-        self.peers.us().memory.acknowledged(self.node, start, vote.leader_id.term, last.index, committed)
+        self.peers.us().memory.record_ack(self.node, start, vote.leader_id.term, last.index, committed)
     }
 }
 
@@ -109,11 +109,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let channels = self.channels()?;
         // openraft's timeout is the heartbeat interval in both cases. Entries wait for a disk, so they get longer.
-        let (mut client, within) = match self.lane {
-            Lane::Control => (channels.control, option.hard_ttl()),
-            Lane::Append => (channels.append, self.call_within),
+        let (mut client, within) = match self.channel_kind {
+            ChannelKind::Control => (channels.control, option.hard_ttl()),
+            ChannelKind::Append => (channels.append, self.call_timeout),
         };
-        let answer = respond(&request, within, |frame| async move { client.append(frame).await }).await;
+        let answer = call_with_metadata(&request, within, |frame| async move { client.append(frame).await }).await;
         let answer = answer.map_err(rpc_error)?;
         let last = match answer.get_ref() {
             AppendEntriesResponse::Success => request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id),
@@ -121,7 +121,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             _ => None,
         };
         let counts =
-            start_of(&answer).and_then(|start| self.remember(&start, &request.vote, last, request.leader_commit));
+            start_of(&answer).and_then(|start| self.record_ack(&start, &request.vote, last, request.leader_commit));
         counts.map_err(|why| RPCError::Network(NetworkError::from_string(why)))?;
         Ok(answer.into_inner())
     }
@@ -135,12 +135,12 @@ impl RaftNetworkV2<TypeConfig> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + openraft::OptionalSend + Unpin + 'static,
     {
-        if self.lane == Lane::Control {
+        if self.channel_kind == ChannelKind::Control {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
             let client = self.channels()?.append;
-            append_stream::open(client, Arc::clone(&self.peers), self.node, input, self.call_within).await
+            append_stream::open(client, Arc::clone(&self.peers), self.node, input, self.call_timeout).await
         })
     }
 
@@ -194,7 +194,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.control()?;
-        call(&request, self.call_within, |frame| async move { client.transfer_leader(frame).await })
+        call(&request, self.call_timeout, |frame| async move { client.transfer_leader(frame).await })
             .await
             .map_err(rpc_error)
     }

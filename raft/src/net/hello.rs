@@ -15,16 +15,16 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::memory::{PeerMemory, judge_start};
+use super::memory::{PeerMemory, validate_start};
 use super::{codec, tls};
-use crate::folder::Start;
-use crate::roster::{self, Rosters, Voucher};
-use crate::store::Shown;
+use crate::folder::StoreStart;
+use crate::roster::{self, RosterStore, Voucher};
+use crate::store::LogView;
 
 /// The version of the peer protocol.
 const RPC_VERSION: u32 = codec::VERSION as u32;
 /// The maximum size of a hello or its response. A hello has about 100 bytes.
-const MAX: usize = 4 << 10;
+const MAX_HELLO_BYTES: usize = 4 << 10;
 
 /// The first message in each direction of a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub struct Hello {
     pub rpc_version: u32,
     pub cluster_id: String,
     pub node: NodeId,
-    pub start: Start,
+    pub start: StoreStart,
     /// Term of the durable vote and index of the last durable entry.
     pub vote_term: u64,
     pub last_index: u64,
@@ -42,34 +42,34 @@ pub struct Hello {
 
 /// The response to a hello.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Answer {
+enum HelloResponse {
     Welcome,
     Refused(String),
 }
 
 /// This node's side of every hello.
-pub struct Introduction {
+pub struct HelloContext {
     pub cluster_id: String,
     pub node: NodeId,
-    pub start: Start,
-    pub log: Shown,
+    pub start: StoreStart,
+    pub log: LogView,
     pub memory: Arc<PeerMemory>,
-    pub rosters: Arc<Rosters>,
+    pub rosters: Arc<RosterStore>,
     pub voucher: Option<Voucher>,
     /// The last refusal of this node by a peer, for operators and `/readyz`.
     pub refused: watch::Sender<Option<String>>,
-    pub told: Told,
+    pub logged: LoggedRefusals,
 }
 
 /// The last logged refusal for each peer. Refusals repeat many times a second, so each is logged only once until a
 /// hello succeeds.
 #[derive(Default)]
-pub struct Told(Mutex<BTreeMap<NodeId, String>>);
+pub struct LoggedRefusals(Mutex<BTreeMap<NodeId, String>>);
 
-impl Told {
-    fn is_news(&self, peer: NodeId, why: &str) -> bool {
-        let mut told = self.0.lock();
-        told.insert(peer, why.to_owned()).as_deref() != Some(why)
+impl LoggedRefusals {
+    fn is_new(&self, peer: NodeId, why: &str) -> bool {
+        let mut logged = self.0.lock();
+        logged.insert(peer, why.to_owned()).as_deref() != Some(why)
     }
 
     fn forget(&self, peer: NodeId) {
@@ -77,15 +77,15 @@ impl Told {
     }
 }
 
-impl Introduction {
+impl HelloContext {
     /// Returns the last refusal, if its reason is that this node was removed.
     pub fn removal(&self) -> Option<String> {
-        self.refused.borrow().clone().filter(|why| why.contains(&roster::removed(self.node)))
+        self.refused.borrow().clone().filter(|why| why.contains(&roster::removal_message(self.node)))
     }
 
     fn hello(&self) -> io::Result<Hello> {
         let closed = || io::Error::other("this node's store is closed");
-        let (vote_term, last_index) = self.log.now().ok_or_else(closed)?;
+        let (vote_term, last_index) = self.log.position().ok_or_else(closed)?;
         Ok(Hello {
             rpc_version: RPC_VERSION,
             cluster_id: self.cluster_id.clone(),
@@ -99,45 +99,51 @@ impl Introduction {
 
     /// Exchanges hellos and responses with a peer that TLS has authenticated. Both sides run the same steps. Returns
     /// the issuer of the peer's voucher, if the peer is not a known member.
-    pub async fn exchange<S>(&self, stream: &mut S, peer: &tls::Shown, within: Duration) -> io::Result<Option<NodeId>>
+    pub async fn exchange<S>(
+        &self,
+        stream: &mut S,
+        peer: &tls::PeerIdentity,
+        within: Duration,
+    ) -> io::Result<Option<NodeId>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         timeout(within, self.steps(stream, peer)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
-    async fn steps<S>(&self, stream: &mut S, peer: &tls::Shown) -> io::Result<Option<NodeId>>
+    async fn steps<S>(&self, stream: &mut S, peer: &tls::PeerIdentity) -> io::Result<Option<NodeId>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         send(stream, &self.hello()?).await?;
-        let theirs: Hello = receive(stream, MAX).await?;
-        let judged = self.judge(&theirs, peer).await;
-        let answer = judged.as_ref().map_or_else(|why| Answer::Refused(why.clone()), |_| Answer::Welcome);
+        let theirs: Hello = receive(stream, MAX_HELLO_BYTES).await?;
+        let validated = self.validate(&theirs, peer).await;
+        let answer =
+            validated.as_ref().map_or_else(|why| HelloResponse::Refused(why.clone()), |_| HelloResponse::Welcome);
         send(stream, &answer).await?;
         let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
-        let vouched_by = match judged {
+        let vouched_by = match validated {
             Ok(vouched_by) => vouched_by,
             Err(why) => {
-                if self.told.is_news(peer.node, &why) {
+                if self.logged.is_new(peer.node, &why) {
                     tracing::error!(event = "peer_refused", peer = peer.node.0, why, "refusing a peer");
                 }
                 // Read the peer's response, or closing would reset the connection and discard our refusal.
-                let _ = receive::<Answer>(stream, MAX).await;
+                let _ = receive::<HelloResponse>(stream, MAX_HELLO_BYTES).await;
                 return Err(refused(why));
             }
         };
-        match receive(stream, MAX).await? {
-            Answer::Welcome => {
-                self.told.forget(peer.node);
+        match receive(stream, MAX_HELLO_BYTES).await? {
+            HelloResponse::Welcome => {
+                self.logged.forget(peer.node);
                 self.refused
                     .send_if_modified(|refused| refused.take_if(|why| why.starts_with(&refusal(peer.node))).is_some());
                 Ok(vouched_by)
             }
-            Answer::Refused(why) => {
+            HelloResponse::Refused(why) => {
                 let text = format!("{} {why}", refusal(peer.node));
                 // Several peers may give the same reason in turn. The text keeps naming the first.
-                let is_known = |refused: &Option<String>| refused.as_ref().is_some_and(|told| told.ends_with(&why));
+                let is_known = |refused: &Option<String>| refused.as_ref().is_some_and(|logged| logged.ends_with(&why));
                 self.refused.send_if_modified(|refused| {
                     let is_news = !is_known(refused);
                     if is_news {
@@ -145,7 +151,7 @@ impl Introduction {
                     }
                     is_news
                 });
-                if self.told.is_news(peer.node, &text) {
+                if self.logged.is_new(peer.node, &text) {
                     tracing::error!(event = "refused_by_peer", peer = peer.node.0, why, "a peer refuses this node");
                 }
                 Err(refused(text))
@@ -153,7 +159,7 @@ impl Introduction {
         }
     }
 
-    async fn judge(&self, theirs: &Hello, peer: &tls::Shown) -> Result<Option<NodeId>, String> {
+    async fn validate(&self, theirs: &Hello, peer: &tls::PeerIdentity) -> Result<Option<NodeId>, String> {
         if theirs.rpc_version != RPC_VERSION {
             return Err(format!("it speaks version {} of the peer calls, not {RPC_VERSION}", theirs.rpc_version));
         }
@@ -164,10 +170,10 @@ impl Introduction {
             return Err(format!("it says that it is node {}, its certificate says {}", theirs.node, peer.node));
         }
         let vouched_by = self.rosters.admits(peer.node, &peer.public_key, theirs.voucher.as_ref())?;
-        if let Some(known) = self.rosters.now().members.get(&peer.node).and_then(|member| member.start.clone()) {
-            judge_start(peer.node, &known, &theirs.start)?;
+        if let Some(known) = self.rosters.current().members.get(&peer.node).and_then(|member| member.start.clone()) {
+            validate_start(peer.node, &known, &theirs.start)?;
         }
-        self.memory.meet(theirs).await?;
+        self.memory.admit(theirs).await?;
         Ok(vouched_by)
     }
 }
@@ -185,10 +191,10 @@ pub(super) async fn send<T: Serialize>(stream: &mut (impl AsyncWrite + Unpin), v
 
 pub(super) async fn receive<T: serde::de::DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
-    most: usize,
+    max_bytes: usize,
 ) -> io::Result<T> {
     let length = stream.read_u32().await? as usize;
-    if length > most {
+    if length > max_bytes {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "a message is too long"));
     }
     let mut body = vec![0; length];

@@ -20,9 +20,9 @@ pub const VERSION: u32 = 1;
 const REQUEST_MAX: usize = 8 << 10;
 const ANSWER_MAX: usize = 256 << 10;
 /// The timeout for the request. The response gets longer, because it may wait for an election and a commit.
-const REQUEST_WITHIN: Duration = Duration::from_secs(3);
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A machine's request to become a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub struct Welcome {
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum JoinAnswer {
+pub enum JoinResponse {
     Welcome(Box<Welcome>),
     /// `why` gives the reason and the remedy. `again` is set if the request may succeed later, or through another node.
     Refused {
@@ -70,33 +70,36 @@ pub enum JoinAnswer {
 
 /// Handles the requests that need the cluster's secrets. The node installs it once it has loaded them.
 #[async_trait]
-pub trait Desk: Send + Sync + 'static {
-    async fn join(&self, request: JoinRequest) -> JoinAnswer;
+pub trait JoinHandler: Send + Sync + 'static {
+    async fn join(&self, request: JoinRequest) -> JoinResponse;
     /// Stores a cluster key that another member has generated.
-    fn keep_key(&self, key: &str) -> std::io::Result<()>;
+    fn store_key(&self, key: &str) -> std::io::Result<()>;
     /// Returns all of this node's cluster keys, one per line.
     fn keys(&self) -> String;
 }
 
 /// The shared cell for the join handler. It is empty while the node starts.
-pub type DeskSlot = Arc<OnceLock<Arc<dyn Desk>>>;
+pub type JoinHandlerSlot = Arc<OnceLock<Arc<dyn JoinHandler>>>;
 
 /// Reads one join request and responds to it.
-pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, desk: &DeskSlot) -> io::Result<()> {
-    let request = timeout(REQUEST_WITHIN, receive(stream, REQUEST_MAX)).await??;
-    let answer = match desk.get() {
+pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    join_handler: &JoinHandlerSlot,
+) -> io::Result<()> {
+    let request = timeout(REQUEST_TIMEOUT, receive(stream, REQUEST_MAX)).await??;
+    let answer = match join_handler.get() {
         None => refused("this node is starting: try again in a moment", true),
-        Some(desk) => {
-            let asked = timeout(ANSWER_WITHIN, desk.join(request)).await;
+        Some(join_handler) => {
+            let asked = timeout(RESPONSE_TIMEOUT, join_handler.join(request)).await;
             asked.unwrap_or_else(|_| refused("no quorum answered in time: try again", true))
         }
     };
-    timeout(REQUEST_WITHIN, send(stream, &answer)).await??;
+    timeout(REQUEST_TIMEOUT, send(stream, &answer)).await??;
     stream.shutdown().await
 }
 
-fn refused(why: &str, again: bool) -> JoinAnswer {
-    JoinAnswer::Refused { why: why.to_owned(), again }
+fn refused(why: &str, again: bool) -> JoinResponse {
+    JoinResponse::Refused { why: why.to_owned(), again }
 }
 
 /// The reason why a join request got no response from the cluster.
@@ -114,14 +117,14 @@ pub enum JoinError {
 }
 
 /// Sends a join request to `address`. The server's CA must have the given fingerprint.
-pub async fn join(address: &str, ca_fingerprint: [u8; 32], request: &JoinRequest) -> Result<JoinAnswer, JoinError> {
+pub async fn join(address: &str, ca_fingerprint: [u8; 32], request: &JoinRequest) -> Result<JoinResponse, JoinError> {
     let unreachable = |why: String| JoinError::Unreachable { address: address.to_owned(), why };
     let broken = |why: String| JoinError::Broken { address: address.to_owned(), why };
     let (connector, name) = tls::join_connector(ca_fingerprint).map_err(|error| broken(error.to_string()))?;
-    let tcp = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await;
+    let tcp = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
     let tcp = tcp.map_err(|_| unreachable("no answer within 5 s".to_owned()))?;
     let tcp = tcp.map_err(|error| unreachable(error.to_string()))?;
-    let connected = timeout(CONNECT_WITHIN, connector.connect(name, tcp)).await;
+    let connected = timeout(CONNECT_TIMEOUT, connector.connect(name, tcp)).await;
     let connected = connected.map_err(|_| unreachable("no TLS handshake within 5 s".to_owned()))?;
     let mut stream = connected.map_err(|error| {
         let unknown = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
@@ -136,6 +139,6 @@ pub async fn join(address: &str, ca_fingerprint: [u8; 32], request: &JoinRequest
         send(&mut stream, request).await?;
         receive(&mut stream, ANSWER_MAX).await
     };
-    let answer = timeout(ANSWER_WITHIN + REQUEST_WITHIN, asking).await;
+    let answer = timeout(RESPONSE_TIMEOUT + REQUEST_TIMEOUT, asking).await;
     answer.map_err(|_| broken("no answer in time".to_owned()))?.map_err(|error| broken(error.to_string()))
 }

@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use flotilla_model::NodeId;
 
 use super::hello::Hello;
-use crate::folder::{self, FolderError, Start};
+use crate::folder::{self, FolderError, StoreStart};
 
 #[derive(Clone, Debug, Default)]
-struct Acknowledged {
+struct AckPosition {
     /// The latest term in which the peer acknowledged entries. `index` is the highest of those entries.
     term: u64,
     index: u64,
@@ -21,8 +21,8 @@ struct Acknowledged {
     committed: u64,
 }
 
-impl Acknowledged {
-    fn take(&mut self, other: &Acknowledged) {
+impl AckPosition {
+    fn merge(&mut self, other: &AckPosition) {
         if other.term > self.term {
             (self.term, self.index) = (other.term, other.index);
         } else if other.term == self.term {
@@ -37,42 +37,42 @@ impl Acknowledged {
 /// A hello may be older than entries that arrived on another connection. So it is checked only against earlier starts.
 /// That suffices, because a log is never rolled back while its process runs.
 #[derive(Clone, Debug, Default)]
-struct Log {
-    earlier: Acknowledged,
-    this_start: Acknowledged,
+struct PeerAcks {
+    earlier: AckPosition,
+    this_start: AckPosition,
 }
 
-impl Log {
-    fn all(&self) -> Acknowledged {
+impl PeerAcks {
+    fn all(&self) -> AckPosition {
         let mut all = self.earlier.clone();
-        all.take(&self.this_start);
+        all.merge(&self.this_start);
         all
     }
 }
 
 #[derive(Default)]
-struct Known {
-    starts: BTreeMap<u64, Start>,
-    logs: BTreeMap<u64, Log>,
+struct KnownPeers {
+    starts: BTreeMap<u64, StoreStart>,
+    logs: BTreeMap<u64, PeerAcks>,
 }
 
 /// The last known start and the acknowledgements of each peer.
 pub struct PeerMemory {
     file: PathBuf,
-    known: Mutex<Known>,
+    known: Mutex<KnownPeers>,
     /// Held while the file is written. Only the holder changes the starts.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Known {
+impl KnownPeers {
     /// Validates a hello. Returns whether its start is already known, or the reason to refuse the peer.
-    fn judge(&self, hello: &Hello) -> Result<bool, String> {
+    fn validate(&self, hello: &Hello) -> Result<bool, String> {
         let node = hello.node.0;
         let seen = self.starts.get(&node);
         let started = seen.map_or(Ok(()), |seen| compare_starts(seen, &hello.start));
         let same = seen == Some(&hello.start);
         let acknowledged = self.logs.get(&node).map(|log| if same { log.earlier.clone() } else { log.all() });
-        let judged = started.and_then(|()| acknowledged.map_or(Ok(()), |log| judge_log(&log, hello)));
+        let judged = started.and_then(|()| acknowledged.map_or(Ok(()), |log| validate_log(&log, hello)));
         judged.map_err(|why| with_remedy(hello.node, &why))?;
         Ok(same)
     }
@@ -81,18 +81,18 @@ impl Known {
 impl PeerMemory {
     pub fn open(file: &Path) -> Result<Self, FolderError> {
         let starts = folder::read_value(file)?.unwrap_or_default();
-        let known = Known { starts, logs: BTreeMap::new() };
+        let known = KnownPeers { starts, logs: BTreeMap::new() };
         Ok(PeerMemory { file: file.to_owned(), known: Mutex::new(known), writing: Arc::default() })
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, KnownPeers> {
         self.known.lock().expect("no panic while the peers' memory is locked")
     }
 
     /// Validates a peer's hello, and saves a new start before returning. The write runs on the blocking pool, and
     /// completes even if this future is dropped.
-    pub async fn meet(self: &Arc<Self>, hello: &Hello) -> Result<(), String> {
-        if self.known().judge(hello)? {
+    pub async fn admit(self: &Arc<Self>, hello: &Hello) -> Result<(), String> {
+        if self.known().validate(hello)? {
             return Ok(());
         }
         let writing = Arc::clone(&self.writing).lock_owned().await;
@@ -109,7 +109,7 @@ impl PeerMemory {
     fn remember(&self, hello: &Hello) -> Result<(), String> {
         let mut starts = {
             let known = self.known();
-            if known.judge(hello)? {
+            if known.validate(hello)? {
                 return Ok(());
             }
             known.starts.clone()
@@ -120,7 +120,7 @@ impl PeerMemory {
         let mut known = self.known();
         known.starts = starts;
         let log = known.logs.entry(hello.node.0).or_default();
-        *log = Log { earlier: log.all(), this_start: Acknowledged::default() };
+        *log = PeerAcks { earlier: log.all(), this_start: AckPosition::default() };
         Ok(())
     }
 
@@ -129,10 +129,10 @@ impl PeerMemory {
     ///
     /// Fails if `start` is not the peer's known start. A newer start was admitted without these entries, so they must
     /// not count.
-    pub fn acknowledged(
+    pub fn record_ack(
         &self,
         node: NodeId,
-        start: &Start,
+        start: &StoreStart,
         term: u64,
         index: u64,
         committed: u64,
@@ -142,13 +142,13 @@ impl PeerMemory {
             return Err(format!("node {node} has another start than {}, which acknowledged {index}", start.counter));
         }
         let committed = committed.min(index);
-        known.logs.entry(node.0).or_default().this_start.take(&Acknowledged { term, index, committed });
+        known.logs.entry(node.0).or_default().this_start.merge(&AckPosition { term, index, committed });
         Ok(())
     }
 }
 
 /// Validates the start that a peer presents against a start that was seen before.
-pub(super) fn judge_start(node: NodeId, seen: &Start, shown: &Start) -> Result<(), String> {
+pub(super) fn validate_start(node: NodeId, seen: &StoreStart, shown: &StoreStart) -> Result<(), String> {
     compare_starts(seen, shown).map_err(|why| with_remedy(node, &why))
 }
 
@@ -156,7 +156,7 @@ fn with_remedy(node: NodeId, why: &str) -> String {
     format!("{why}; remove the node (flotilla cluster remove {node}), and join it afresh with an empty data folder")
 }
 
-fn compare_starts(seen: &Start, shown: &Start) -> Result<(), String> {
+fn compare_starts(seen: &StoreStart, shown: &StoreStart) -> Result<(), String> {
     if seen.identity != shown.identity {
         return Err("its store has another identity than the one known: it was wiped or replaced".to_owned());
     }
@@ -172,7 +172,7 @@ fn compare_starts(seen: &Start, shown: &Start) -> Result<(), String> {
     Ok(())
 }
 
-fn judge_log(acknowledged: &Acknowledged, hello: &Hello) -> Result<(), String> {
+fn validate_log(acknowledged: &AckPosition, hello: &Hello) -> Result<(), String> {
     if hello.last_index < acknowledged.committed {
         return Err(format!(
             "its log ends at {}, but it acknowledged {}, which is committed: it lost entries",
@@ -199,64 +199,64 @@ mod tests {
         (dir, Arc::new(memory))
     }
 
-    fn start(counter: u64, nonce: u128) -> Start {
-        Start { identity: 7, counter, nonce }
+    fn start(counter: u64, nonce: u128) -> StoreStart {
+        StoreStart { identity: 7, counter, nonce }
     }
 
     fn hello(identity: u128, counter: u64, nonce: u128, vote_term: u64, last_index: u64) -> Hello {
-        let start = Start { identity, counter, nonce };
+        let start = StoreStart { identity, counter, nonce };
         Hello { rpc_version: 1, cluster_id: "c".into(), node: NodeId(2), start, vote_term, last_index, voucher: None }
     }
 
     #[tokio::test]
     async fn a_wiped_or_set_back_store_is_refused_also_after_a_restart() {
         let (dir, memory) = memory();
-        memory.meet(&hello(7, 3, 30, 1, 0)).await.expect("the first meeting");
+        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("the first meeting");
         let memory = Arc::new(PeerMemory::open(&dir.path().join("PEERS")).expect("the memory again"));
-        assert!(memory.meet(&hello(8, 4, 40, 1, 0)).await.unwrap_err().contains("identity"));
-        assert!(memory.meet(&hello(7, 2, 20, 1, 0)).await.unwrap_err().contains("set back"));
-        assert!(memory.meet(&hello(7, 3, 31, 1, 0)).await.unwrap_err().contains("second start"));
-        memory.meet(&hello(7, 3, 30, 1, 0)).await.expect("the same start again");
-        memory.meet(&hello(7, 4, 40, 1, 0)).await.expect("a later start");
+        assert!(memory.admit(&hello(8, 4, 40, 1, 0)).await.unwrap_err().contains("identity"));
+        assert!(memory.admit(&hello(7, 2, 20, 1, 0)).await.unwrap_err().contains("set back"));
+        assert!(memory.admit(&hello(7, 3, 31, 1, 0)).await.unwrap_err().contains("second start"));
+        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("the same start again");
+        memory.admit(&hello(7, 4, 40, 1, 0)).await.expect("a later start");
     }
 
     #[tokio::test]
     async fn a_log_that_lost_what_it_acknowledged_is_refused() {
         let (_dir, memory) = memory();
-        memory.meet(&hello(7, 1, 1, 5, 0)).await.expect("the first meeting");
-        memory.acknowledged(NodeId(2), &start(1, 1), 5, 100, 90).expect("its start");
-        assert!(memory.meet(&hello(7, 2, 2, 6, 89)).await.unwrap_err().contains("lost entries"));
-        assert!(memory.meet(&hello(7, 2, 2, 5, 99)).await.unwrap_err().contains("acknowledged 100"));
-        assert!(memory.meet(&hello(7, 2, 2, 4, 100)).await.unwrap_err().contains("voted"));
-        memory.meet(&hello(7, 2, 2, 6, 95)).await.expect("a later leader may have removed what was not committed");
-        memory.meet(&hello(7, 2, 2, 5, 100)).await.expect("all that it acknowledged");
+        memory.admit(&hello(7, 1, 1, 5, 0)).await.expect("the first meeting");
+        memory.record_ack(NodeId(2), &start(1, 1), 5, 100, 90).expect("its start");
+        assert!(memory.admit(&hello(7, 2, 2, 6, 89)).await.unwrap_err().contains("lost entries"));
+        assert!(memory.admit(&hello(7, 2, 2, 5, 99)).await.unwrap_err().contains("acknowledged 100"));
+        assert!(memory.admit(&hello(7, 2, 2, 4, 100)).await.unwrap_err().contains("voted"));
+        memory.admit(&hello(7, 2, 2, 6, 95)).await.expect("a later leader may have removed what was not committed");
+        memory.admit(&hello(7, 2, 2, 5, 100)).await.expect("all that it acknowledged");
     }
 
     #[tokio::test]
     async fn a_hello_may_be_older_than_what_came_by_another_connection_but_not_than_an_earlier_start() {
         let (_dir, memory) = memory();
-        memory.meet(&hello(7, 1, 1, 4, 0)).await.expect("the first connection");
-        memory.acknowledged(NodeId(2), &start(1, 1), 5, 14, 14).expect("its start");
+        memory.admit(&hello(7, 1, 1, 4, 0)).await.expect("the first connection");
+        memory.record_ack(NodeId(2), &start(1, 1), 5, 14, 14).expect("its start");
         memory
-            .meet(&hello(7, 1, 1, 4, 0))
+            .admit(&hello(7, 1, 1, 4, 0))
             .await
             .expect("a second one of the same start, whose hello was written before");
-        assert!(memory.meet(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
-        memory.meet(&hello(7, 2, 2, 5, 14)).await.expect("a later start with all that was acknowledged");
-        assert!(memory.meet(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
+        assert!(memory.admit(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
+        memory.admit(&hello(7, 2, 2, 5, 14)).await.expect("a later start with all that was acknowledged");
+        assert!(memory.admit(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
     }
 
     /// The acknowledgement is read after the next start's first hello, whose log lacked those entries.
     #[tokio::test]
     async fn what_an_earlier_start_acknowledged_does_not_count_once_the_next_is_known() {
         let (_dir, memory) = memory();
-        memory.meet(&hello(7, 1, 1, 5, 10)).await.expect("the first start");
-        memory.meet(&hello(7, 2, 2, 5, 10)).await.expect("the next one, whose log ends there");
-        assert!(memory.acknowledged(NodeId(2), &start(1, 1), 5, 14, 14).unwrap_err().contains("another start than 1"));
-        memory.meet(&hello(7, 2, 2, 5, 10)).await.expect("nothing was acknowledged");
-        assert!(memory.acknowledged(NodeId(3), &start(1, 1), 5, 14, 14).is_err(), "nobody knows it");
-        memory.acknowledged(NodeId(2), &start(2, 2), 5, 14, 14).expect("its start");
-        assert!(memory.meet(&hello(7, 3, 3, 5, 13)).await.unwrap_err().contains("lost entries"));
+        memory.admit(&hello(7, 1, 1, 5, 10)).await.expect("the first start");
+        memory.admit(&hello(7, 2, 2, 5, 10)).await.expect("the next one, whose log ends there");
+        assert!(memory.record_ack(NodeId(2), &start(1, 1), 5, 14, 14).unwrap_err().contains("another start than 1"));
+        memory.admit(&hello(7, 2, 2, 5, 10)).await.expect("nothing was acknowledged");
+        assert!(memory.record_ack(NodeId(3), &start(1, 1), 5, 14, 14).is_err(), "nobody knows it");
+        memory.record_ack(NodeId(2), &start(2, 2), 5, 14, 14).expect("its start");
+        assert!(memory.admit(&hello(7, 3, 3, 5, 13)).await.unwrap_err().contains("lost entries"));
     }
 
     #[tokio::test]
@@ -265,11 +265,11 @@ mod tests {
         let folder = dir.path().join("later");
         let memory = Arc::new(PeerMemory::open(&folder.join("PEERS")).expect("an empty memory"));
         for connection in ["the first", "the second"] {
-            let refused = memory.meet(&hello(7, 3, 30, 1, 0)).await;
+            let refused = memory.admit(&hello(7, 3, 30, 1, 0)).await;
             assert!(refused.is_err_and(|why| why.contains("cannot be written")), "{connection}");
         }
         std::fs::create_dir(&folder).expect("the folder");
-        memory.meet(&hello(7, 3, 30, 1, 0)).await.expect("it can be written now");
+        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("it can be written now");
     }
 
     #[tokio::test]
@@ -277,9 +277,9 @@ mod tests {
         let (dir, memory) = memory();
         let hellos: Vec<Hello> =
             (1..=20).map(|node| Hello { node: NodeId(node), ..hello(u128::from(node), 3, 30, 1, 0) }).collect();
-        let met = futures::future::join_all(hellos.iter().map(|hello| memory.meet(hello))).await;
+        let met = futures::future::join_all(hellos.iter().map(|hello| memory.admit(hello))).await;
         assert!(met.iter().all(Result::is_ok), "{met:?}");
-        let starts: BTreeMap<u64, Start> =
+        let starts: BTreeMap<u64, StoreStart> =
             folder::read_value(&dir.path().join("PEERS")).expect("the file").expect("it is there");
         assert_eq!(starts.len(), 20);
     }

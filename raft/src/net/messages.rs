@@ -9,7 +9,7 @@ use tonic::metadata::MetadataValue;
 
 use super::codec;
 use super::wire::Frame;
-use crate::folder::Start;
+use crate::folder::StoreStart;
 use crate::types::{SnapshotMeta, Vote};
 
 /// First frame of a snapshot stream.
@@ -21,19 +21,19 @@ pub struct SnapshotHead {
 
 /// A request to respond once the cuts up to `index` are effective.
 #[derive(Serialize, Deserialize)]
-pub struct EffectiveQuestion {
+pub struct CutsRequest {
     pub index: LogIndex,
     pub within_ms: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct ProbeQuestion {
+pub struct ProbeRequest {
     pub sessions: Vec<SessionId>,
 }
 
 /// An administrative request for one node, usually relayed by another.
 #[derive(Serialize, Deserialize)]
-pub enum Manage {
+pub enum ManageRequest {
     /// Makes the leader transfer its leadership.
     Transfer {
         to: Option<NodeId>,
@@ -53,9 +53,9 @@ pub enum Manage {
     Storages(StorageRequest),
 }
 
-/// The response to a [`Manage`] request.
+/// The response to a [`ManageRequest`] request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Managed {
+pub enum ManageResponse {
     Done,
     Leads(NodeId),
     Keys(String),
@@ -72,13 +72,13 @@ pub enum Managed {
 const START: &str = "flotilla-start-bin";
 
 /// Adds this store's start to a response. The leader attributes the acknowledgements to it (see `PeerMemory`).
-pub fn of_start<T>(start: &Start, mut response: Response<T>) -> Response<T> {
+pub fn with_start<T>(start: &StoreStart, mut response: Response<T>) -> Response<T> {
     response.metadata_mut().insert_bin(START, MetadataValue::from_bytes(&codec::encode(start)));
     response
 }
 
 /// Returns the start of the peer's store from a response's metadata.
-pub fn start_of<T>(response: &Response<T>) -> Result<Start, String> {
+pub fn start_of<T>(response: &Response<T>) -> Result<StoreStart, String> {
     let value = response.metadata().get_bin(START).and_then(|value| value.to_bytes().ok());
     let value = value.ok_or("the response does not identify the start of its store")?;
     codec::decode(&value).map_err(|error| format!("cannot decode the store's start in the response: {error}"))

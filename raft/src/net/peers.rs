@@ -8,10 +8,10 @@ use std::time::Duration;
 use flotilla_model::NodeId;
 use tonic::transport::Channel;
 
-use super::away::Away;
 use super::codec::MESSAGE_MAX;
 use super::connect;
-use super::hello::Introduction;
+use super::hello::HelloContext;
+use super::outages::OutageTracker;
 use super::tls::Tls;
 use super::wire::peer_client::PeerClient;
 use crate::config::Route;
@@ -30,20 +30,20 @@ pub struct PeerChannels {
 /// The addresses of all peers, and lazily created connections to them.
 pub struct Peers {
     tls: Tls,
-    us: Arc<Introduction>,
-    connect_within: Duration,
+    us: Arc<HelloContext>,
+    connect_timeout: Duration,
     addresses: Mutex<BTreeMap<NodeId, String>>,
     route: Route,
     channels: Mutex<BTreeMap<NodeId, PeerChannels>>,
-    away: Mutex<Away>,
+    outages: Mutex<OutageTracker>,
     runtime: tokio::runtime::Handle,
 }
 
 impl Peers {
     pub fn new(
         tls: Tls,
-        us: Arc<Introduction>,
-        connect_within: Duration,
+        us: Arc<HelloContext>,
+        connect_timeout: Duration,
         addresses: BTreeMap<NodeId, String>,
         route: Route,
         runtime: tokio::runtime::Handle,
@@ -52,21 +52,21 @@ impl Peers {
         Arc::new(Peers {
             tls,
             us,
-            connect_within,
+            connect_timeout,
             addresses,
             route,
             channels: Mutex::default(),
-            away: Mutex::default(),
+            outages: Mutex::default(),
             runtime,
         })
     }
 
     /// Locks the set of peers that this node cannot reach.
-    pub fn away(&self) -> MutexGuard<'_, Away> {
-        self.away.lock().expect("no panic while the outages are locked")
+    pub fn outages(&self) -> MutexGuard<'_, OutageTracker> {
+        self.outages.lock().expect("no panic while the outages are locked")
     }
 
-    pub fn us(&self) -> &Introduction {
+    pub fn us(&self) -> &HelloContext {
         &self.us
     }
 
@@ -98,7 +98,7 @@ impl Peers {
         let _entered = self.runtime.enter();
         let target = (self.route)(node, &address);
         let client = || {
-            let channel = connect::channel(&self.tls, &self.us, node, &target, self.connect_within);
+            let channel = connect::channel(&self.tls, &self.us, node, &target, self.connect_timeout);
             PeerClient::new(channel).max_decoding_message_size(MESSAGE_MAX).max_encoding_message_size(MESSAGE_MAX)
         };
         PeerChannels { control: client(), append: client(), bulk: client(), address }

@@ -24,39 +24,39 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::server::Connected;
 
 use super::codec::MESSAGE_MAX;
-use super::hello::Introduction;
-use super::join::{self, DeskSlot};
+use super::hello::HelloContext;
+use super::join::{self, JoinHandlerSlot};
 use super::service::PeerService;
-use super::tls::{Shown, Tls};
+use super::tls::{PeerIdentity, Tls};
 use super::wire::peer_server::PeerServer as WireServer;
-use crate::roster::Rosters;
+use crate::roster::RosterStore;
 
 /// The maximum number of concurrent handshakes. A further one evicts the oldest. A real peer needs only milliseconds,
 /// so silent connections cannot lock it out.
-const HANDSHAKES: usize = 64;
+const MAX_HANDSHAKES: usize = 64;
 /// The maximum number of concurrent join requests.
-const JOINS: usize = 4;
-const HELLO_WITHIN: Duration = Duration::from_secs(3);
+const MAX_JOINS: usize = 4;
+const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct PeerServer {
     pub tls: Tls,
-    pub us: Arc<Introduction>,
+    pub us: Arc<HelloContext>,
     pub service: PeerService,
-    pub desk: DeskSlot,
+    pub join_handler: JoinHandlerSlot,
     pub stop: CancellationToken,
 }
 
 /// The authenticated peer of a connection. Every request carries it in its extensions.
 #[derive(Clone, Debug)]
 pub struct PeerNode {
-    pub shown: Shown,
+    pub identity: PeerIdentity,
     /// The issuer of its voucher, if it was not a known member.
     pub vouched_by: Option<NodeId>,
 }
 
 impl PeerNode {
-    fn still_admitted(&self, rosters: &Rosters) -> Result<(), String> {
-        let Shown { node, public_key } = &self.shown;
+    fn still_admitted(&self, rosters: &RosterStore) -> Result<(), String> {
+        let PeerIdentity { node, public_key } = &self.identity;
         let admitted = rosters.still_admits(*node, public_key, self.vouched_by);
         admitted.then_some(()).ok_or_else(|| format!("node {node} is no longer a member"))
     }
@@ -66,13 +66,13 @@ impl PeerNode {
 pub struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: PeerNode,
-    rosters: Arc<Rosters>,
+    rosters: Arc<RosterStore>,
     /// Wakes the reader when the peer's membership ends, because the connection may be idle then.
     ended: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 impl PeerStream {
-    fn new(stream: TlsStream<TcpStream>, peer: PeerNode, rosters: Arc<Rosters>) -> PeerStream {
+    fn new(stream: TlsStream<TcpStream>, peer: PeerNode, rosters: Arc<RosterStore>) -> PeerStream {
         let ended = Box::pin(ended(peer.clone(), Arc::clone(&rosters)).fuse());
         PeerStream { stream, peer, rosters, ended }
     }
@@ -83,7 +83,7 @@ impl PeerStream {
 }
 
 /// Waits until the peer is no longer a member.
-async fn ended(peer: PeerNode, rosters: Arc<Rosters>) {
+async fn ended(peer: PeerNode, rosters: Arc<RosterStore>) {
     let mut changes = rosters.changes();
     while peer.still_admitted(&rosters).is_ok() {
         if changes.changed().await.is_err() {
@@ -93,7 +93,7 @@ async fn ended(peer: PeerNode, rosters: Arc<Rosters>) {
 }
 
 /// Checks membership for each request, which may have been read before its sender was removed.
-fn members_only(rosters: Arc<Rosters>) -> impl Interceptor + Clone {
+fn members_only(rosters: Arc<RosterStore>) -> impl Interceptor + Clone {
     move |request: tonic::Request<()>| match request.extensions().get::<PeerNode>() {
         Some(peer) => peer.still_admitted(&rosters).map(|()| request).map_err(Status::permission_denied),
         None => Err(Status::unauthenticated("no peer certificate")),
@@ -103,11 +103,12 @@ fn members_only(rosters: Arc<Rosters>) -> impl Interceptor + Clone {
 impl PeerServer {
     /// Serves until stopped; open connections are closed then.
     pub async fn run(self, listener: TcpListener) {
-        let (passed, connections) = mpsc::channel(HANDSHAKES);
+        let (passed, connections) = mpsc::channel(MAX_HANDSHAKES);
         let members_only = members_only(Arc::clone(&self.us.rosters));
-        let (joins, stop) = (Semaphore::new(JOINS), self.stop.clone());
-        let greeter = Arc::new(Greeter { tls: self.tls, us: self.us, desk: self.desk, joins, stop });
-        let accept = accept_all(listener, greeter, passed);
+        let (joins, stop) = (Semaphore::new(MAX_JOINS), self.stop.clone());
+        let acceptor =
+            Arc::new(PeerAcceptor { tls: self.tls, us: self.us, join_handler: self.join_handler, joins, stop });
+        let accept = accept_all(listener, acceptor, passed);
         let service =
             WireServer::new(self.service).max_decoding_message_size(MESSAGE_MAX).max_encoding_message_size(MESSAGE_MAX);
         let service = InterceptedService::new(service, members_only);
@@ -129,15 +130,15 @@ impl PeerServer {
 }
 
 /// Performs the handshake of incoming connections.
-struct Greeter {
+struct PeerAcceptor {
     tls: Tls,
-    us: Arc<Introduction>,
-    desk: DeskSlot,
+    us: Arc<HelloContext>,
+    join_handler: JoinHandlerSlot,
     joins: Semaphore,
     stop: CancellationToken,
 }
 
-async fn accept_all(listener: TcpListener, greeter: Arc<Greeter>, passed: mpsc::Sender<io::Result<PeerStream>>) {
+async fn accept_all(listener: TcpListener, acceptor: Arc<PeerAcceptor>, passed: mpsc::Sender<io::Result<PeerStream>>) {
     let mut greeted: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let (tcp, from) = match listener.accept().await {
@@ -149,12 +150,12 @@ async fn accept_all(listener: TcpListener, greeter: Arc<Greeter>, passed: mpsc::
             }
         };
         greeted.retain(|task| !task.is_finished());
-        if greeted.len() >= HANDSHAKES
+        if greeted.len() >= MAX_HANDSHAKES
             && let Some(oldest) = greeted.pop_front()
         {
             oldest.abort();
         }
-        let task = tokio::spawn(Arc::clone(&greeter).take(tcp, from, passed.clone()));
+        let task = tokio::spawn(Arc::clone(&acceptor).accept(tcp, from, passed.clone()));
         greeted.push_back(task.abort_handle());
     }
 }
@@ -163,12 +164,12 @@ fn log_refusal(from: SocketAddr, error: &io::Error) {
     tracing::debug!(%from, %error, "peer connection not taken");
 }
 
-impl Greeter {
-    async fn take(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, passed: mpsc::Sender<io::Result<PeerStream>>) {
+impl PeerAcceptor {
+    async fn accept(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, passed: mpsc::Sender<io::Result<PeerStream>>) {
         let stop = self.stop.clone();
         tokio::select! {
             () = stop.cancelled() => {}
-            result = self.greet(tcp, from) => match result {
+            result = self.handshake(tcp, from) => match result {
                 Ok(Some(stream)) => {
                     let _ = passed.send(Ok(stream)).await;
                 }
@@ -179,17 +180,17 @@ impl Greeter {
     }
 
     /// Performs TLS and the hello. Returns `None` for a client without a certificate, which may only join.
-    async fn greet(self: Arc<Self>, tcp: TcpStream, from: SocketAddr) -> io::Result<Option<PeerStream>> {
+    async fn handshake(self: Arc<Self>, tcp: TcpStream, from: SocketAddr) -> io::Result<Option<PeerStream>> {
         tcp.set_nodelay(true)?;
-        let mut stream = timeout(HELLO_WITHIN, self.tls.acceptor.accept(tcp)).await??;
+        let mut stream = timeout(HELLO_TIMEOUT, self.tls.acceptor.accept(tcp)).await??;
         let Some(certificates) = stream.get_ref().1.peer_certificates() else {
             // A join waits for a quorum, so it gets its own task, which later handshakes cannot evict.
             tokio::spawn(self.join(stream, from));
             return Ok(None);
         };
         let peer = self.tls.peer(Some(certificates)).map_err(io::Error::other)?;
-        let vouched_by = self.us.exchange(&mut stream, &peer, HELLO_WITHIN).await?;
-        let peer = PeerNode { shown: peer, vouched_by };
+        let vouched_by = self.us.exchange(&mut stream, &peer, HELLO_TIMEOUT).await?;
+        let peer = PeerNode { identity: peer, vouched_by };
         Ok(Some(PeerStream::new(stream, peer, Arc::clone(&self.us.rosters))))
     }
 
@@ -199,7 +200,7 @@ impl Greeter {
         };
         tokio::select! {
             () = self.stop.cancelled() => {}
-            served = join::serve(&mut stream, &self.desk) => if let Err(error) = served {
+            served = join::serve(&mut stream, &self.join_handler) => if let Err(error) = served {
                 log_refusal(from, &error);
             },
         }

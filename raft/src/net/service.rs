@@ -14,40 +14,40 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::messages::{EffectiveQuestion, ProbeQuestion, SnapshotHead, body, frame, of_start};
+use super::messages::{CutsRequest, ProbeRequest, SnapshotHead, body, frame, with_start};
 use super::server::PeerNode;
 use super::wire::Frame;
 use super::wire::peer_server::Peer;
 use crate::core::Core;
-use crate::folder::Start;
+use crate::folder::StoreStart;
 use crate::lease::Renewal;
 use crate::manage::Manager;
 use crate::snapshot::SnapshotFile;
 use crate::types::SnapshotMeta;
 
 /// The upper bound on the timeout of a `CutsEffective` request.
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_CUTS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout of a probe, which itself takes up to 2 s (protocol rule 2.5).
-const PROBE_WITHIN: Duration = Duration::from_millis(2_500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// A sanity limit on the size of a received snapshot. The practical limit is the free disk space.
 const SNAPSHOT_MAX: u64 = 64 << 30;
 
 #[derive(Clone)]
 pub struct PeerService {
     pub core: Core,
-    pub start: Start,
+    pub start: StoreStart,
     pub snapshot_dir: PathBuf,
     pub received: Arc<AtomicU64>,
     pub manager: Manager,
 }
 
-type Answered = Result<Response<Frame>, Status>;
+type FrameResult = Result<Response<Frame>, Status>;
 
-fn question<T: DeserializeOwned>(request: &Request<Frame>) -> Result<T, Status> {
+fn decode_request<T: DeserializeOwned>(request: &Request<Frame>) -> Result<T, Status> {
     body(request.get_ref()).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-fn answer<T: Serialize>(value: &T) -> Answered {
+fn answer<T: Serialize>(value: &T) -> FrameResult {
     Ok(Response::new(frame(value)))
 }
 
@@ -57,7 +57,7 @@ fn failed(error: impl std::fmt::Display) -> Status {
 
 /// Returns the node whose certificate authenticated this call.
 fn caller<T>(request: &Request<T>) -> Result<flotilla_model::NodeId, Status> {
-    let peer = request.extensions().get::<PeerNode>().map(|peer| peer.shown.node);
+    let peer = request.extensions().get::<PeerNode>().map(|peer| peer.identity.node);
     peer.ok_or_else(|| Status::unauthenticated("no peer certificate"))
 }
 
@@ -117,23 +117,23 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::StreamAppendStream>, Status> {
         let answers = self.core.raft.stream_append(decoded(request.into_inner()));
         let frames = answers.map(|answer| answer.map(|answer| frame(&answer)).map_err(failed));
-        Ok(of_start(&self.start, Response::new(Box::pin(frames))))
+        Ok(with_start(&self.start, Response::new(Box::pin(frames))))
     }
 
-    async fn vote(&self, request: Request<Frame>) -> Answered {
-        answer(&self.core.raft.vote(question(&request)?).await.map_err(failed)?)
+    async fn vote(&self, request: Request<Frame>) -> FrameResult {
+        answer(&self.core.raft.vote(decode_request(&request)?).await.map_err(failed)?)
     }
 
-    async fn pre_vote(&self, request: Request<Frame>) -> Answered {
-        answer(&self.core.raft.pre_vote(question(&request)?).await.map_err(failed)?)
+    async fn pre_vote(&self, request: Request<Frame>) -> FrameResult {
+        answer(&self.core.raft.pre_vote(decode_request(&request)?).await.map_err(failed)?)
     }
 
-    async fn append(&self, request: Request<Frame>) -> Answered {
-        let answered = self.core.raft.append_entries(question(&request)?).await.map_err(failed)?;
-        answer(&answered).map(|response| of_start(&self.start, response))
+    async fn append(&self, request: Request<Frame>) -> FrameResult {
+        let answered = self.core.raft.append_entries(decode_request(&request)?).await.map_err(failed)?;
+        answer(&answered).map(|response| with_start(&self.start, response))
     }
 
-    async fn snapshot(&self, request: Request<Streaming<Frame>>) -> Answered {
+    async fn snapshot(&self, request: Request<Streaming<Frame>>) -> FrameResult {
         let mut stream = request.into_inner();
         let first = stream.message().await?.ok_or_else(|| Status::invalid_argument("an empty snapshot stream"))?;
         let head: SnapshotHead = body(&first).map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -142,46 +142,46 @@ impl Peer for PeerService {
         answer(&self.core.raft.install_full_snapshot(head.vote, snapshot).await.map_err(failed)?)
     }
 
-    async fn transfer_leader(&self, request: Request<Frame>) -> Answered {
-        answer(&self.core.raft.handle_transfer_leader(question(&request)?).await.map_err(failed)?)
+    async fn transfer_leader(&self, request: Request<Frame>) -> FrameResult {
+        answer(&self.core.raft.handle_transfer_leader(decode_request(&request)?).await.map_err(failed)?)
     }
 
-    async fn propose(&self, request: Request<Frame>) -> Answered {
-        answer(&self.core.propose(question(&request)?).await)
+    async fn propose(&self, request: Request<Frame>) -> FrameResult {
+        answer(&self.core.propose(decode_request(&request)?).await)
     }
 
-    async fn renew(&self, request: Request<Frame>) -> Answered {
-        let renewal: Renewal = question(&request)?;
+    async fn renew(&self, request: Request<Frame>) -> FrameResult {
+        let renewal: Renewal = decode_request(&request)?;
         if renewal.node != caller(&request)? {
             return Err(Status::permission_denied("a node renews its own lease only"));
         }
         answer(&self.core.renew(renewal))
     }
 
-    async fn read_index(&self, request: Request<Frame>) -> Answered {
-        let () = question(&request)?;
+    async fn read_index(&self, request: Request<Frame>) -> FrameResult {
+        let () = decode_request(&request)?;
         answer(&self.core.read_index().await)
     }
 
-    async fn cuts_effective(&self, request: Request<Frame>) -> Answered {
-        let asked: EffectiveQuestion = question(&request)?;
+    async fn cuts_effective(&self, request: Request<Frame>) -> FrameResult {
+        let asked: CutsRequest = decode_request(&request)?;
         let mut applied = self.core.shared.applied();
-        let within = Duration::from_millis(asked.within_ms).min(LONGEST);
+        let within = Duration::from_millis(asked.within_ms).min(MAX_CUTS_TIMEOUT);
         let reached = timeout(within, applied.wait_for(|applied| *applied >= asked.index)).await;
         answer(&matches!(reached, Ok(Ok(_))))
     }
 
-    async fn probe(&self, request: Request<Frame>) -> Answered {
-        let asked: ProbeQuestion = question(&request)?;
-        let answers = match self.core.shared.agent() {
-            Some(agent) => timeout(PROBE_WITHIN, agent.probe(asked.sessions)).await.ok(),
+    async fn probe(&self, request: Request<Frame>) -> FrameResult {
+        let asked: ProbeRequest = decode_request(&request)?;
+        let answers = match self.core.shared.callbacks() {
+            Some(callbacks) => timeout(PROBE_TIMEOUT, callbacks.probe(asked.sessions)).await.ok(),
             None => None,
         };
         answer(&answers)
     }
 
-    async fn manage(&self, request: Request<Frame>) -> Answered {
-        let asked = question(&request)?;
-        answer(&self.manager.answer(caller(&request)?, asked).await)
+    async fn manage(&self, request: Request<Frame>) -> FrameResult {
+        let asked = decode_request(&request)?;
+        answer(&self.manager.handle(caller(&request)?, asked).await)
     }
 }

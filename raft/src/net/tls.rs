@@ -40,7 +40,7 @@ pub enum TlsError {
 
 /// The node id and public key in a peer's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct PeerIdentity {
     pub node: NodeId,
     /// DER SubjectPublicKeyInfo.
     pub public_key: Arc<[u8]>,
@@ -52,19 +52,19 @@ pub struct Tls {
     cluster_id: String,
     pub acceptor: TlsAcceptor,
     pub connector: TlsConnector,
-    own: Arc<Own>,
+    own: Arc<CertResolver>,
 }
 
 /// This node's certificate, for new connections of both directions.
-struct Own {
+struct CertResolver {
     ca: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     provider: Arc<CryptoProvider>,
-    now: ArcSwap<CertifiedKey>,
+    current: ArcSwap<CertifiedKey>,
     pem: ArcSwap<String>,
 }
 
-impl Own {
+impl CertResolver {
     fn certified(&self, certificate_pem: &str) -> Result<CertifiedKey, TlsError> {
         let mut chain = CertificateDer::pem_slice_iter(certificate_pem.as_bytes()).collect::<Result<Vec<_>, _>>()?;
         // Include the CA, because a joining machine knows only its fingerprint.
@@ -73,21 +73,21 @@ impl Own {
     }
 }
 
-impl fmt::Debug for Own {
+impl fmt::Debug for CertResolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Own")
     }
 }
 
-impl ResolvesServerCert for Own {
+impl ResolvesServerCert for CertResolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.now.load_full())
+        Some(self.current.load_full())
     }
 }
 
-impl ResolvesClientCert for Own {
+impl ResolvesClientCert for CertResolver {
     fn resolve(&self, _hints: &[&[u8]], _schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.now.load_full())
+        Some(self.current.load_full())
     }
     fn has_certs(&self) -> bool {
         true
@@ -108,14 +108,14 @@ impl Tls {
         let provider = provider();
         let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())?;
         let none = CertifiedKey::new(Vec::new(), provider.key_provider.load_private_key(key.clone_key())?);
-        let own = Own {
+        let own = CertResolver {
             ca,
             key,
             provider: Arc::clone(&provider),
-            now: ArcSwap::from_pointee(none),
+            current: ArcSwap::from_pointee(none),
             pem: ArcSwap::from_pointee(certificate_pem.to_owned()),
         };
-        own.now.store(Arc::new(own.certified(certificate_pem)?));
+        own.current.store(Arc::new(own.certified(certificate_pem)?));
         let own = Arc::new(own);
         let roots = Arc::new(roots);
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
@@ -143,7 +143,7 @@ impl Tls {
 
     /// Replaces the certificate for new connections. It must be for the same key.
     pub fn replace_certificate(&self, certificate_pem: &str) -> Result<(), TlsError> {
-        self.own.now.store(Arc::new(self.own.certified(certificate_pem)?));
+        self.own.current.store(Arc::new(self.own.certified(certificate_pem)?));
         self.own.pem.store(Arc::new(certificate_pem.to_owned()));
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Tls {
     }
 
     /// Extracts the peer's identity from its certificate. Fails if that names no node of this cluster.
-    pub fn peer(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<Shown, TlsError> {
+    pub fn peer(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<PeerIdentity, TlsError> {
         let leaf = certificates.and_then(<[_]>::first).ok_or(TlsError::NotAMember)?;
         let (_, parsed) = x509_parser::parse_x509_certificate(leaf).map_err(|_| TlsError::NotAMember)?;
         let names = parsed.subject_alternative_name().ok().flatten().ok_or(TlsError::NotAMember)?;
@@ -169,7 +169,7 @@ impl Tls {
             _ => None,
         });
         let node = uri.and_then(|number| number.parse().ok()).map(NodeId).ok_or(TlsError::NotAMember)?;
-        Ok(Shown { node, public_key: parsed.public_key().raw.into() })
+        Ok(PeerIdentity { node, public_key: parsed.public_key().raw.into() })
     }
 }
 

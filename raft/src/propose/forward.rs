@@ -8,16 +8,16 @@ use flotilla_model::{Envelope, NodeId};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::{Forwarded, GROUP_BYTES, GROUP_COMMANDS, Outcome, size_of};
-use crate::net::{CallError, Calls};
+use super::{ForwardedCommands, GROUP_BYTES, GROUP_COMMANDS, Outcome, size_of};
+use crate::net::{CallError, PeerRpc};
 
 const QUEUE: usize = 4_096;
 /// The maximum number of groups in flight to one peer.
 const IN_FLIGHT: usize = 8;
 /// The longest wait for a group's response. Its commands are then retried under the same ids.
-const LONGEST: Duration = Duration::from_secs(10);
+const MAX_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Waiting {
+struct QueuedCommand {
     envelope: Envelope,
     deadline: Instant,
     answer: oneshot::Sender<Outcome>,
@@ -26,25 +26,25 @@ struct Waiting {
 /// Forwards commands, with one queue and task for each peer that it has ever sent to.
 #[derive(Clone)]
 pub struct Forwarder {
-    calls: Arc<dyn Calls>,
-    queues: Arc<Mutex<BTreeMap<NodeId, mpsc::Sender<Waiting>>>>,
+    calls: Arc<dyn PeerRpc>,
+    queues: Arc<Mutex<BTreeMap<NodeId, mpsc::Sender<QueuedCommand>>>>,
     runtime: tokio::runtime::Handle,
 }
 
 impl Forwarder {
-    pub fn new(calls: Arc<dyn Calls>, runtime: tokio::runtime::Handle) -> Self {
+    pub fn new(calls: Arc<dyn PeerRpc>, runtime: tokio::runtime::Handle) -> Self {
         Forwarder { calls, queues: Arc::default(), runtime }
     }
 
     pub async fn send(&self, leader: NodeId, envelope: Envelope, deadline: Instant) -> Outcome {
         let (answer, outcome) = oneshot::channel();
-        match self.queue(leader).try_send(Waiting { envelope, deadline, answer }) {
+        match self.queue(leader).try_send(QueuedCommand { envelope, deadline, answer }) {
             Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Unknown("this node is shutting down".to_owned())),
             Err(_) => Outcome::NotAppended("too many commands wait for the leader".to_owned()),
         }
     }
 
-    fn queue(&self, leader: NodeId) -> mpsc::Sender<Waiting> {
+    fn queue(&self, leader: NodeId) -> mpsc::Sender<QueuedCommand> {
         let mut queues = self.queues.lock().expect("no panic while the queues are locked");
         let make = || {
             let (queue, waiting) = mpsc::channel(QUEUE);
@@ -55,7 +55,7 @@ impl Forwarder {
     }
 }
 
-async fn run(calls: Arc<dyn Calls>, leader: NodeId, mut waiting: mpsc::Receiver<Waiting>) {
+async fn run(calls: Arc<dyn PeerRpc>, leader: NodeId, mut waiting: mpsc::Receiver<QueuedCommand>) {
     let permits = Arc::new(Semaphore::new(IN_FLIGHT));
     let mut kept = None;
     loop {
@@ -77,7 +77,10 @@ async fn run(calls: Arc<dyn Calls>, leader: NodeId, mut waiting: mpsc::Receiver<
     }
 }
 
-fn gather(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> (Vec<Waiting>, Option<Waiting>) {
+fn gather(
+    first: QueuedCommand,
+    waiting: &mut mpsc::Receiver<QueuedCommand>,
+) -> (Vec<QueuedCommand>, Option<QueuedCommand>) {
     let mut bytes = size_of(&first.envelope);
     let mut group = vec![first];
     while group.len() < GROUP_COMMANDS {
@@ -91,12 +94,12 @@ fn gather(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> (Vec<Waiting
     (group, None)
 }
 
-async fn send_group(calls: &dyn Calls, leader: NodeId, group: Vec<Waiting>) {
+async fn send_group(calls: &dyn PeerRpc, leader: NodeId, group: Vec<QueuedCommand>) {
     let now = Instant::now();
     let last = group.iter().map(|one| one.deadline).max().unwrap_or(now);
-    let within = last.saturating_duration_since(now).min(LONGEST);
+    let within = last.saturating_duration_since(now).min(MAX_FORWARD_TIMEOUT);
     let (commands, answers): (Vec<_>, Vec<_>) = group.into_iter().map(|one| (one.envelope, one.answer)).unzip();
-    let forwarded = Forwarded { commands, within_ms: within.as_millis() as u64 };
+    let forwarded = ForwardedCommands { commands, within_ms: within.as_millis() as u64 };
     let outcomes = match calls.propose(leader, &forwarded, within).await {
         Ok(outcomes) if outcomes.len() == answers.len() => outcomes,
         Ok(_) => vec![Outcome::Unknown("the leader returned the wrong number of replies".to_owned()); answers.len()],

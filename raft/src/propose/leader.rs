@@ -22,7 +22,7 @@ const QUEUE: usize = 8_192;
 /// timer.
 const IN_FLIGHT: usize = 16;
 /// How long commands wait for a new leader to apply its first entry. After that they are refused.
-const BASE_WITHIN: Duration = Duration::from_millis(500);
+const TERM_BASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 struct Proposal {
     envelope: Envelope,
@@ -42,8 +42,9 @@ impl LeaderQueue {
     /// Starts the grouping task on the current runtime.
     pub fn spawn(raft: Raft, shared: Arc<Shared>) -> Self {
         let (queue, proposals) = mpsc::channel(QUEUE);
-        let grouper = Grouper { raft, shared, proposals, kept: None, permits: Arc::new(Semaphore::new(IN_FLIGHT)) };
-        tokio::spawn(grouper.run());
+        let batcher =
+            EntryBatcher { raft, shared, proposals, overflow: None, permits: Arc::new(Semaphore::new(IN_FLIGHT)) };
+        tokio::spawn(batcher.run());
         LeaderQueue { queue }
     }
 
@@ -65,19 +66,19 @@ impl LeaderQueue {
     }
 }
 
-struct Grouper {
+struct EntryBatcher {
     raft: Raft,
     shared: Arc<Shared>,
     proposals: mpsc::Receiver<Proposal>,
     /// The proposal that did not fit into the previous entry.
-    kept: Option<Proposal>,
+    overflow: Option<Proposal>,
     permits: Arc<Semaphore>,
 }
 
-impl Grouper {
+impl EntryBatcher {
     async fn run(mut self) {
         loop {
-            let first = match self.kept.take() {
+            let first = match self.overflow.take() {
                 Some(first) => first,
                 None => match self.proposals.recv().await {
                     Some(first) => first,
@@ -106,8 +107,8 @@ impl Grouper {
         let mut size = EntrySize::of(&first.envelope);
         let mut group = vec![first];
         while let Ok(next) = self.proposals.try_recv() {
-            if !size.takes(&next.envelope) {
-                self.kept = Some(next);
+            if !size.try_add(&next.envelope) {
+                self.overflow = Some(next);
                 break;
             }
             group.push(next);
@@ -119,7 +120,7 @@ impl Grouper {
     async fn term_base(&self) -> Option<TermBase> {
         let term = self.raft.as_leader().ok()?.term();
         let mut base = self.shared.term_base.subscribe();
-        let found = timeout(BASE_WITHIN, base.wait_for(|base| base.is_some_and(|base| base.term >= term))).await;
+        let found = timeout(TERM_BASE_TIMEOUT, base.wait_for(|base| base.is_some_and(|base| base.term >= term))).await;
         let base = (*found.ok()?.ok()?)?;
         (base.term == term).then_some(base)
     }

@@ -20,7 +20,7 @@ impl EntrySize {
     }
 
     /// Adds a command if it fits, and returns whether it did.
-    pub fn takes(&mut self, next: &Envelope) -> bool {
+    pub fn try_add(&mut self, next: &Envelope) -> bool {
         let (bytes, rows) = (self.bytes + size_of(next), self.rows + next.max_rows());
         // An epoch is its entry's index, so an entry takes one registration.
         let second = self.registers && is_registration(next);
@@ -69,7 +69,7 @@ mod tests {
     fn filled(one: &Envelope) -> (usize, Entry) {
         let mut size = EntrySize::of(one);
         let mut commands = vec![one.clone()];
-        while size.takes(one) {
+        while size.try_add(one) {
             commands.push(one.clone());
         }
         (commands.len(), Entry { time: LogTime(0), wall: WallTime(0), commands })

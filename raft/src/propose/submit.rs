@@ -13,15 +13,15 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::forward::Forwarder;
 use super::{GROUP_BYTES, LeaderQueue, Outcome, size_of};
 use crate::lease::Renewal;
-use crate::net::Calls;
+use crate::net::PeerRpc;
 use crate::shared::Shared;
 
 /// The delay before the next attempt, unless the leader changes.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The timeout of a command that is sent to all members, some of which may be unreachable.
-const ASKED_AROUND: Duration = Duration::from_secs(1);
+const BROADCAST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to keep waiting for the reply of a leader that has been replaced. It may be frozen and never reply.
-const LAST_WORD: Duration = Duration::from_millis(200);
+const OLD_LEADER_GRACE: Duration = Duration::from_millis(200);
 
 /// Submits a node's commands and renewals to the leader. Clones are cheap.
 #[derive(Clone)]
@@ -29,8 +29,8 @@ pub struct Proposer {
     pub shared: Arc<Shared>,
     pub queue: LeaderQueue,
     pub forwarder: Forwarder,
-    pub calls: Arc<dyn Calls>,
-    /// The queue of this node's `LeaderDuty`.
+    pub calls: Arc<dyn PeerRpc>,
+    /// The queue of this node's `LeaderLeaseTask`.
     pub renewals: mpsc::Sender<Renewal>,
 }
 
@@ -47,7 +47,7 @@ impl Proposer {
         let deadline = Instant::now() + within;
         let envelope = Envelope { id, actor: actor.to_owned(), command };
         if let Some(refusal) = too_large(&envelope) {
-            self.note_answered(id);
+            self.record_answered(id);
             return Ok(SubmitOutcome { index: self.shared.applied_index(), reply: Err(refusal) });
         }
         let mut unknown = None;
@@ -59,7 +59,7 @@ impl Proposer {
                         return Ok(SubmitOutcome { index, reply });
                     }
                     self.applied_here(index, deadline).await?;
-                    self.note_answered(id);
+                    self.record_answered(id);
                     return Ok(SubmitOutcome { index, reply });
                 }
                 Ok(Outcome::NotAppended(why)) => why,
@@ -69,10 +69,10 @@ impl Proposer {
             // Retry only if time remains after the pause for a refusal. An attempt that times out has an unknown
             // outcome.
             let has_left = |time| Instant::now() + time < deadline;
-            if has_left(2 * AGAIN) {
+            if has_left(2 * RETRY_DELAY) {
                 self.pause().await;
                 // On a busy machine the pause takes longer.
-                if has_left(AGAIN / 2) {
+                if has_left(RETRY_DELAY / 2) {
                     continue;
                 }
             }
@@ -84,16 +84,16 @@ impl Proposer {
     /// the new one.
     async fn attempt(&self, envelope: Envelope, deadline: Instant) -> Outcome {
         if self.may_have_moved(&envelope.command) {
-            return self.ask_around(&envelope, deadline).await;
+            return self.broadcast(&envelope, deadline).await;
         }
         let Some(leader) = self.shared.leader() else { return Outcome::NotAppended(self.why_no_leader()) };
         let replaced = async {
             self.shared.led_by_another(Some(leader)).await;
-            sleep(LAST_WORD).await;
+            sleep(OLD_LEADER_GRACE).await;
         };
         tokio::select! {
             biased;
-            outcome = self.ask(leader, envelope, deadline) => outcome,
+            outcome = self.send_to(leader, envelope, deadline) => outcome,
             () = replaced => Outcome::Unknown(format!("node {leader} was replaced as the leader before it answered")),
         }
     }
@@ -105,18 +105,18 @@ impl Proposer {
     }
 
     /// Sends the command to all members. This is safe because only the leader appends it.
-    async fn ask_around(&self, envelope: &Envelope, deadline: Instant) -> Outcome {
-        let until = deadline.min(Instant::now() + ASKED_AROUND);
-        let members = self.shared.rosters.now().members.keys().copied().collect::<Vec<_>>();
-        let outcomes = join_all(members.into_iter().map(|node| self.ask(node, envelope.clone(), until))).await;
-        let nobody = Outcome::NotAppended(self.why_no_leader());
-        outcomes.into_iter().fold(nobody, |told, outcome| match (&told, &outcome) {
-            (Outcome::Applied { .. }, _) | (_, Outcome::NotAppended(_)) => told,
+    async fn broadcast(&self, envelope: &Envelope, deadline: Instant) -> Outcome {
+        let until = deadline.min(Instant::now() + BROADCAST_TIMEOUT);
+        let members = self.shared.rosters.current().members.keys().copied().collect::<Vec<_>>();
+        let outcomes = join_all(members.into_iter().map(|node| self.send_to(node, envelope.clone(), until))).await;
+        let no_leader = Outcome::NotAppended(self.why_no_leader());
+        outcomes.into_iter().fold(no_leader, |best, outcome| match (&best, &outcome) {
+            (Outcome::Applied { .. }, _) | (_, Outcome::NotAppended(_)) => best,
             _ => outcome,
         })
     }
 
-    async fn ask(&self, leader: NodeId, envelope: Envelope, deadline: Instant) -> Outcome {
+    async fn send_to(&self, leader: NodeId, envelope: Envelope, deadline: Instant) -> Outcome {
         if leader == self.shared.node {
             self.queue.push(envelope, None, deadline).await
         } else {
@@ -135,7 +135,7 @@ impl Proposer {
     async fn pause(&self) {
         let mut leadership = self.shared.leadership.subscribe();
         leadership.borrow_and_update();
-        let _ = timeout(AGAIN, leadership.changed()).await;
+        let _ = timeout(RETRY_DELAY, leadership.changed()).await;
     }
 
     async fn applied_here(&self, index: LogIndex, deadline: Instant) -> Result<(), SubmitError> {
@@ -147,7 +147,7 @@ impl Proposer {
         }
     }
 
-    fn note_answered(&self, id: CommandId) {
+    fn record_answered(&self, id: CommandId) {
         let CommandId::Node { epoch, number, .. } = id else { return };
         if let Some(lease) = self.shared.lease.borrow().as_ref().filter(|lease| lease.epoch() == epoch) {
             lease.answered(number);

@@ -29,15 +29,15 @@ pub fn set_seed(seed: u64) {
     SEED.set(seed);
 }
 
-pub struct Seeded(TokioRuntime);
+pub struct SeededRuntime(TokioRuntime);
 
-impl fmt::Debug for Seeded {
+impl fmt::Debug for SeededRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Seeded")
     }
 }
 
-impl AsyncRuntime for Seeded {
+impl AsyncRuntime for SeededRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -85,7 +85,7 @@ impl AsyncRuntime for Seeded {
     }
 
     fn new(threads: usize) -> Self {
-        Seeded(TokioRuntime::new(threads))
+        SeededRuntime(TokioRuntime::new(threads))
     }
 
     fn block_on<F, T>(&mut self, future: F) -> T

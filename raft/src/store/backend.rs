@@ -17,7 +17,7 @@ pub enum Op {
     Committed(Option<LogId>),
     /// Removes all entries above the index.
     TruncateAfter(Option<u64>),
-    /// Records a purge. [`LogBackend::tidy`] later removes the entries in slices.
+    /// Records a purge. [`LogBackend::maintain`] later removes the entries in slices.
     Purged(LogId),
 }
 
@@ -34,7 +34,7 @@ impl Op {
 
 /// The contents of the store when it was opened.
 #[derive(Clone, Debug, Default)]
-pub struct Recovered {
+pub struct StoreContents {
     pub vote: Option<Vote>,
     pub committed: Option<LogId>,
     pub purged: Option<LogId>,
@@ -50,7 +50,7 @@ pub trait LogBackend: Send + 'static {
     fn sync(&mut self) -> io::Result<()>;
     /// Does one short step of maintenance, such as removing purged entries or reclaiming space. Returns whether more
     /// remains.
-    fn tidy(&mut self) -> io::Result<bool>;
+    fn maintain(&mut self) -> io::Result<bool>;
 }
 
 /// The read half of a back end.

@@ -82,18 +82,18 @@ pub struct SnapshotHead {
 }
 
 /// Converts an openraft type to and from its on-disk record.
-pub trait Stored: Sized {
+pub trait DiskFormat: Sized {
     type Record: Serialize + DeserializeOwned;
 
     fn to_record(&self) -> Self::Record;
     fn from_record(record: Self::Record) -> io::Result<Self>;
 }
 
-pub fn encode(value: &impl Stored) -> Vec<u8> {
+pub fn encode(value: &impl DiskFormat) -> Vec<u8> {
     codec::encode(&value.to_record())
 }
 
-pub fn decode<T: Stored>(bytes: &[u8]) -> io::Result<T> {
+pub fn decode<T: DiskFormat>(bytes: &[u8]) -> io::Result<T> {
     T::from_record(codec::decode(bytes).map_err(invalid)?)
 }
 
@@ -101,7 +101,7 @@ fn invalid(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Erro
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-impl Stored for types::LogId {
+impl DiskFormat for types::LogId {
     type Record = LogId;
 
     fn to_record(&self) -> LogId {
@@ -113,7 +113,7 @@ impl Stored for types::LogId {
     }
 }
 
-impl Stored for types::Vote {
+impl DiskFormat for types::Vote {
     type Record = Vote;
 
     fn to_record(&self) -> Vote {
@@ -126,7 +126,7 @@ impl Stored for types::Vote {
     }
 }
 
-impl Stored for types::RaftEntry {
+impl DiskFormat for types::RaftEntry {
     type Record = Entry;
 
     fn to_record(&self) -> Entry {
@@ -142,13 +142,13 @@ impl Stored for types::RaftEntry {
         let payload = match entry.content {
             Content::Blank => EntryPayload::Blank,
             Content::Commands(commands) => EntryPayload::Normal(commands),
-            Content::Members(members) => EntryPayload::Membership(Stored::from_record(members)?),
+            Content::Members(members) => EntryPayload::Membership(DiskFormat::from_record(members)?),
         };
-        Ok(Self { log_id: Stored::from_record(entry.id)?, payload })
+        Ok(Self { log_id: DiskFormat::from_record(entry.id)?, payload })
     }
 }
 
-impl Stored for openraft::Membership<u64, BasicNode> {
+impl DiskFormat for openraft::Membership<u64, BasicNode> {
     type Record = Members;
 
     fn to_record(&self) -> Members {
@@ -162,23 +162,23 @@ impl Stored for openraft::Membership<u64, BasicNode> {
     }
 }
 
-impl Stored for types::SnapshotMeta {
+impl DiskFormat for types::SnapshotMeta {
     type Record = SnapshotHead;
 
     fn to_record(&self) -> SnapshotHead {
         SnapshotHead {
-            last: self.last_log_id.as_ref().map(Stored::to_record),
-            members_since: self.last_membership.log_id().as_ref().map(Stored::to_record),
+            last: self.last_log_id.as_ref().map(DiskFormat::to_record),
+            members_since: self.last_membership.log_id().as_ref().map(DiskFormat::to_record),
             members: self.last_membership.membership().to_record(),
             name: String::new(),
         }
     }
 
     fn from_record(head: SnapshotHead) -> io::Result<Self> {
-        let since = head.members_since.map(Stored::from_record).transpose()?;
+        let since = head.members_since.map(DiskFormat::from_record).transpose()?;
         Ok(Self {
-            last_log_id: head.last.map(Stored::from_record).transpose()?,
-            last_membership: types::Membership::new(since, Stored::from_record(head.members)?),
+            last_log_id: head.last.map(DiskFormat::from_record).transpose()?,
+            last_membership: types::Membership::new(since, DiskFormat::from_record(head.members)?),
         })
     }
 }

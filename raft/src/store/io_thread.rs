@@ -11,26 +11,26 @@ use crate::{metric, priority};
 /// The capacity of the queue. Further requests are refused, but openraft keeps far fewer in flight.
 const QUEUE: usize = 16_384;
 /// The maximum number of requests in one group.
-const GROUP: usize = 512;
+const MAX_GROUP: usize = 512;
 /// Maintenance runs at least once per this many groups.
-const TIDY_EVERY: u64 = 64;
+const MAINTAIN_EVERY: u64 = 64;
 /// The pause between maintenance steps while no request arrives.
-const TIDY_AGAIN: Duration = Duration::from_millis(5);
+const MAINTENANCE_DELAY: Duration = Duration::from_millis(5);
 /// A group that takes longer is logged as slow, because it delays elections and renewals.
-const SLOW: Duration = Duration::from_millis(500);
+const SLOW_WRITE: Duration = Duration::from_millis(500);
 
 /// A callback that runs on the IO thread once the operation is written, and synced if required.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 struct Request {
     op: Op,
-    done: Done,
+    done: WriteCallback,
 }
 
 /// A queue of operations for the back end.
 pub trait Writer: Send + Sync + 'static {
     /// Queues an operation. Operations are written and answered in the order of these calls.
-    fn push(&self, op: Op, done: Done) -> io::Result<()>;
+    fn push(&self, op: Op, done: WriteCallback) -> io::Result<()>;
 }
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl IoThread {
 }
 
 impl Writer for IoThread {
-    fn push(&self, op: Op, done: Done) -> io::Result<()> {
+    fn push(&self, op: Op, done: WriteCallback) -> io::Result<()> {
         self.queue.try_send(Request { op, done }).map_err(|error| match error {
             TrySendError::Full(_) => io::Error::other("the log's write queue is full"),
             TrySendError::Disconnected(_) => io::Error::other("the log's writer has ended"),
@@ -65,7 +65,7 @@ fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
     let mut groups = 0_u64;
     loop {
         let first = if untidy {
-            match requests.recv_timeout(TIDY_AGAIN) {
+            match requests.recv_timeout(MAINTENANCE_DELAY) {
                 Ok(request) => Some(request),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => break,
@@ -77,16 +77,16 @@ fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
             }
         };
         if let Some(first) = first {
-            let group: Vec<Request> = std::iter::once(first).chain(requests.try_iter().take(GROUP - 1)).collect();
+            let group: Vec<Request> = std::iter::once(first).chain(requests.try_iter().take(MAX_GROUP - 1)).collect();
             groups += 1;
-            untidy |=
-                groups.is_multiple_of(TIDY_EVERY) || group.iter().any(|request| matches!(request.op, Op::Purged(_)));
+            untidy |= groups.is_multiple_of(MAINTAIN_EVERY)
+                || group.iter().any(|request| matches!(request.op, Op::Purged(_)));
             if let Err(error) = write_group(&mut backend, group) {
                 return refuse_all(requests, &error);
             }
         }
         if untidy {
-            match backend.tidy() {
+            match backend.maintain() {
                 Ok(more) => untidy = more,
                 Err(error) => return refuse_all(requests, &error),
             }
@@ -97,18 +97,19 @@ fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
 }
 
 fn write_group(backend: &mut impl LogBackend, group: Vec<Request>) -> io::Result<()> {
-    let (ops, dones): (Vec<Op>, Vec<Done>) = group.into_iter().map(|request| (request.op, request.done)).unzip();
+    let (ops, dones): (Vec<Op>, Vec<WriteCallback>) =
+        group.into_iter().map(|request| (request.op, request.done)).unzip();
     let sync = ops.iter().any(Op::needs_sync);
     let began = Instant::now();
     let result = backend.write(&ops).and_then(|()| if sync { backend.sync() } else { Ok(()) });
     let took = began.elapsed();
     metric::log_write(took);
-    if took > SLOW {
+    if took > SLOW_WRITE {
         let (ms, group) = (took.as_millis() as u64, ops.len());
         tracing::warn!(event = "slow_disk", ms, group, "writing the log took long");
     }
     for done in dones {
-        done(result.as_ref().map(|_| ()).map_err(repeat));
+        done(result.as_ref().map(|_| ()).map_err(clone_error));
     }
     result
 }
@@ -117,10 +118,10 @@ fn write_group(backend: &mut impl LogBackend, group: Vec<Request>) -> io::Result
 fn refuse_all(requests: &Receiver<Request>, error: &io::Error) {
     tracing::error!(%error, "log store failed; this node stops writing");
     while let Ok(request) = requests.recv() {
-        (request.done)(Err(repeat(error)));
+        (request.done)(Err(clone_error(error)));
     }
 }
 
-fn repeat(error: &io::Error) -> io::Error {
+fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }

@@ -12,12 +12,12 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::oneshot;
 
-use super::backend::{LogReads, Op, Recovered};
+use super::backend::{LogReads, Op, StoreContents};
+use super::checksum::open_guarded;
 use super::format::decode;
 use super::io_thread::{IoThread, Writer};
 use super::redb_backend;
-use super::sealed::opening;
-use super::sled_backend::{self, Space};
+use super::sled_backend::{self, SpaceBudget};
 use super::tail::Tail;
 use crate::blocking;
 use crate::config::StoreChoice;
@@ -28,7 +28,7 @@ const READ_BYTES: usize = 2 << 20;
 /// The size limit of `try_get_log_entries`, which must return the whole range.
 const NO_LIMIT: usize = usize::MAX;
 
-struct Known {
+struct LogMetadata {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
@@ -45,15 +45,15 @@ struct Disk {
 struct Inner {
     /// `None` once the store is closed.
     disk: ArcSwapOption<Disk>,
-    known: Mutex<Known>,
+    metadata: Mutex<LogMetadata>,
 }
 
-impl Known {
+impl LogMetadata {
     /// Advances `last` to at least the purge point.
     ///
     /// This compares indexes, not log ids, which order by term first. A deposed leader's uncommitted entries may have a
     /// higher term than a snapshot with a higher index.
-    fn reaches_purged(&mut self) {
+    fn advance_to_purged(&mut self) {
         if self.last.map(|last| last.index) <= self.purged.map(|purged| purged.index) {
             self.last = self.purged;
         }
@@ -81,36 +81,36 @@ impl LogStore {
 
     /// Opens the store on redb. `guard`, the folder's lock, is held until the writer has closed the store.
     pub fn open_redb(dir: &Path, guard: impl Send + 'static) -> io::Result<Self> {
-        if sled_backend::is_there(dir) {
+        if sled_backend::exists(dir) {
             return Err(other_engine(dir, "sled", "redb"));
         }
-        let (writer, reader, recovered) = opening(dir, || redb_backend::open(dir))?;
+        let (writer, reader, recovered) = open_guarded(dir, || redb_backend::open(dir))?;
         let io = IoThread::spawn(writer, guard)?;
         Self::open(Box::new(io), Box::new(reader), recovered)
     }
 
     /// Opens the store on sled. `guard`, the folder's lock, is held until the writer has closed the store.
     pub fn open_sled(dir: &Path, guard: impl Send + 'static) -> io::Result<Self> {
-        Self::open_sled_within(dir, guard, Space::default())
+        Self::open_sled_within(dir, guard, SpaceBudget::default())
     }
 
     /// Like [`Self::open_sled`], with a custom bound on disk space.
-    pub fn open_sled_within(dir: &Path, guard: impl Send + 'static, space: Space) -> io::Result<Self> {
+    pub fn open_sled_within(dir: &Path, guard: impl Send + 'static, space: SpaceBudget) -> io::Result<Self> {
         if dir.join(redb_backend::FILE).exists() {
             return Err(other_engine(dir, "redb", "sled"));
         }
-        let (writer, reader, recovered) = opening(dir, || sled_backend::open(dir, space))?;
+        let (writer, reader, recovered) = open_guarded(dir, || sled_backend::open(dir, space))?;
         let io = IoThread::spawn(writer, guard)?;
         Self::open(Box::new(io), Box::new(reader), recovered)
     }
 
     /// Creates a store from any writer and reader.
-    pub fn open(io: Box<dyn Writer>, reads: Box<dyn LogReads>, recovered: Recovered) -> io::Result<Self> {
+    pub fn open(io: Box<dyn Writer>, reads: Box<dyn LogReads>, recovered: StoreContents) -> io::Result<Self> {
         let last = match recovered.present {
             Some((_, last)) => Some(read_one(&*reads, last)?.log_id),
             None => recovered.purged,
         };
-        let known = Known {
+        let metadata = LogMetadata {
             vote: recovered.vote,
             committed: recovered.committed,
             purged: recovered.purged,
@@ -118,33 +118,33 @@ impl LogStore {
             tail: Tail::default(),
         };
         let disk = ArcSwapOption::from_pointee(Disk { reads, io });
-        Ok(LogStore { inner: Arc::new(Inner { disk, known: Mutex::new(known) }) })
+        Ok(LogStore { inner: Arc::new(Inner { disk, metadata: Mutex::new(metadata) }) })
     }
 
     /// Returns a guard that closes the store. Without one, the store closes with its last clone.
-    pub fn closer(&self) -> Closer {
-        Closer(self.clone())
+    pub fn close_guard(&self) -> CloseGuard {
+        CloseGuard(self.clone())
     }
 
     /// Purges the log up to `snapshot` if it ends before that. This happens after a kill between a snapshot's
     /// installation and its purge. The log end in this node's hello must not fall below the snapshot that it
     /// acknowledged.
     pub async fn covered_by(&mut self, snapshot: LogId) -> io::Result<()> {
-        let behind = self.known().last.is_none_or(|last| last.index < snapshot.index);
+        let behind = self.metadata().last.is_none_or(|last| last.index < snapshot.index);
         if behind { RaftLogStorage::purge(self, snapshot).await } else { Ok(()) }
     }
 
     /// Returns a view for hellos and append streams that does not keep the store open.
-    pub fn shown(&self) -> Shown {
-        Shown(Arc::downgrade(&self.inner))
+    pub fn view(&self) -> LogView {
+        LogView(Arc::downgrade(&self.inner))
     }
 
     fn disk(&self) -> io::Result<Arc<Disk>> {
         self.inner.disk.load_full().ok_or_else(|| io::Error::other("the log is closed"))
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.inner.known.lock().expect("no panic while the log's bookkeeping is locked")
+    fn metadata(&self) -> MutexGuard<'_, LogMetadata> {
+        self.inner.metadata.lock().expect("no panic while the log's bookkeeping is locked")
     }
 
     /// Writes and waits until it is on the disk.
@@ -168,34 +168,34 @@ impl LogStore {
 
     /// Reads from memory. Returns `None` if the range begins before the tail.
     fn read_tail(&self, from: u64, to: u64, max_bytes: usize) -> Option<Vec<RaftEntry>> {
-        let known = self.known();
-        let Some(last) = known.last else { return Some(Vec::new()) };
-        let first = known.purged.map_or(0, |id| id.index + 1);
+        let metadata = self.metadata();
+        let Some(last) = metadata.last else { return Some(Vec::new()) };
+        let first = metadata.purged.map_or(0, |id| id.index + 1);
         let (from, to) = (from.max(first), to.min(last.index + 1));
         if from >= to {
             return Some(Vec::new());
         }
-        known.tail.first().is_some_and(|tail| tail <= from).then(|| known.tail.range(from, to, max_bytes))
+        metadata.tail.first().is_some_and(|tail| tail <= from).then(|| metadata.tail.range(from, to, max_bytes))
     }
 
     fn read_stored(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<RaftEntry>> {
         let (tail_first, from, to) = {
-            let known = self.known();
-            let Some(last) = known.last else { return Ok(Vec::new()) };
-            let first = known.purged.map_or(0, |id| id.index + 1);
+            let metadata = self.metadata();
+            let Some(last) = metadata.last else { return Ok(Vec::new()) };
+            let first = metadata.purged.map_or(0, |id| id.index + 1);
             let (from, to) = (from.max(first), to.min(last.index + 1));
             if from >= to {
                 return Ok(Vec::new());
             }
-            if known.tail.first().is_some_and(|tail| tail <= from) {
-                return Ok(known.tail.range(from, to, max_bytes));
+            if metadata.tail.first().is_some_and(|tail| tail <= from) {
+                return Ok(metadata.tail.range(from, to, max_bytes));
             }
-            (known.tail.first(), from, to)
+            (metadata.tail.first(), from, to)
         };
         let disk_end = tail_first.map_or(to, |tail| tail.min(to));
         let stored = match self.disk()?.reads.entries(from..=disk_end - 1, max_bytes) {
             // A concurrent purge may have exposed a partly removed entry.
-            Err(_) if self.known().is_purged(from) => return self.read_stored(from, to, max_bytes),
+            Err(_) if self.metadata().is_purged(from) => return self.read_stored(from, to, max_bytes),
             stored => stored?,
         };
         let mut entries = stored.iter().map(|(_, bytes)| decode(bytes)).collect::<io::Result<Vec<RaftEntry>>>()?;
@@ -203,16 +203,16 @@ impl LogStore {
         // The log need not begin where the range does.
         let next = entries.last().map_or(disk_end, |entry| entry.log_id.index + 1);
         if next == disk_end && disk_end < to && bytes < max_bytes {
-            entries.extend(self.known().tail.range(next, to, max_bytes - bytes));
+            entries.extend(self.metadata().tail.range(next, to, max_bytes - bytes));
         }
         Ok(entries)
     }
 }
 
 /// Closes the store on drop, even if clones remain. Queued operations are still written.
-pub struct Closer(LogStore);
+pub struct CloseGuard(LogStore);
 
-impl Drop for Closer {
+impl Drop for CloseGuard {
     fn drop(&mut self) {
         self.0.inner.disk.store(None);
     }
@@ -220,9 +220,9 @@ impl Drop for Closer {
 
 /// A weak, read-only view of the log's vote and bounds.
 #[derive(Clone)]
-pub struct Shown(Weak<Inner>);
+pub struct LogView(Weak<Inner>);
 
-impl Shown {
+impl LogView {
     /// Returns whether an append stream may send this request. Otherwise the stream ends, in two cases:
     /// - The follower's next entry is purged, so it needs a snapshot.
     /// - This node has voted in a later term. openraft 0.10.0-alpha.37 reads the commit after it has checked its
@@ -230,17 +230,17 @@ impl Shown {
     ///   that term's vote before it publishes the commit, and this check runs after the commit was read.
     pub fn may_send(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
-        let known = inner.known.lock().expect("no panic while the log's bookkeeping is locked");
+        let metadata = inner.metadata.lock().expect("no panic while the log's bookkeeping is locked");
         let next = request.prev_log_id.map_or(0, |id| id.index + 1);
-        let needs_snapshot = request.entries.is_empty() && known.is_purged(next);
-        !needs_snapshot && known.vote.is_none_or(|vote| vote.leader_id.term <= request.vote.leader_id.term)
+        let needs_snapshot = request.entries.is_empty() && metadata.is_purged(next);
+        !needs_snapshot && metadata.vote.is_none_or(|vote| vote.leader_id.term <= request.vote.leader_id.term)
     }
 
     /// Returns the vote's term and the last entry's index, or `None` if the store is dropped.
-    pub fn now(&self) -> Option<(u64, u64)> {
+    pub fn position(&self) -> Option<(u64, u64)> {
         let inner = self.0.upgrade()?;
-        let known = inner.known.lock().expect("no panic while the log's bookkeeping is locked");
-        Some((known.vote.as_ref().map_or(0, |vote| vote.leader_id.term), known.last.map_or(0, |id| id.index)))
+        let metadata = inner.metadata.lock().expect("no panic while the log's bookkeeping is locked");
+        Some((metadata.vote.as_ref().map_or(0, |vote| vote.leader_id.term), metadata.last.map_or(0, |id| id.index)))
     }
 }
 
@@ -286,7 +286,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.known().vote)
+        Ok(self.metadata().vote)
     }
 
     /// Returns no entries if the range begins before the log does.
@@ -306,8 +306,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let known = self.known();
-        Ok(LogState { last_purged_log_id: known.purged, last_log_id: known.last })
+        let metadata = self.metadata();
+        Ok(LogState { last_purged_log_id: metadata.purged, last_log_id: metadata.last })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -317,21 +317,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("vote-not-written") {
-            self.known().vote = Some(*vote);
+            self.metadata().vote = Some(*vote);
             return Ok(());
         }
         self.write(Op::Vote(*vote)).await?;
-        self.known().vote = Some(*vote);
+        self.metadata().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogIdOf<TypeConfig>>) -> io::Result<()> {
-        self.known().committed = committed;
+        self.metadata().committed = committed;
         self.disk()?.io.push(Op::Committed(committed), Box::new(|_| {}))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.known().committed)
+        Ok(self.metadata().committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -340,10 +340,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: openraft::OptionalSend,
     {
         let encoded = {
-            let mut known = self.known();
-            let mut last = known.last;
-            let encoded = known.tail.append(entries.into_iter().inspect(|entry| last = Some(entry.log_id)));
-            known.last = last;
+            let mut metadata = self.metadata();
+            let mut last = metadata.last;
+            let encoded = metadata.tail.append(entries.into_iter().inspect(|entry| last = Some(entry.log_id)));
+            metadata.last = last;
             encoded
         };
         let Some((last, _)) = encoded.last().cloned() else {
@@ -353,7 +353,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let inner = Arc::downgrade(&self.inner);
         let done = Box::new(move |result: io::Result<()>| {
             if let (Ok(()), Some(inner)) = (&result, inner.upgrade()) {
-                inner.known.lock().expect("no panic while the log's bookkeeping is locked").tail.written(last);
+                inner.metadata.lock().expect("no panic while the log's bookkeeping is locked").tail.written(last);
             }
             callback.io_completed(result);
         });
@@ -363,26 +363,26 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map(|id| id.index);
         {
-            let mut known = self.known();
-            known.tail.truncate_after(index);
-            if known.last.is_some_and(|last| index.is_none_or(|index| last.index > index)) {
-                known.last = last_log_id;
-                known.reaches_purged();
+            let mut metadata = self.metadata();
+            metadata.tail.truncate_after(index);
+            if metadata.last.is_some_and(|last| index.is_none_or(|index| last.index > index)) {
+                metadata.last = last_log_id;
+                metadata.advance_to_purged();
             }
         }
         self.write(Op::TruncateAfter(index)).await?;
         // An append that was in flight may have advanced the tail's written index meanwhile.
-        self.known().tail.truncate_after(index);
+        self.metadata().tail.truncate_after(index);
         Ok(())
     }
 
     /// Queues the purge without waiting. It need not be durable, and openraft blocks while it awaits this call.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         {
-            let mut known = self.known();
-            known.purged = known.purged.max(Some(log_id));
-            known.reaches_purged();
-            known.tail.purge(log_id.index);
+            let mut metadata = self.metadata();
+            metadata.purged = metadata.purged.max(Some(log_id));
+            metadata.advance_to_purged();
+            metadata.tail.purge(log_id.index);
         }
         crate::metric::purged(log_id.index);
         self.disk()?.io.push(Op::Purged(log_id), Box::new(|_| {}))

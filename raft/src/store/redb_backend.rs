@@ -15,9 +15,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction};
 
-use super::backend::{LogBackend, LogReads, Op, Recovered};
-use super::format::{self, Stored};
-use super::sealed::{damaged, is_told, opened, sealed};
+use super::backend::{LogBackend, LogReads, Op, StoreContents};
+use super::checksum::{add_checksum, damaged, is_damage_error, verify_checksum};
+use super::format::{self, DiskFormat};
 use crate::folder::sync_dir;
 use crate::metric;
 
@@ -29,7 +29,7 @@ const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 
 pub const FILE: &str = "log.redb";
-const MAKING: &str = "log.redb.new";
+const TEMP_FILE: &str = "log.redb.new";
 /// The size of the page cache, in bytes. The tail already caches the newest entries.
 const CACHE: usize = 64 << 20;
 /// The number of purged entries removed per maintenance step.
@@ -47,13 +47,13 @@ pub struct RedbReader {
 }
 
 /// Opens or creates the store, and validates its contents.
-pub fn open(dir: &Path) -> io::Result<(RedbWriter, RedbReader, Recovered)> {
+pub fn open(dir: &Path) -> io::Result<(RedbWriter, RedbReader, StoreContents)> {
     let fresh = !dir.exists();
     fs::create_dir_all(dir)?;
     if fresh {
         sync_dir(dir.parent().unwrap_or(Path::new("/")))?;
     }
-    let (path, making) = (dir.join(FILE), dir.join(MAKING));
+    let (path, making) = (dir.join(FILE), dir.join(TEMP_FILE));
     if !path.exists() {
         make(&making)?;
         fs::rename(&making, &path)?;
@@ -91,10 +91,10 @@ fn make(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }
 
-fn recover(db: &Database) -> Result<Recovered, redb::Error> {
+fn recover(db: &Database) -> Result<StoreContents, redb::Error> {
     let read = db.begin_read()?;
     let rest = read.open_table(REST)?;
-    let mut recovered = Recovered {
+    let mut recovered = StoreContents {
         vote: value(&rest, VOTE)?,
         committed: value(&rest, COMMITTED)?,
         purged: value(&rest, PURGED)?,
@@ -117,21 +117,21 @@ fn recover(db: &Database) -> Result<Recovered, redb::Error> {
 
 /// Verifies an entry's checksum and returns the bytes after it.
 fn check(index: u64, bytes: &[u8]) -> io::Result<&[u8]> {
-    opened(bytes).ok_or_else(|| damaged(format!("entry {index} does not match its checksum")))
+    verify_checksum(bytes).ok_or_else(|| damaged(format!("entry {index} does not match its checksum")))
 }
 
-fn value<T: Stored>(
+fn value<T: DiskFormat>(
     rest: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &'static str,
 ) -> Result<Option<T>, redb::Error> {
     let Some(bytes) = rest.get(key)? else { return Ok(None) };
-    let body = opened(bytes.value()).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
+    let body = verify_checksum(bytes.value()).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
     Ok(Some(format::decode(body).map_err(|error| damaged(error.to_string()))?))
 }
 
 fn to_io(error: redb::Error) -> io::Error {
     match error {
-        redb::Error::Io(error) if error.kind() != io::ErrorKind::InvalidData || is_told(&error) => error,
+        redb::Error::Io(error) if error.kind() != io::ErrorKind::InvalidData || is_damage_error(&error) => error,
         redb::Error::Io(_) | redb::Error::Corrupted(_) => damaged(error.to_string()),
         other => io::Error::other(other),
     }
@@ -153,7 +153,7 @@ impl RedbWriter {
             match op {
                 Op::Append(appended) => {
                     for (index, entry) in appended {
-                        entries.insert(index, sealed(entry).as_slice())?;
+                        entries.insert(index, add_checksum(entry).as_slice())?;
                     }
                 }
                 Op::Vote(vote) => put(&mut rest, VOTE, vote)?,
@@ -187,12 +187,12 @@ impl RedbWriter {
     }
 }
 
-fn put<T: Stored>(
+fn put<T: DiskFormat>(
     rest: &mut Table<'_, &'static str, &'static [u8]>,
     key: &'static str,
     value: &T,
 ) -> Result<(), redb::Error> {
-    rest.insert(key, sealed(&format::encode(value)).as_slice())?;
+    rest.insert(key, add_checksum(&format::encode(value)).as_slice())?;
     Ok(())
 }
 
@@ -210,7 +210,7 @@ impl LogBackend for RedbWriter {
     }
 
     /// Removes purged entries. The removal becomes durable with the next sync.
-    fn tidy(&mut self) -> io::Result<bool> {
+    fn maintain(&mut self) -> io::Result<bool> {
         self.purge_slice().map_err(to_io)
     }
 }

@@ -19,11 +19,11 @@ use bytes::Bytes;
 use sled::{Batch, Tree};
 
 use self::entries::EntryScan;
-use self::files::Files;
-use self::moving::{Leaving, Moving};
-use super::backend::{LogBackend, LogReads, Op, Recovered};
-use super::format::{self, Stored};
-use super::sealed::{damaged, opened, sealed};
+use self::files::SledStore;
+use self::moving::{LogMove, StoreCleanup};
+use super::backend::{LogBackend, LogReads, Op, StoreContents};
+use super::checksum::{add_checksum, damaged, verify_checksum};
+use super::format::{self, DiskFormat};
 use crate::types::{LogId, Vote};
 
 const KEY_VOTE: &[u8] = b"v";
@@ -33,34 +33,34 @@ const KEY_PURGED: &[u8] = b"p";
 /// 138 ms.
 const PURGE_SLICE: usize = 512;
 
-/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes. `Files::lay_runway`
+/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes. `SledStore::preallocate`
 /// preallocates it. The log moves into a new store when a quarter is left.
 #[derive(Clone, Copy, Debug)]
-pub struct Space {
+pub struct SpaceBudget {
     pub floor: u64,
     pub factor: u64,
 }
 
-impl Default for Space {
+impl Default for SpaceBudget {
     fn default() -> Self {
         // A copy takes 1.55 times its entries' size. With a factor of 2, a large log would move again immediately.
-        Space { floor: 16 << 20, factor: 4 }
+        SpaceBudget { floor: 16 << 20, factor: 4 }
     }
 }
 
 pub struct SledWriter {
     dir: PathBuf,
     /// Must be dropped before `files`, so that the store stays locked until the removal has finished.
-    leaving: Leaving,
-    files: Files,
+    cleanup: StoreCleanup,
+    files: SledStore,
     readers: Arc<ArcSwap<Tree>>,
     purged: Option<u64>,
-    space: Space,
+    space: SpaceBudget,
     /// Bytes of entries when the store was begun or opened.
     live: u64,
     /// Bytes of entries written since the last move was begun.
     appended: u64,
-    moving: Option<Moving>,
+    moving: Option<LogMove>,
     /// Bytes of entries written since the last slice was copied.
     written: usize,
 }
@@ -70,12 +70,12 @@ pub struct SledReader {
 }
 
 /// Returns whether the folder holds a sled log, even a partly created one.
-pub fn is_there(dir: &Path) -> bool {
-    files::is_there(dir)
+pub fn exists(dir: &Path) -> bool {
+    files::exists(dir)
 }
 
 /// Opens or creates the store, and validates its contents.
-pub fn open(dir: &Path, space: Space) -> io::Result<(SledWriter, SledReader, Recovered)> {
+pub fn open(dir: &Path, space: SpaceBudget) -> io::Result<(SledWriter, SledReader, StoreContents)> {
     let files = files::open_current(dir)?;
     let (recovered, live) = recover(&files.tree)?;
     let readers = Arc::new(ArcSwap::from_pointee(files.tree.clone()));
@@ -89,10 +89,10 @@ pub fn open(dir: &Path, space: Space) -> io::Result<(SledWriter, SledReader, Rec
         live,
         appended: 0,
         moving: None,
-        leaving: Leaving::default(),
+        cleanup: StoreCleanup::default(),
         written: 0,
     };
-    match writer.files.lay_runway(writer.runway()) {
+    match writer.files.preallocate(writer.preallocation()) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
             tracing::warn!(event = "log_disk_nearly_full", %error, "no room to write the log's room in advance: commits may be slow");
         }
@@ -102,7 +102,7 @@ pub fn open(dir: &Path, space: Space) -> io::Result<(SledWriter, SledReader, Rec
 }
 
 /// Validates the tree. Returns its contents and the total size of its entries.
-fn recover(tree: &Tree) -> io::Result<(Recovered, u64)> {
+fn recover(tree: &Tree) -> io::Result<(StoreContents, u64)> {
     let vote = read_key::<Vote>(tree, KEY_VOTE)?;
     let committed = read_key::<LogId>(tree, KEY_COMMITTED)?;
     let purged = read_key::<LogId>(tree, KEY_PURGED)?;
@@ -121,7 +121,7 @@ fn recover(tree: &Tree) -> io::Result<(Recovered, u64)> {
             None => present = Some((index, index)),
         }
     }
-    Ok((Recovered { vote, committed, purged, present }, bytes))
+    Ok((StoreContents { vote, committed, purged, present }, bytes))
 }
 
 fn to_io(error: sled::Error) -> io::Error {
@@ -131,14 +131,14 @@ fn to_io(error: sled::Error) -> io::Error {
     }
 }
 
-fn read_key<T: Stored>(tree: &Tree, key: &[u8]) -> io::Result<Option<T>> {
+fn read_key<T: DiskFormat>(tree: &Tree, key: &[u8]) -> io::Result<Option<T>> {
     let Some(bytes) = tree.get(key).map_err(to_io)? else { return Ok(None) };
-    let body = opened(&bytes).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
+    let body = verify_checksum(&bytes).ok_or_else(|| damaged("a value's checksum is wrong".to_owned()))?;
     format::decode(body).map(Some).map_err(|error| damaged(error.to_string()))
 }
 
-fn value_of<T: Stored>(value: &T) -> Vec<u8> {
-    sealed(&format::encode(value))
+fn value_of<T: DiskFormat>(value: &T) -> Vec<u8> {
+    add_checksum(&format::encode(value))
 }
 
 impl SledWriter {
@@ -178,7 +178,7 @@ impl SledWriter {
     }
 
     /// Returns the number of bytes to preallocate.
-    fn runway(&self) -> u64 {
+    fn preallocation(&self) -> u64 {
         self.live * self.space.factor + self.space.floor
     }
 
@@ -187,15 +187,15 @@ impl SledWriter {
     fn move_if_large(&mut self) -> io::Result<bool> {
         let (used, left) = self.files.extent()?;
         metrics::gauge!("flotilla_raft_log_bytes").set((used + left) as f64);
-        if left >= self.runway() / 4 || self.appended < self.space.floor / 4 {
+        if left >= self.preallocation() / 4 || self.appended < self.space.floor / 4 {
             return Ok(false);
         }
-        if self.leaving.is_under_way() {
+        if self.cleanup.is_running() {
             return Ok(true);
         }
         self.appended = 0;
         tracing::info!(event = "log_move_begins", used, left, "the log moves into a new store file");
-        match Moving::begin(&self.dir, self.files.number() + 1, self.runway()) {
+        match LogMove::begin(&self.dir, self.files.number() + 1, self.preallocation()) {
             Ok(moving) => self.moving = Some(moving),
             Err(error) => self.give_up_moving(&error)?,
         }
@@ -209,7 +209,7 @@ impl SledWriter {
     fn give_up_moving(&mut self, error: &io::Error) -> io::Result<()> {
         tracing::warn!(event = "log_move_failed", %error, "the log stays in its file, which is larger than it needs to be");
         self.moving = None;
-        files::disown(&self.dir, self.files.number() + 1)?;
+        files::remove_marker(&self.dir, self.files.number() + 1)?;
         if let Err(error) = files::remove_others(&self.dir, self.files.number()) {
             tracing::warn!(%error, "a store file that nobody needs could not be removed");
         }
@@ -217,7 +217,7 @@ impl SledWriter {
     }
 
     /// Copies a slice, and returns whether more work remains. A failure discards only the new store.
-    fn move_slice(&mut self, mut moving: Moving) -> io::Result<bool> {
+    fn move_slice(&mut self, mut moving: LogMove) -> io::Result<bool> {
         let from = self.purged.map_or(0, |purged| purged + 1);
         match moving.slice(&self.files.tree, from, std::mem::take(&mut self.written)) {
             Ok(false) => self.moving = Some(moving),
@@ -230,14 +230,14 @@ impl SledWriter {
         Ok(true)
     }
 
-    fn moved(&mut self, files: Files, live: u64) {
+    fn moved(&mut self, files: SledStore, live: u64) {
         self.readers.store(Arc::new(files.tree.clone()));
         let left = std::mem::replace(&mut self.files, files);
         self.live = live;
         tracing::info!(event = "log_moved", live);
         metrics::counter!("flotilla_raft_log_moves_total").increment(1);
-        match Leaving::begin(&self.dir, left, self.files.number()) {
-            Ok(leaving) => self.leaving = leaving,
+        match StoreCleanup::begin(&self.dir, left, self.files.number()) {
+            Ok(leaving) => self.cleanup = leaving,
             Err(error) => tracing::warn!(%error, "the log's former store file is removed with the next one"),
         }
     }
@@ -263,7 +263,7 @@ impl LogBackend for SledWriter {
         self.files.sync()
     }
 
-    fn tidy(&mut self) -> io::Result<bool> {
+    fn maintain(&mut self) -> io::Result<bool> {
         if self.purge_slice()? {
             return Ok(true);
         }

@@ -11,7 +11,7 @@ use crate::writer::{ARGUMENTS, Dice, Promises, command, stores};
 const ROUNDS: u64 = 50;
 /// The bound on extra rounds. The test needs one complete move of the log and one kill during a move, which are rare on
 /// a busy machine.
-const MOST_ROUNDS: u64 = 4 * ROUNDS;
+const MAX_ROUNDS: u64 = 4 * ROUNDS;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_killed_process_acknowledged_is_there_in_fifty_rounds_of_fifty() {
@@ -33,7 +33,7 @@ async fn kill(engine: StoreChoice) -> (u64, u64) {
     let (mut dice, mut promises, mut acknowledged) = (Dice::new(seed), Promises::of(engine), 0);
     let (mut store, mut moved, mut moving) = (1, 0, 0);
     let program = std::env::current_exe().expect("this program");
-    for round in 0..MOST_ROUNDS {
+    for round in 0..MAX_ROUNDS {
         if round >= ROUNDS && (engine == StoreChoice::Redb || (moved > 0 && moving > 0)) {
             break;
         }

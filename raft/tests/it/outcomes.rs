@@ -165,7 +165,7 @@ async fn a_drain_that_is_heard_and_not_answered_in_time_is_unknown() {
     let nodes = bed.start_all().await;
     leader(&nodes).await;
     let (asking, asked) = (&nodes[0].handle, &nodes[1].handle);
-    let mut drains = asked.drain_asked();
+    let mut drains = asked.drain_requested();
     for round in 0..4_000 {
         let micros = 50 * (round % 40 + 1);
         let told = asking.drain(asked.node(), Duration::from_micros(micros)).await;

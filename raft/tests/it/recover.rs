@@ -6,13 +6,13 @@ use std::time::Duration;
 use flotilla_cluster::{Clock, Cluster, SystemClock};
 use flotilla_model::command::RemoveNode;
 use flotilla_model::{Command, Event, NodeId};
-use flotilla_raft::{FolderError, RecoverError, Recovered, StartError, recover};
+use flotilla_raft::{FolderError, RecoverError, RecoveryReport, StartError, recover};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::cluster::{LONG, Running, Testbed, leader, request};
 
 /// Runs `recover` once the killed node has unlocked its folder.
-async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<Recovered, RecoverError> {
+async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<RecoveryReport, RecoverError> {
     loop {
         match recover(&bed.config(node)).await {
             Err(RecoverError::Start(StartError::Folder(FolderError::Locked(_)))) => tokio::task::yield_now().await,
@@ -21,7 +21,7 @@ async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<Recovered, Reco
     }
 }
 
-fn refusal(outcome: Result<Recovered, RecoverError>) -> String {
+fn refusal(outcome: Result<RecoveryReport, RecoverError>) -> String {
     let error = outcome.expect_err("it is refused");
     assert!(matches!(error, RecoverError::QuorumAnswers { .. }), "{error}");
     error.to_string()

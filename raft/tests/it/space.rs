@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, Space, Vote};
+use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, SpaceBudget, Vote};
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::vote::RaftLeaderId;
 
-const SPACE: Space = Space { floor: 8 << 20, factor: 4 };
+const SPACE: SpaceBudget = SpaceBudget { floor: 8 << 20, factor: 4 };
 const ENTRY: usize = 2_000;
 const BATCH: u64 = 64;
 /// The number of entries that a purge retains.
@@ -48,7 +48,7 @@ fn stores(dir: &Path) -> Vec<String> {
     found.map(|found| found.expect("an entry of the folder").file_name().to_string_lossy().into_owned()).collect()
 }
 
-async fn open(dir: &Path, space: Space) -> LogStore {
+async fn open(dir: &Path, space: SpaceBudget) -> LogStore {
     for _ in 0..200 {
         match LogStore::open_sled_within(dir, (), space) {
             Err(error) if error.to_string().contains("lock") => {}
@@ -60,7 +60,7 @@ async fn open(dir: &Path, space: Space) -> LogStore {
 }
 
 /// Appends and purges `bytes` bytes. Returns the folder's peak size.
-async fn pass_through(dir: &Path, space: Space, bytes: u64) -> u64 {
+async fn pass_through(dir: &Path, space: SpaceBudget, bytes: u64) -> u64 {
     pass_through_store(open(dir, space).await, dir, bytes).await
 }
 
@@ -106,7 +106,7 @@ async fn a_log_through_which_much_has_passed_stays_small_and_whole() {
 async fn a_log_that_only_grows_moves_seldom() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let log = dir.path().join("log");
-    let mut store = open(&log, Space { floor: 2 << 20, ..Space::default() }).await;
+    let mut store = open(&log, SpaceBudget { floor: 2 << 20, ..SpaceBudget::default() }).await;
     let mut moves = Vec::new();
     for last in (0..32_000).step_by(BATCH as usize) {
         store.blocking_append((last + 1..=last + BATCH).map(entry)).await.expect("the entries");
@@ -153,7 +153,7 @@ async fn a_log_on_redb_through_which_much_has_passed_stays_small_too() {
 async fn a_store_that_has_lost_its_mark_is_refused_and_an_unfinished_one_is_not() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let log = dir.path().join("log");
-    pass_through(&log, Space::default(), 1 << 20).await;
+    pass_through(&log, SpaceBudget::default(), 1 << 20).await;
     drop(open(&log, SPACE).await);
     std::fs::create_dir(log.join("sled.2")).expect("what a crash during a move leaves");
     drop(open(&log, SPACE).await);

@@ -153,7 +153,7 @@ async fn a_log_reaches_as_far_as_its_purge_whatever_the_terms() {
     store.purge(log_id_of(2, 10)).await.expect("the purge");
     let state = store.get_log_state().await.expect("its state");
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id_of(2, 10)), Some(log_id_of(2, 10))));
-    assert_eq!(store.shown().now(), Some((0, 10)), "what its peers are told");
+    assert_eq!(store.view().position(), Some((0, 10)), "what its peers are told");
 }
 
 /// Modifies the store directly through sled.
@@ -239,7 +239,7 @@ async fn a_store_closes_though_a_reader_is_left() {
         store.blocking_append((1..=3).map(|index| entry(index, 300))).await.expect("the entries");
         store.save_committed(Some(log_id(2))).await.expect("it is queued");
         let mut left = store.get_log_reader().await;
-        drop(store.closer());
+        drop(store.close_guard());
         tokio::time::timeout(LONG, closed).await.expect("in time").expect_err("the guard is dropped");
         let refused = left.save_vote(&Vote::new(3, 1)).await.expect_err("nothing is written any more");
         assert_eq!(refused.to_string(), "the log is closed");
@@ -355,7 +355,7 @@ async fn an_append_of_an_earlier_term_is_not_sent_with_a_later_commit() {
         entries: vec![entry(40, 1)],
         leader_commit: Some(commit),
     };
-    assert!(store.shown().may_send(&append(log_id(39))));
+    assert!(store.view().may_send(&append(log_id(39))));
     store.save_vote(&Vote::new(5, 1)).await.unwrap();
-    assert!(!store.shown().may_send(&append(log_id_of(5, 41))));
+    assert!(!store.view().may_send(&append(log_id_of(5, 41))));
 }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use flotilla_cluster::SystemClock;
 use flotilla_model::NodeId;
 use flotilla_raft::StoreChoice;
-use flotilla_raft::testing::{LogStore, Machine, Rosters, Shared, TypeConfig};
+use flotilla_raft::testing::{LogStore, RosterStore, Shared, StateMachine, TypeConfig};
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 struct Builder(StoreChoice);
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, tempfile::TempDir> for Builder {
-    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Machine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for Builder {
+    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let log = LogStore::open_chosen(self.0, &dir.path().join("log"), ()).expect("a new store");
-        let shared = Shared::new(NodeId(1), 1, Arc::new(SystemClock), Rosters::empty());
-        let machine = Machine::open(&dir.path().join("snapshots"), shared).expect("a new machine");
+        let shared = Shared::new(NodeId(1), 1, Arc::new(SystemClock), RosterStore::empty());
+        let machine = StateMachine::open(&dir.path().join("snapshots"), shared).expect("a new machine");
         Ok((dir, log, machine))
     }
 }

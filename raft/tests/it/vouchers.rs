@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::RemoveNode;
 use flotilla_model::{Command, NodeId};
-use flotilla_raft::roster::{Voucher, vouched};
-use flotilla_raft::{Desk, Handle, JoinAnswer, JoinRequest, RaftNode, pki};
+use flotilla_raft::roster::{Voucher, voucher_message};
+use flotilla_raft::{Handle, JoinHandler, JoinRequest, JoinResponse, RaftNode, pki};
 
 use crate::cluster::{LONG, Testbed, leader, request};
 
@@ -16,15 +16,15 @@ const STRANGER: NodeId = NodeId(99);
 const ASKED: NodeId = NodeId(1);
 
 /// A join handler that returns a key to every caller that reaches it.
-struct KeyDesk;
+struct KeyHandler;
 
 #[async_trait]
-impl Desk for KeyDesk {
-    async fn join(&self, _request: JoinRequest) -> JoinAnswer {
-        JoinAnswer::Refused { why: "not here".to_owned(), again: false }
+impl JoinHandler for KeyHandler {
+    async fn join(&self, _request: JoinRequest) -> JoinResponse {
+        JoinResponse::Refused { why: "not here".to_owned(), again: false }
     }
 
-    fn keep_key(&self, _key: &str) -> std::io::Result<()> {
+    fn store_key(&self, _key: &str) -> std::io::Result<()> {
         Ok(())
     }
 
@@ -42,7 +42,7 @@ async fn call(stranger: &Handle, within: Duration) -> bool {
 async fn start_stranger(bed: &Testbed) -> (RaftNode, Handle) {
     let identity = pki::make_node(&bed.ca, "test", STRANGER.0).expect("a certificate");
     let public_key = pki::public_key(&identity.key_pem).expect("its key");
-    let word = vouched("test", STRANGER, &public_key);
+    let word = voucher_message("test", STRANGER, &public_key);
     let voucher_key = &bed.identities[&NodeId(3)].key_pem;
     let signature = pki::sign(voucher_key, &word).expect("a signature");
     let mut config = bed.config(3);
@@ -63,7 +63,7 @@ async fn who_was_vouched_for_is_out_when_the_voucher_is_removed_and_gets_no_keys
     let members = &nodes[0].handle;
     members.transfer(Some(ASKED), LONG).await.expect("who is removed does not lead");
     members.barrier(LONG).await.expect("a read");
-    nodes.iter().for_each(|node| node.handle.set_desk(Arc::new(KeyDesk)));
+    nodes.iter().for_each(|node| node.handle.set_join_handler(Arc::new(KeyHandler)));
     let (_stranger, stranger) = start_stranger(&bed).await;
     assert!(call(&stranger, LONG).await, "a member vouches for it");
     assert_eq!(stranger.fetch_keys(LONG).await, Vec::<String>::new(), "it is no member");

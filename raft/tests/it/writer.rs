@@ -12,7 +12,7 @@ use std::process::Command;
 
 use bytes::Bytes;
 use flotilla_raft::StoreChoice;
-use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, Space, Vote};
+use flotilla_raft::testing::{LogId, LogStore, Payload, RaftEntry, SpaceBudget, Vote};
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::vote::RaftLeaderId;
@@ -20,7 +20,7 @@ use openraft::vote::RaftLeaderId;
 pub const ENGINES: [StoreChoice; 2] = [StoreChoice::Sled, StoreChoice::Redb];
 const TASK: &str = "FLOTILLA_WRITER";
 /// Small, so that the log moves into new files all the time.
-const SPACE: Space = Space { floor: 512 << 10, factor: 2 };
+const SPACE: SpaceBudget = SpaceBudget { floor: 512 << 10, factor: 2 };
 
 /// Runs this binary as a writer: `turns` turns (0: without end), then it kills itself.
 pub fn command(

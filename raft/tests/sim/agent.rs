@@ -22,7 +22,7 @@ use crate::oracle::Oracle;
 use crate::rng::Rng;
 
 /// Connections that a node has at once.
-const MOST: usize = 6;
+const MAX_CONNECTIONS: usize = 6;
 
 #[derive(Clone)]
 pub struct Held {
@@ -119,7 +119,7 @@ impl Sessions {
             }
             let open = self.held().len();
             match self.draw(|rng| rng.below(10)) {
-                0..=4 if open < MOST => drop(tokio::spawn(Arc::clone(&self).open(core.clone(), lease))),
+                0..=4 if open < MAX_CONNECTIONS => drop(tokio::spawn(Arc::clone(&self).open(core.clone(), lease))),
                 5..=6 => {
                     let served: Vec<SessionId> = self.serving().into_iter().map(|(id, _)| id).collect();
                     if let Some(session) = self.draw(|rng| rng.pick(&served).copied()) {

@@ -18,7 +18,7 @@ pub const ONE: &str = "one";
 /// The argument that selects no planted bug.
 pub const NO_BUG: &str = "none";
 /// The timeout of a run, which normally takes a second.
-const LONGEST_RUN: Duration = Duration::from_secs(300);
+const MAX_RUN_TIME: Duration = Duration::from_secs(300);
 
 /// The totals of many runs.
 #[derive(Default)]
@@ -194,8 +194,8 @@ pub fn one(seed: u64, bug: &str) -> ExitCode {
         return ExitCode::from(2);
     }
     std::thread::spawn(|| {
-        std::thread::sleep(LONGEST_RUN);
-        eprintln!("the run did not end within {} s", LONGEST_RUN.as_secs());
+        std::thread::sleep(MAX_RUN_TIME);
+        eprintln!("the run did not end within {} s", MAX_RUN_TIME.as_secs());
         std::process::exit(3);
     });
     let mut outcome = run::run(Options { seed, keep_trace: false });

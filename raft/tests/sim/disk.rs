@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_raft::testing::simulation::{Done, LogBackend, LogReads, Op, Recovered, Writer};
+use flotilla_raft::testing::simulation::{LogBackend, LogReads, Op, StoreContents, WriteCallback, Writer};
 use flotilla_raft::testing::{LogId, LogStore, Vote};
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -126,7 +126,7 @@ impl Disk {
             {
                 return Err(io::Error::other(format!("the log has a gap between {first} and {last}")));
             }
-            Recovered { vote: image.vote, committed: image.committed, purged: image.purged, present }
+            StoreContents { vote: image.vote, committed: image.committed, purged: image.purged, present }
         };
         let queue = Arc::new(Queue::default());
         tokio::spawn(write_all(Arc::clone(self), Arc::clone(&queue)));
@@ -184,21 +184,21 @@ impl LogBackend for Backend {
         Ok(())
     }
 
-    fn tidy(&mut self) -> io::Result<bool> {
+    fn maintain(&mut self) -> io::Result<bool> {
         Ok(false)
     }
 }
 
 #[derive(Default)]
 struct Queue {
-    requests: Mutex<VecDeque<(Op, Done)>>,
+    requests: Mutex<VecDeque<(Op, WriteCallback)>>,
     bell: Notify,
 }
 
 struct QueueWriter(Arc<Queue>);
 
 impl Writer for QueueWriter {
-    fn push(&self, op: Op, done: Done) -> io::Result<()> {
+    fn push(&self, op: Op, done: WriteCallback) -> io::Result<()> {
         self.0.requests.lock().expect("no panic while the queue is locked").push_back((op, done));
         self.0.bell.notify_one();
         Ok(())
@@ -209,7 +209,7 @@ impl Writer for QueueWriter {
 async fn write_all(disk: Arc<Disk>, queue: Arc<Queue>) {
     let mut backend = Backend(Arc::clone(&disk));
     loop {
-        let group: Vec<(Op, Done)> = {
+        let group: Vec<(Op, WriteCallback)> = {
             let mut requests = queue.requests.lock().expect("no panic while the queue is locked");
             let count = requests.len().min(GROUP);
             requests.drain(..count).collect()
@@ -218,7 +218,7 @@ async fn write_all(disk: Arc<Disk>, queue: Arc<Queue>) {
             queue.bell.notified().await;
             continue;
         }
-        let (ops, dones): (Vec<Op>, Vec<Done>) = group.into_iter().unzip();
+        let (ops, dones): (Vec<Op>, Vec<WriteCallback>) = group.into_iter().unzip();
         let result = write_group(&disk, &mut backend, &ops).await;
         for done in dones {
             done(result.as_ref().map(|_| ()).map_err(|error| io::Error::new(error.kind(), error.to_string())));

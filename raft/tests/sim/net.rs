@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use client::{Factory, PeerCalls};
 use flotilla_model::LogIndex;
-use flotilla_raft::testing::simulation::{CallError, Forwarded, Outcome, Renewal, SnapshotMeta};
+use flotilla_raft::testing::simulation::{CallError, ForwardedCommands, Outcome, Renewal, SnapshotMeta};
 use flotilla_raft::testing::{TypeConfig, Vote};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
@@ -32,7 +32,7 @@ pub enum Question {
     PreVote(VoteRequest<TypeConfig>),
     Snapshot(Vote, SnapshotMeta, Bytes),
     Transfer(TransferLeaderRequest<TypeConfig>),
-    Propose(Forwarded),
+    Propose(ForwardedCommands),
     Renew(Renewal),
     ReadIndex,
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use deliver::Delivery;
 use flotilla_cluster::{Clock, Clocks};
 use flotilla_model::{NodeId, WallTime};
-use flotilla_raft::testing::simulation::{Core, Start};
+use flotilla_raft::testing::simulation::{Core, StoreStart};
 use flotilla_raft::{Config, PeerAddress};
 use start::Starting;
 use tokio::runtime::{Builder, RngSeed, Runtime};
@@ -205,7 +205,7 @@ impl Node {
             .build()
             .expect("a runtime");
         let nonce = u128::from(self.rng.number());
-        let start = Start { identity: self.identity, counter: self.starts, nonce };
+        let start = StoreStart { identity: self.identity, counter: self.starts, nonce };
         let core: Arc<Mutex<Option<Core>>> = Arc::default();
         let sessions = Sessions::new(self.id, Arc::clone(&self.world.oracle), self.rng.fork());
         let began = runtime.block_on(async { Instant::now() });

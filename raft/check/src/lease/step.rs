@@ -5,14 +5,14 @@ use std::sync::Arc;
 use flotilla_cluster::Clocks;
 use flotilla_cluster::lease::{EXPIRY_NS, HOLDER_NS};
 use flotilla_model::{Epoch, State};
-use flotilla_raft::testing::{Frozen, LeaseBook, due_expiry};
+use flotilla_raft::testing::{FrozenTracker, LeaseTracker, due_expiry};
 use tokio::sync::watch;
 
 use super::{E, FIRST, HOLDER, Lease, Rates, Replica, S, Step, Variant, Wire};
 use crate::logs::Point;
 
 pub fn begin(model: &Lease, rates: Rates) -> S {
-    let empty = || Replica { applied: 0, book: Frozen { next_number: 1, ..Frozen::default() } };
+    let empty = || Replica { applied: 0, book: FrozenTracker { next_number: 1, ..FrozenTracker::default() } };
     let mut s = S {
         now: 0,
         rates,
@@ -41,12 +41,12 @@ pub fn begin(model: &Lease, rates: Rates) -> S {
     s
 }
 
-fn observe(book: &mut LeaseBook, point: &Point) {
+fn observe(book: &mut LeaseTracker, point: &Point) {
     book.observe(&point.entry, &point.applied.replies, &point.state);
     settle(book);
 }
 
-fn settle(book: &mut LeaseBook) {
+fn settle(book: &mut LeaseTracker) {
     let (lease, renewed) = (watch::Sender::new(None), watch::Sender::new(0));
     book.settle(&lease, &renewed);
 }
@@ -55,7 +55,7 @@ fn settle(book: &mut LeaseBook) {
 pub fn due(model: &Lease, s: &S) -> Option<E> {
     let state = &model.logs.at(&s.log[..s.replicas[s.leader].applied]).state;
     let row = state.node(HOLDER).filter(|row| row.alive)?;
-    let note = s.book(s.leader).note(HOLDER);
+    let note = s.book(s.leader).last_renewal(HOLDER);
     let mut now = s.clocks(s.leader);
     // The variant acts as if it were that much later.
     let early = EXPIRY_NS - model.expiry_ns();
@@ -165,7 +165,7 @@ fn apply(model: &Lease, s: &mut S, replica: usize) {
 }
 
 /// Records a violation if the lease died although neither its deadline nor the log ended it.
-fn judge(s: &mut S, before: &Frozen, state: &State) {
+fn judge(s: &mut S, before: &FrozenTracker, state: &State) {
     let (Some(was), Some(is)) = (before.lease, s.replicas[0].book.lease) else { return };
     let ended = was.epoch == is.epoch && is.dead && !was.is_dead(s.clocks(0));
     if ended && state.epoch_alive(HOLDER, is.epoch) {
@@ -175,7 +175,7 @@ fn judge(s: &mut S, before: &Frozen, state: &State) {
 }
 
 /// Applies the broken variants that change how the holder handles an entry.
-fn vary(model: &Lease, s: &mut S, before: &Frozen, entry: &E, state: &State) {
+fn vary(model: &Lease, s: &mut S, before: &FrozenTracker, entry: &E, state: &State) {
     let now = s.clocks(0);
     let Some(lease) = &mut s.replicas[0].book.lease else { return };
     let renewed = matches!(*entry, E::Renew { epoch, number, .. } if lease.epoch.0 == epoch
@@ -210,7 +210,7 @@ fn snapshot(model: &Lease, s: &mut S, replica: usize) {
     let point = model.logs.at(&s.log[..s.committed]);
     let before = s.replicas[replica].book.clone();
     let mut book = s.book(replica);
-    book.note_everything(&point.state);
+    book.observe_snapshot(&point.state);
     settle(&mut book);
     s.replicas[replica].book = book.freeze();
     if replica == 0 {
@@ -229,12 +229,12 @@ fn snapshot(model: &Lease, s: &mut S, replica: usize) {
 fn restart(model: &Lease, s: &mut S, replica: usize) {
     s.left.restarts -= 1;
     let clock = Arc::new(super::At(s.clocks(replica)));
-    let mut book = LeaseBook::new(flotilla_model::NodeId(replica as u64 + 1), 2, clock);
-    book.note_everything(&model.logs.at(&s.log[..s.replicas[replica].applied]).state);
+    let mut book = LeaseTracker::new(flotilla_model::NodeId(replica as u64 + 1), 2, clock);
+    book.observe_snapshot(&model.logs.at(&s.log[..s.replicas[replica].applied]).state);
     settle(&mut book);
     s.replicas[replica].book = book.freeze();
     if model.variant == Variant::RestartKnowsNothing {
-        for (_, note) in &mut s.replicas[replica].book.notes {
+        for (_, note) in &mut s.replicas[replica].book.renewals {
             note.at = Clocks { boot: super::BOOT, raw: super::RAW };
         }
     }

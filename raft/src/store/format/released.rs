@@ -11,13 +11,13 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::config::StoreChoice;
-use crate::folder::{Folder, read_value};
-use crate::machine::Machine;
+use crate::folder::{DataFolder, read_value};
+use crate::machine::StateMachine;
 use crate::net::PeerMemory;
-use crate::roster::{Roster, Rosters};
+use crate::roster::{Roster, RosterStore};
 use crate::shared::Shared;
 use crate::store::backend::LogReads;
-use crate::store::sealed::sealed;
+use crate::store::checksum::add_checksum;
 use crate::store::{LogStore, redb_backend};
 
 const FIRST_RELEASE: &str = "format-1.tar.gz";
@@ -46,16 +46,16 @@ async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
     for (node, store) in [(1, StoreChoice::Sled), (2, StoreChoice::Redb), (3, StoreChoice::Redb)] {
         let path = dir.path().join(node.to_string());
         let (cluster, _): (String, u64) = read_value(&path.join("CLUSTER"))?.expect("the folder has an owner");
-        let folder = Folder::open(&path, &cluster, NodeId(node))?;
+        let folder = DataFolder::open(&path, &cluster, NodeId(node))?;
         assert_eq!(folder.start().counter, 2);
         PeerMemory::open(&folder.peers_file())?;
-        let rosters = Rosters::open(&cluster, &folder.roster_file(), Roster::default())?;
-        assert_eq!(rosters.now().members.len(), 3);
+        let rosters = RosterStore::open(&cluster, &folder.roster_file(), Roster::default())?;
+        assert_eq!(rosters.current().members.len(), 3);
 
         let mut log = LogStore::open_chosen(store, &folder.log_dir(), ())?;
         let shared = Shared::new(NodeId(node), 2, Arc::new(SystemClock), rosters);
-        let mut machine = Machine::open(&folder.snapshot_dir(), shared)?;
-        assert_eq!(machine.snapshot_reaches()?.is_some(), node != 2, "which nodes have a snapshot");
+        let mut machine = StateMachine::open(&folder.snapshot_dir(), shared)?;
+        assert_eq!(machine.snapshot_log_id()?.is_some(), node != 2, "which nodes have a snapshot");
         machine.replay(&mut log).await?;
         assert_eq!(machine.applied_state().await?.1.voter_ids().collect::<Vec<_>>(), [1, 2, 3]);
 
@@ -93,7 +93,7 @@ fn votes_log_ids_and_snapshot_heads_are_written_as_the_first_release_wrote_them(
     let file = std::fs::read(log.join(redb_backend::FILE))?;
     let (_writer, _, found) = redb_backend::open(&log)?;
     for record in [found.vote.as_ref().map(encode), found.purged.as_ref().map(encode)] {
-        let value = sealed(&record.expect("it is stored"));
+        let value = add_checksum(&record.expect("it is stored"));
         assert!(file.windows(value.len()).any(|stored| stored == value));
     }
     assert_eq!(encode(&types::Vote::new_committed(7, 2)), [1, 7, 1, 2, 1]);

@@ -23,7 +23,7 @@ const SEGMENT: u64 = 512 << 10;
 const SEGMENT_HEADER: usize = 20;
 
 /// One open store.
-pub struct Files {
+pub struct SledStore {
     number: u64,
     dir: PathBuf,
     db: Db,
@@ -31,12 +31,12 @@ pub struct Files {
     file: File,
 }
 
-impl Files {
+impl SledStore {
     fn open(parent: &Path, number: u64) -> io::Result<Self> {
         let dir = folder(parent, number);
         fs::create_dir_all(&dir)?;
         remove_generating(&dir)?;
-        trim_runway(&dir)?;
+        trim_preallocation(&dir)?;
         // A killed process leaves unsynced writes, and sled syncs a snapshot of them when it opens. Sync the writes
         // first, or a power cut could leave a snapshot that refers to lost data.
         sync_files(&dir)?;
@@ -49,7 +49,7 @@ impl Files {
         sync_dir(parent)?;
         let file = File::open(dir.join("db"))?;
         report_blobs(&dir)?;
-        Ok(Files { number, dir, db, tree, file })
+        Ok(SledStore { number, dir, db, tree, file })
     }
 
     /// Creates an empty store that is not the log yet.
@@ -66,7 +66,7 @@ impl Files {
     ///
     /// An `fdatasync` of a grown file waits for the journal, and so for other processes' metadata changes on that file
     /// system. On a busy machine this took 23 s, where overwriting took 37 ms.
-    pub fn lay_runway(&self, bytes: u64) -> io::Result<()> {
+    pub fn preallocate(&self, bytes: u64) -> io::Result<()> {
         self.db.flush().map_err(to_io)?;
         let file = fs::OpenOptions::new().write(true).open(self.dir.join("db"))?;
         let (mut at, zeros) = (file.metadata()?.len(), vec![0; 1 << 20]);
@@ -114,7 +114,7 @@ impl Files {
 }
 
 /// Opens the log, or makes an empty one where there is none.
-pub fn open_current(parent: &Path) -> io::Result<Files> {
+pub fn open_current(parent: &Path) -> io::Result<SledStore> {
     let fresh = !parent.exists();
     fs::create_dir_all(parent)?;
     if fresh {
@@ -130,7 +130,7 @@ pub fn open_current(parent: &Path) -> io::Result<Files> {
             fs::remove_file(&making)?;
         }
         // Take the store's lock first. Its previous holder may still be removing an old store.
-        let files = Files::open(parent, number)?;
+        let files = SledStore::open(parent, number)?;
         remove_others(parent, number)?;
         return Ok(files);
     }
@@ -142,7 +142,7 @@ pub fn open_current(parent: &Path) -> io::Result<Files> {
         File::create(&making)?.sync_all()?;
         sync_dir(parent)?;
     }
-    let files = Files::make(parent, 1)?;
+    let files = SledStore::make(parent, 1)?;
     files.complete()?;
     fs::remove_file(&making)?;
     sync_dir(parent)?;
@@ -150,14 +150,14 @@ pub fn open_current(parent: &Path) -> io::Result<Files> {
 }
 
 /// Whether there is any store.
-pub fn is_there(parent: &Path) -> bool {
+pub fn exists(parent: &Path) -> bool {
     parent.join(MAKING).exists() || numbers(parent).is_ok_and(|numbers| !numbers.is_empty())
 }
 
 /// Fails if an unmarked store holds a vote or entries, which means that it has lost its marker.
 fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
-        let files = Files::open(parent, *number)?;
+        let files = SledStore::open(parent, *number)?;
         let (found, bytes) = recover(&files.tree)?;
         if found.vote.is_some() || bytes > 0 {
             let dir = folder(parent, *number);
@@ -168,7 +168,7 @@ fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
 }
 
 /// Durably removes the marker, if any, of a store that did not become the log.
-pub fn disown(parent: &Path, number: u64) -> io::Result<()> {
+pub fn remove_marker(parent: &Path, number: u64) -> io::Result<()> {
     let dir = folder(parent, number);
     match fs::remove_file(dir.join(COMPLETE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -227,7 +227,7 @@ fn used(file: &File) -> io::Result<u64> {
 
 /// Truncates the preallocated space before sled opens the file. sled would treat it as free segments, and overwrite,
 /// truncate and sync them one by one.
-fn trim_runway(dir: &Path) -> io::Result<()> {
+fn trim_preallocation(dir: &Path) -> io::Result<()> {
     let file = match fs::OpenOptions::new().read(true).write(true).open(dir.join("db")) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

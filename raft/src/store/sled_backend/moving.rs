@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use sled::{Batch, Tree};
 
 use super::entries::{self, EntryScan};
-use super::files::{self, Files};
+use super::files::{self, SledStore};
 use super::{KEY_COMMITTED, KEY_PURGED, KEY_VOTE, to_io};
 
 /// The entries and bytes copied per step. Twice the bytes written meanwhile are added, so that the copy catches up.
@@ -17,49 +17,49 @@ const SLICE_ENTRIES: usize = 2_048;
 const SLICE_BYTES: usize = 512 << 10;
 
 /// A running copy of the log into a new store.
-pub struct Moving {
-    new: New,
+pub struct LogMove {
+    new: TargetStore,
     /// The next entry to copy.
     next: u64,
     copied: u64,
 }
 
 /// The new store. A separate thread creates it, because the log must not wait while its file grows.
-enum New {
-    Coming(Coming),
-    Here(Files),
+enum TargetStore {
+    Pending(PendingStore),
+    Ready(SledStore),
 }
 
-struct Coming(Receiver<io::Result<Files>>);
+struct PendingStore(Receiver<io::Result<SledStore>>);
 
-impl Drop for Coming {
+impl Drop for PendingStore {
     /// Waits for the thread, so that the folder can safely be removed or locked afterwards.
     fn drop(&mut self) {
         let _ = self.0.recv();
     }
 }
 
-impl Moving {
+impl LogMove {
     pub fn begin(parent: &Path, number: u64, runway: u64) -> io::Result<Self> {
         let (made, coming) = sync_channel(1);
         let parent = parent.to_owned();
         std::thread::Builder::new().name("flotilla-log-new".to_owned()).spawn(move || {
-            let files = Files::make(&parent, number).and_then(|files| files.lay_runway(runway).map(|()| files));
+            let files = SledStore::make(&parent, number).and_then(|files| files.preallocate(runway).map(|()| files));
             let _ = made.send(files);
         })?;
-        Ok(Moving { new: New::Coming(Coming(coming)), next: 0, copied: 0 })
+        Ok(LogMove { new: TargetStore::Pending(PendingStore(coming)), next: 0, copied: 0 })
     }
 
     /// Returns the new store, or `None` while it is being created.
-    fn files(&mut self) -> io::Result<Option<&Files>> {
-        if let New::Coming(coming) = &self.new {
+    fn files(&mut self) -> io::Result<Option<&SledStore>> {
+        if let TargetStore::Pending(coming) = &self.new {
             match coming.0.try_recv() {
-                Ok(files) => self.new = New::Here(files?),
+                Ok(files) => self.new = TargetStore::Ready(files?),
                 Err(TryRecvError::Empty) => return Ok(None),
                 Err(TryRecvError::Disconnected) => return Err(io::Error::other("making a new store has failed")),
             }
         }
-        Ok(if let New::Here(files) = &self.new { Some(files) } else { None })
+        Ok(if let TargetStore::Ready(files) = &self.new { Some(files) } else { None })
     }
 
     /// Records that the old store was truncated at `from`. The next slice truncates the new store before it copies.
@@ -93,8 +93,10 @@ impl Moving {
     }
 
     /// Copies the metadata and marks the new store as the log. Returns it with the number of copied bytes.
-    pub fn finish(self, old: &Tree) -> io::Result<(Files, u64)> {
-        let New::Here(files) = self.new else { return Err(io::Error::other("the new store is not there yet")) };
+    pub fn finish(self, old: &Tree) -> io::Result<(SledStore, u64)> {
+        let TargetStore::Ready(files) = self.new else {
+            return Err(io::Error::other("the new store is not there yet"));
+        };
         let mut batch = Batch::default();
         for key in [KEY_VOTE, KEY_COMMITTED, KEY_PURGED] {
             if let Some(value) = old.get(key).map_err(to_io)? {
@@ -110,10 +112,10 @@ impl Moving {
 /// Closes and removes the old store on a separate thread. Removing a file waits for the journal, which must not block
 /// the log.
 #[derive(Default)]
-pub struct Leaving(Option<JoinHandle<()>>);
+pub struct StoreCleanup(Option<JoinHandle<()>>);
 
-impl Leaving {
-    pub fn begin(parent: &Path, left: Files, number: u64) -> io::Result<Self> {
+impl StoreCleanup {
+    pub fn begin(parent: &Path, left: SledStore, number: u64) -> io::Result<Self> {
         let parent = parent.to_owned();
         let remove = move || {
             drop(left);
@@ -124,15 +126,15 @@ impl Leaving {
         std::thread::Builder::new()
             .name("flotilla-log-old".to_owned())
             .spawn(remove)
-            .map(|thread| Leaving(Some(thread)))
+            .map(|thread| StoreCleanup(Some(thread)))
     }
 
-    pub fn is_under_way(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.0.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 }
 
-impl Drop for Leaving {
+impl Drop for StoreCleanup {
     /// Waits for the thread, so that stores can safely be created, removed or locked afterwards.
     fn drop(&mut self) {
         let _ = self.0.take().map(JoinHandle::join);

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_model::{LogIndex, NodeId};
 use flotilla_raft::testing::simulation::{
-    CallError, Calls, Forwarded, Outcome, Renewal, Shown, Snapshot, SnapshotFile,
+    CallError, ForwardedCommands, LogView, Outcome, PeerRpc, Renewal, Snapshot, SnapshotFile,
 };
 use flotilla_raft::testing::{TypeConfig, Vote};
 use futures::{Stream, StreamExt};
@@ -31,7 +31,7 @@ type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 pub struct Factory {
     pub net: Net,
     pub node: u64,
-    pub log: Shown,
+    pub log: LogView,
 }
 
 pub struct Network {
@@ -39,7 +39,7 @@ pub struct Network {
     from: u64,
     to: u64,
     heartbeats: bool,
-    log: Shown,
+    log: LogView,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
@@ -165,14 +165,19 @@ impl RaftNetworkV2<TypeConfig> for Network {
 pub struct PeerCalls(pub Factory);
 
 impl PeerCalls {
-    pub fn of(factory: &Factory) -> Arc<dyn Calls> {
+    pub fn of(factory: &Factory) -> Arc<dyn PeerRpc> {
         Arc::new(PeerCalls(factory.clone()))
     }
 }
 
 #[async_trait]
-impl Calls for PeerCalls {
-    async fn propose(&self, node: NodeId, group: &Forwarded, within: Duration) -> Result<Vec<Outcome>, CallError> {
+impl PeerRpc for PeerCalls {
+    async fn propose(
+        &self,
+        node: NodeId,
+        group: &ForwardedCommands,
+        within: Duration,
+    ) -> Result<Vec<Outcome>, CallError> {
         let question = Question::Propose(group.clone());
         match self.0.net.ask(self.0.node, node.0, question, within).await? {
             Answer::Proposed(outcomes) => Ok(outcomes),

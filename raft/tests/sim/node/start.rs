@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use flotilla_model::command::{InitCluster, PutNode};
 use flotilla_model::{Command, CommandId, NodeId, RequestId};
-use flotilla_raft::testing::simulation::{Core, Parts, Start, Witness, settings};
-use flotilla_raft::testing::{Machine, Rosters, Shared};
+use flotilla_raft::testing::simulation::{Core, CoreParts, StoreStart, Witness, settings};
+use flotilla_raft::testing::{RosterStore, Shared, StateMachine};
 use flotilla_raft::{Config, PeerAddress};
 use openraft::impls::BasicNode;
 
@@ -21,7 +21,7 @@ use crate::oracle::NodeWitness;
 
 pub struct Starting {
     pub config: Config,
-    pub start: Start,
+    pub start: StoreStart,
     pub disk: Arc<Disk>,
     pub snapshot_dir: PathBuf,
     pub world: World,
@@ -43,15 +43,15 @@ impl Starting {
         let Starting { config, start, disk, snapshot_dir, world, core, sessions, wants_ops } = self;
         let counter = start.counter;
         let log = disk.open().map_err(|error| error.to_string())?;
-        let rosters = Rosters::empty();
+        let rosters = RosterStore::empty();
         let shared = Shared::new(config.node, start.counter, Arc::clone(&config.clock), rosters);
         let witness: Arc<dyn Witness> =
             Arc::new(NodeWitness { node: config.node.0, start: start.counter, oracle: Arc::clone(&world.oracle) });
         let _ = shared.witness.set(witness);
-        shared.set_agent(Arc::clone(&sessions) as Arc<dyn flotilla_cluster::NodeCallbacks>);
-        let machine = Machine::open(&snapshot_dir, Arc::clone(&shared)).map_err(|error| error.to_string())?;
-        let network = Factory { net: world.net.clone(), node: config.node.0, log: log.shown() };
-        let parts = Parts {
+        shared.set_callbacks(Arc::clone(&sessions) as Arc<dyn flotilla_cluster::NodeCallbacks>);
+        let machine = StateMachine::open(&snapshot_dir, Arc::clone(&shared)).map_err(|error| error.to_string())?;
+        let network = Factory { net: world.net.clone(), node: config.node.0, log: log.view() };
+        let parts = CoreParts {
             settings: settings(&config)?,
             shared,
             log,

@@ -12,13 +12,13 @@ pub fn damaged(what: String) -> io::Error {
 }
 
 /// Returns whether the error was created by [`damaged`].
-pub fn is_told(error: &io::Error) -> bool {
+pub fn is_damage_error(error: &io::Error) -> bool {
     error.to_string().starts_with(DAMAGED)
 }
 
 /// Runs `open` and adds the folder to its error. The storage libraries panic on some damaged files, so a panic is
 /// reported as damage.
-pub fn opening<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub fn open_guarded<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let opened = std::panic::catch_unwind(AssertUnwindSafe(open));
     let opened = opened.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
@@ -28,7 +28,7 @@ pub fn opening<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Resul
 }
 
 /// Prefixes a value with its CRC32.
-pub fn sealed(body: &[u8]) -> Vec<u8> {
+pub fn add_checksum(body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(4 + body.len());
     bytes.extend_from_slice(&crc32fast::hash(body).to_le_bytes());
     bytes.extend_from_slice(body);
@@ -36,7 +36,7 @@ pub fn sealed(body: &[u8]) -> Vec<u8> {
 }
 
 /// Strips the checksum. Returns `None` if it does not match.
-pub fn opened(bytes: &[u8]) -> Option<&[u8]> {
+pub fn verify_checksum(bytes: &[u8]) -> Option<&[u8]> {
     let (sum, body) = bytes.split_first_chunk::<4>()?;
     (u32::from_le_bytes(*sum) == crc32fast::hash(body)).then_some(body)
 }

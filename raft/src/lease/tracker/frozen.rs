@@ -1,4 +1,4 @@
-//! A plain-data copy of a [`LeaseBook`] for model checking. It can be compared, hashed, and restored with another
+//! A plain-data copy of a [`LeaseTracker`] for model checking. It can be compared, hashed, and restored with another
 //! clock.
 
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use flotilla_cluster::lease::{HOLDER_NS, is_over};
 use flotilla_cluster::{Clock, Clocks, Lease};
 use flotilla_model::{Epoch, NodeId};
 
-use super::{Carried, LeaseBook, Note, Registration};
+use super::{ClockSample, LeaseTracker, Registration, RenewalRecord};
 
 /// A lease as sessions see it: its epoch, its deadline, and whether it is latched dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -17,9 +17,9 @@ pub struct FrozenLease {
     pub dead: bool,
 }
 
-/// The contents of a [`LeaseBook`] between two batches.
+/// The contents of a [`LeaseTracker`] between two batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Frozen {
+pub struct FrozenTracker {
     pub lease: Option<FrozenLease>,
     /// For each registration: the replaced epoch, the first send time, and whether an attempt is unresolved.
     pub registrations: Vec<(Epoch, Clocks, bool)>,
@@ -27,8 +27,8 @@ pub struct Frozen {
     pub sends: Vec<(u64, Clocks)>,
     pub next_number: u64,
     /// The last applied renewal: its term, the leader's clock in ms, and its first send time.
-    pub carried: Option<(u64, u64, Clocks)>,
-    pub notes: Vec<(NodeId, Note)>,
+    pub clock_sample: Option<(u64, u64, Clocks)>,
+    pub renewals: Vec<(NodeId, RenewalRecord)>,
 }
 
 impl FrozenLease {
@@ -38,30 +38,31 @@ impl FrozenLease {
     }
 }
 
-impl LeaseBook {
-    pub fn freeze(&self) -> Frozen {
+impl LeaseTracker {
+    pub fn freeze(&self) -> FrozenTracker {
         assert!(self.pending.is_empty(), "a batch is settled before its book is frozen");
-        let carried = self.carried.as_ref().map(|one| (one.term, one.leader_clock_ms, one.sent));
-        Frozen {
+        let clock_sample = self.clock_sample.as_ref().map(|one| (one.term, one.leader_clock_ms, one.sent));
+        FrozenTracker {
             lease: self.lease.as_deref().map(frozen),
             registrations: self.registrations.iter().map(|(epoch, one)| (*epoch, one.sent, one.unresolved)).collect(),
             sends: self.sends.iter().map(|(number, sent)| (*number, *sent)).collect(),
             next_number: self.next_number,
-            carried,
-            notes: self.notes.iter().map(|(node, note)| (*node, *note)).collect(),
+            clock_sample,
+            renewals: self.renewals.iter().map(|(node, note)| (*node, *note)).collect(),
         }
     }
 
-    pub fn thaw(node: NodeId, start: u64, clock: Arc<dyn Clock>, frozen: &Frozen) -> Self {
-        let mut book = LeaseBook::new(node, start, Arc::clone(&clock));
-        book.lease = frozen.lease.map(|lease| Arc::new(thawed(node, clock, lease)));
+    pub fn thaw(node: NodeId, start: u64, clock: Arc<dyn Clock>, frozen: &FrozenTracker) -> Self {
+        let mut tracker = LeaseTracker::new(node, start, Arc::clone(&clock));
+        tracker.lease = frozen.lease.map(|lease| Arc::new(thawed(node, clock, lease)));
         let registration = |&(epoch, sent, unresolved): &_| (epoch, Registration { sent, unresolved });
-        book.registrations = frozen.registrations.iter().map(registration).collect();
-        book.sends = frozen.sends.iter().copied().collect();
-        book.next_number = frozen.next_number;
-        book.carried = frozen.carried.map(|(term, leader_clock_ms, sent)| Carried { term, leader_clock_ms, sent });
-        book.notes = frozen.notes.iter().copied().collect();
-        book
+        tracker.registrations = frozen.registrations.iter().map(registration).collect();
+        tracker.sends = frozen.sends.iter().copied().collect();
+        tracker.next_number = frozen.next_number;
+        tracker.clock_sample =
+            frozen.clock_sample.map(|(term, leader_clock_ms, sent)| ClockSample { term, leader_clock_ms, sent });
+        tracker.renewals = frozen.renewals.iter().copied().collect();
+        tracker
     }
 
     /// The newest lease, as sessions hold it.

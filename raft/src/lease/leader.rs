@@ -11,25 +11,25 @@ use flotilla_model::{Command, CommandId, Envelope, Epoch, Node, NodeId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Note, Renewal};
+use super::{Renewal, RenewalRecord};
 use crate::propose::{LeaderQueue, Outcome};
 use crate::shared::Shared;
 
 /// A round waits this long after its first renewal for the other live nodes.
 const ROUND: Duration = Duration::from_millis(150);
 /// The interval at which the leader checks for overdue leases.
-const LOOK: Duration = Duration::from_millis(100);
-const WITHIN: Duration = Duration::from_secs(3);
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The task that logs renewals and expires leases while this node leads.
-pub struct LeaderDuty {
+pub struct LeaderLeaseTask {
     pub shared: Arc<Shared>,
     pub queue: LeaderQueue,
     pub renewals: mpsc::Receiver<Renewal>,
 }
 
 /// The state of one term of leadership.
-struct Term {
+struct TermState {
     term: u64,
     pending: BTreeMap<NodeId, (Epoch, u64)>,
     flush_at: Option<Instant>,
@@ -41,7 +41,7 @@ struct Term {
     counted_at: Clocks,
 }
 
-impl LeaderDuty {
+impl LeaderLeaseTask {
     pub async fn run(mut self) {
         let mut base = self.shared.term_base.subscribe();
         loop {
@@ -68,7 +68,7 @@ impl LeaderDuty {
         let mut leadership = self.shared.leadership.subscribe();
         let (asked, mut ended) = mpsc::channel::<NodeId>(256);
         let mut expiring = BTreeSet::new();
-        let mut term = Term {
+        let mut term = TermState {
             term: number,
             pending: BTreeMap::new(),
             flush_at: None,
@@ -76,16 +76,16 @@ impl LeaderDuty {
             counted_ns: 0,
             counted_at: self.shared.clock.now(),
         };
-        let mut look = Instant::now() + LOOK;
+        let mut next_check = Instant::now() + EXPIRY_INTERVAL;
         while self.leads(number) {
             tokio::select! {
                 renewal = self.renewals.recv() => match renewal {
                     Some(renewal) => self.receive(&mut term, renewal),
                     None => return,
                 },
-                () = sleep_until(term.flush_at.unwrap_or(look)), if term.flush_at.is_some() => self.log_round(&mut term),
-                () = sleep_until(look) => {
-                    look = Instant::now() + LOOK;
+                () = sleep_until(term.flush_at.unwrap_or(next_check)), if term.flush_at.is_some() => self.log_round(&mut term),
+                () = sleep_until(next_check) => {
+                    next_check = Instant::now() + EXPIRY_INTERVAL;
                     self.expire(&mut term, &mut expiring, &asked);
                 }
                 Some(node) = ended.recv() => {
@@ -96,7 +96,7 @@ impl LeaderDuty {
         }
     }
 
-    fn receive(&self, term: &mut Term, renewal: Renewal) {
+    fn receive(&self, term: &mut TermState, renewal: Renewal) {
         let newest = term.pending.entry(renewal.node).or_insert((renewal.epoch, renewal.number));
         *newest = (*newest).max((renewal.epoch, renewal.number));
         let state = self.shared.state();
@@ -108,7 +108,7 @@ impl LeaderDuty {
         }
     }
 
-    fn log_round(&self, term: &mut Term) {
+    fn log_round(&self, term: &mut TermState) {
         term.flush_at = None;
         let renewals: Vec<_> = std::mem::take(&mut term.pending).into_iter().map(|(n, (e, r))| (n, e, r)).collect();
         if renewals.is_empty() {
@@ -123,7 +123,7 @@ impl LeaderDuty {
 
     fn propose(&self, term: u64, command: Command, done: Option<(NodeId, mpsc::Sender<NodeId>)>) {
         let envelope = Envelope { id: CommandId::Unnumbered, actor: "leader".to_owned(), command };
-        let answer = self.queue.push(envelope, Some(term), Instant::now() + WITHIN);
+        let answer = self.queue.push(envelope, Some(term), Instant::now() + PROPOSE_TIMEOUT);
         tokio::spawn(async move {
             if let Outcome::Unknown(why) | Outcome::NotAppended(why) = answer.await {
                 tracing::debug!(why, "the leader's own command was not applied");
@@ -135,14 +135,15 @@ impl LeaderDuty {
     }
 
     /// Drains the received renewals, then proposes to expire every lease that is overdue on both clocks.
-    fn expire(&mut self, term: &mut Term, expiring: &mut BTreeSet<NodeId>, ended: &mpsc::Sender<NodeId>) {
+    fn expire(&mut self, term: &mut TermState, expiring: &mut BTreeSet<NodeId>, ended: &mpsc::Sender<NodeId>) {
         while let Ok(renewal) = self.renewals.try_recv() {
             self.receive(term, renewal);
         }
         let now = self.shared.clock.now();
         let state = self.shared.state();
         for row in state.nodes().filter(|row| row.alive) {
-            let (note, waiting) = (self.shared.book().note(row.id), term.pending.get(&row.id).copied());
+            let (note, waiting) =
+                (self.shared.lease_tracker().last_renewal(row.id), term.pending.get(&row.id).copied());
             let Some(expire) = due_expiry(row, note, waiting, now) else { continue };
             if !expiring.insert(row.id) {
                 continue;
@@ -156,7 +157,12 @@ impl LeaderDuty {
 
 /// Returns the command that expires a node's lease, if its last renewal is overdue on both clocks and no newer one is
 /// waiting to be logged.
-pub fn due_expiry(row: &Node, note: Option<Note>, waiting: Option<(Epoch, u64)>, now: Clocks) -> Option<Expire> {
+pub fn due_expiry(
+    row: &Node,
+    note: Option<RenewalRecord>,
+    waiting: Option<(Epoch, u64)>,
+    now: Clocks,
+) -> Option<Expire> {
     let note = note.filter(|note| note.epoch == row.last_epoch && now.smaller_since(note.at) >= EXPIRY_NS)?;
     let waits = waiting.is_some_and(|(epoch, _)| epoch == note.epoch);
     (!waits).then_some(Expire { node: row.id, epoch: note.epoch, last_renewal: note.renewal })

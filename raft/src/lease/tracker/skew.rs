@@ -44,7 +44,7 @@ impl Clock for Machine {
 
 /// A replica that runs on its own machine's clocks.
 struct Replica {
-    book: LeaseBook,
+    tracker: LeaseTracker,
     state: State,
     lease: watch::Sender<Option<Arc<Lease>>>,
     renewed: watch::Sender<u64>,
@@ -52,23 +52,23 @@ struct Replica {
 
 impl Replica {
     fn new(node: u64, clock: Arc<Machine>) -> Self {
-        let book = LeaseBook::new(NodeId(node), 1, clock);
-        Replica { book, state: State::default(), lease: watch::Sender::new(None), renewed: watch::Sender::new(0) }
+        let tracker = LeaseTracker::new(NodeId(node), 1, clock);
+        Replica { tracker, state: State::default(), lease: watch::Sender::new(None), renewed: watch::Sender::new(0) }
     }
 
     fn apply(&mut self, index: u64, command: &Command) -> Reply {
         let envelope = Envelope { id: CommandId::Unnumbered, actor: "test".into(), command: command.clone() };
         let entry = Entry { time: LogTime(index), wall: WallTime(0), commands: vec![envelope] };
         let applied = self.state.apply(index, &entry);
-        self.book.observe(&entry, &applied.replies, &self.state);
-        self.book.settle(&self.lease, &self.renewed);
+        self.tracker.observe(&entry, &applied.replies, &self.state);
+        self.tracker.settle(&self.lease, &self.renewed);
         applied.replies.into_iter().next().expect("one reply")
     }
 }
 
 /// The clock faults and network delays of one run.
 #[derive(Clone, Copy, Debug)]
-struct Weather {
+struct ClockScenario {
     holder: (u64, u64),
     leader: (u64, u64),
     /// The boot clock of one machine jumps ahead by an hour at this ms.
@@ -78,7 +78,7 @@ struct Weather {
     holder_stops: Option<u64>,
     leader_stops: Option<u64>,
     /// True ms from sending to the apply at the leader, and from there to the apply at the holder.
-    ways: [(u64, u64); 4],
+    delays: [(u64, u64); 4],
     /// This renewal is the last that gets through.
     last: usize,
 }
@@ -103,11 +103,11 @@ fn first_commands() -> [Command; 3] {
 
 /// Runs until the leader may expire the lease. Returns how many true ms earlier the holder's lease died, or `Err` if it
 /// is still alive.
-fn run(weather: Weather) -> Result<u64, u64> {
-    let (holder_clock, leader_clock) = (Machine::new(weather.holder), Machine::new(weather.leader));
+fn run(scenario: ClockScenario) -> Result<u64, u64> {
+    let (holder_clock, leader_clock) = (Machine::new(scenario.holder), Machine::new(scenario.leader));
     let mut holder = Replica::new(1, Arc::clone(&holder_clock));
     let mut leader = Replica::new(2, Arc::clone(&leader_clock));
-    holder.book.registration_sent(Epoch(0));
+    holder.tracker.registration_sent(Epoch(0));
     for (number, command) in first_commands().iter().enumerate() {
         let index = number as u64 + 1;
         leader.apply(index, command).expect("taken");
@@ -119,20 +119,20 @@ fn run(weather: Weather) -> Result<u64, u64> {
     let (mut next_send, mut sent, mut ended) = (1_500, 0, None);
     for now in 0_u64..60_000 {
         let stops = |from: Option<u64>| (from.is_some_and(|from| now >= from), false);
-        holder_clock.pass(1, stops(weather.holder_stops));
-        leader_clock.pass(1, stops(weather.leader_stops));
-        if weather.holder_jumps == Some(now) {
+        holder_clock.pass(1, stops(scenario.holder_stops));
+        leader_clock.pass(1, stops(scenario.leader_stops));
+        if scenario.holder_jumps == Some(now) {
             holder_clock.jump_boot(3_600_000);
         }
-        if weather.leader_jumps == Some(now) {
+        if scenario.leader_jumps == Some(now) {
             leader_clock.jump_boot(3_600_000);
         }
-        if now == next_send && sent <= weather.last && sent < weather.ways.len() {
+        if now == next_send && sent <= scenario.last && sent < scenario.delays.len() {
             next_send = now + 1_500;
-            if let Some(number) = holder.book.next_renewal(lease.epoch()) {
+            if let Some(number) = holder.tracker.next_renewal(lease.epoch()) {
                 let renewals = vec![(NodeId(1), lease.epoch(), number)];
                 let command = Command::Renew(Renew { term: 1, leader_clock_ms: 0, renewals });
-                let (there, back) = weather.ways[sent];
+                let (there, back) = scenario.delays[sent];
                 at_leader.push((now + there, 4 + sent as u64, command.clone()));
                 at_holder.push((now + there + back, 4 + sent as u64, command));
             }
@@ -147,7 +147,7 @@ fn run(weather: Weather) -> Result<u64, u64> {
         if ended.is_none() && lease.is_dead() {
             ended = Some(now);
         }
-        let note = leader.book.note(NodeId(1)).expect("a note");
+        let note = leader.tracker.last_renewal(NodeId(1)).expect("a note");
         if leader_clock.now().smaller_since(note.at) >= EXPIRY_NS {
             return ended.map_or(Err(now), |ended| Ok(now - ended));
         }
@@ -155,23 +155,23 @@ fn run(weather: Weather) -> Result<u64, u64> {
     Ok(u64::MAX)
 }
 
-fn weather(most: u64) -> impl Strategy<Value = Weather> {
+fn scenarios(max: u64) -> impl Strategy<Value = ClockScenario> {
     let slow = 900_u64..=1_000;
     let rates = slow.prop_flat_map(move |slow| {
-        let within = slow..=slow * (1_000 + most) / 1_000;
+        let within = slow..=slow * (1_000 + max) / 1_000;
         ((within.clone(), within.clone()), (within.clone(), within))
     });
     let at = || prop::option::of(0_u64..9_000);
-    let ways = prop::array::uniform4((0_u64..1_400, 0_u64..100));
-    (rates, at(), at(), at(), at(), ways, 0_usize..4).prop_map(
-        |((holder, leader), holder_jumps, leader_jumps, holder_stops, leader_stops, ways, last)| Weather {
+    let delays = prop::array::uniform4((0_u64..1_400, 0_u64..100));
+    (rates, at(), at(), at(), at(), delays, 0_usize..4).prop_map(
+        |((holder, leader), holder_jumps, leader_jumps, holder_stops, leader_stops, delays, last)| ClockScenario {
             holder,
             leader,
             holder_jumps,
             leader_jumps,
             holder_stops,
             leader_stops,
-            ways,
+            delays,
             last,
         },
     )
@@ -180,49 +180,57 @@ fn weather(most: u64) -> impl Strategy<Value = Weather> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn no_lease_is_ended_before_its_holders_own_end_whatever_the_clocks_do(weather in weather(SAFE_PER_MILLE)) {
+    fn no_lease_is_ended_before_its_holders_own_end_whatever_the_clocks_do(weather in scenarios(SAFE_PER_MILLE)) {
         prop_assert!(run(weather).is_ok(), "{weather:?}");
     }
 }
 
-const CALM: Weather = Weather {
+const NO_FAULTS: ClockScenario = ClockScenario {
     holder: (1_000, 1_000),
     leader: (1_000, 1_000),
     holder_jumps: None,
     leader_jumps: None,
     holder_stops: None,
     leader_stops: None,
-    ways: [(0, 0); 4],
+    delays: [(0, 0); 4],
     last: 3,
 };
 
 #[test]
 fn with_equal_clocks_the_holder_ends_long_before_the_leader_acts() {
-    let ahead = run(CALM).expect("in order");
+    let ahead = run(NO_FAULTS).expect("in order");
     assert!((670..=690).contains(&ahead), "{ahead} ms");
 }
 
 #[test]
 fn a_ninth_between_the_rates_is_safe_and_a_seventh_is_not() {
-    assert!(run(Weather { leader: (1_111, 1_111), ..CALM }).is_ok());
-    assert!(run(Weather { holder: (900, 900), ..CALM }).is_ok());
+    assert!(run(ClockScenario { leader: (1_111, 1_111), ..NO_FAULTS }).is_ok());
+    assert!(run(ClockScenario { holder: (900, 900), ..NO_FAULTS }).is_ok());
     assert!(
-        run(Weather { leader: (1_143, 1_143), ..CALM }).is_err(),
+        run(ClockScenario { leader: (1_143, 1_143), ..NO_FAULTS }).is_err(),
         "this test can see a lease that is ended too early"
     );
 }
 
 #[test]
 fn one_clock_that_jumps_ends_the_holder_at_once_and_hurries_no_leader() {
-    let calm = run(CALM).expect("in order");
-    let holder = run(Weather { holder_jumps: Some(2_000), ..CALM }).expect("in order");
+    let calm = run(NO_FAULTS).expect("in order");
+    let holder = run(ClockScenario { holder_jumps: Some(2_000), ..NO_FAULTS }).expect("in order");
     assert!(holder > calm, "the holder counts the larger: {holder} ms");
-    assert_eq!(run(Weather { leader_jumps: Some(2_000), ..CALM }), Ok(calm), "the leader counts the smaller");
+    assert_eq!(
+        run(ClockScenario { leader_jumps: Some(2_000), ..NO_FAULTS }),
+        Ok(calm),
+        "the leader counts the smaller"
+    );
 }
 
 #[test]
 fn one_clock_that_stands_still_keeps_no_lease_alive() {
-    let calm = run(CALM).expect("in order");
-    assert_eq!(run(Weather { holder_stops: Some(2_000), ..CALM }), Ok(calm), "the other clock ends it");
-    assert_eq!(run(Weather { leader_stops: Some(2_000), ..CALM }), Ok(u64::MAX), "the leader waits, for good");
+    let calm = run(NO_FAULTS).expect("in order");
+    assert_eq!(run(ClockScenario { holder_stops: Some(2_000), ..NO_FAULTS }), Ok(calm), "the other clock ends it");
+    assert_eq!(
+        run(ClockScenario { leader_stops: Some(2_000), ..NO_FAULTS }),
+        Ok(u64::MAX),
+        "the leader waits, for good"
+    );
 }

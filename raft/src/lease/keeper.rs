@@ -11,24 +11,24 @@ use flotilla_model::{Command, CommandId, Epoch, Refusal, registered_as};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Renewal;
-use crate::folder::Start;
+use crate::folder::StoreStart;
 use crate::propose::Proposer;
 use crate::shared::Shared;
 
 /// The delay from an applied renewal to the next one. It is also the interval of new renewals while none is applied.
 const INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 /// The delay before a renewal that did not reach the leader is resent under the same number.
-const RESEND: Duration = Duration::from_millis(100);
-const REGISTER_WITHIN: Duration = Duration::from_secs(3);
-const REGISTER_AGAIN: Duration = Duration::from_millis(200);
-const SEND_WITHIN: Duration = Duration::from_millis(1_000);
+const RESEND_DELAY: Duration = Duration::from_millis(100);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+const REGISTER_RETRY_DELAY: Duration = Duration::from_millis(200);
+const SEND_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// The task that acquires and renews this node's lease.
 pub struct LeaseKeeper {
     pub shared: Arc<Shared>,
     pub proposer: Proposer,
     /// Identifies this process and its store.
-    pub start: Start,
+    pub start: StoreStart,
     pub version: String,
 }
 
@@ -65,7 +65,7 @@ impl LeaseKeeper {
         let Some(row) = state.node(self.shared.node) else {
             let mut applied = self.shared.applied();
             applied.borrow_and_update();
-            let _ = timeout(REGISTER_AGAIN, applied.changed()).await;
+            let _ = timeout(REGISTER_RETRY_DELAY, applied.changed()).await;
             return;
         };
         let replaces = row.last_epoch;
@@ -74,12 +74,12 @@ impl LeaseKeeper {
             Ok(Err(refusal)) => {
                 tracing::debug!(%refusal, "registration refused");
                 if !matches!(refusal, Refusal::RegistrationCollided) {
-                    sleep(REGISTER_AGAIN).await;
+                    sleep(REGISTER_RETRY_DELAY).await;
                 }
             }
             Err(error) => {
                 tracing::debug!(%error, "registration not answered");
-                sleep(REGISTER_AGAIN).await;
+                sleep(REGISTER_RETRY_DELAY).await;
             }
         }
     }
@@ -93,12 +93,12 @@ impl LeaseKeeper {
             replaces,
             version: registered_as(&self.version),
         };
-        self.shared.book().registration_sent(replaces);
+        self.shared.lease_tracker().registration_sent(replaces);
         let actor = format!("node {}", self.shared.node);
         let command = Command::RegisterNode(command);
-        let submitted = self.proposer.submit(CommandId::Unnumbered, &actor, command, REGISTER_WITHIN).await;
+        let submitted = self.proposer.submit(CommandId::Unnumbered, &actor, command, REGISTER_TIMEOUT).await;
         if let Err(error) = &submitted {
-            self.shared.book().registration_failed(replaces, error.is_definite());
+            self.shared.lease_tracker().registration_failed(replaces, error.is_definite());
         }
         Ok(submitted?.reply)
     }
@@ -107,7 +107,7 @@ impl LeaseKeeper {
     /// registration arrived in a snapshot.
     async fn wait_for_lease(&self) {
         if self.lease().is_none() {
-            sleep(REGISTER_AGAIN).await;
+            sleep(REGISTER_RETRY_DELAY).await;
         }
     }
 
@@ -143,13 +143,13 @@ impl LeaseKeeper {
 
     /// Sends one renewal, and resends it until the leader accepts it or the next one is due.
     fn send(&self, lease: &Arc<Lease>) {
-        let Some(number) = self.shared.book().next_renewal(lease.epoch()) else { return };
+        let Some(number) = self.shared.lease_tracker().next_renewal(lease.epoch()) else { return };
         let renewal = Renewal { node: self.shared.node, epoch: lease.epoch(), number };
         let proposer = self.proposer.clone();
         tokio::spawn(async move {
             let _ = timeout(INTERVAL, async {
-                while !proposer.renew(renewal, SEND_WITHIN).await {
-                    sleep(RESEND).await;
+                while !proposer.renew(renewal, SEND_TIMEOUT).await {
+                    sleep(RESEND_DELAY).await;
                 }
             })
             .await;

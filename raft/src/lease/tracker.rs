@@ -1,6 +1,6 @@
 //! Tracks when this node sent its registrations and renewals, and when it applied each node's last renewal.
 //!
-//! This is bookkeeping over an injected clock. Apply, `LeaseKeeper` and `LeaderDuty` share it under a lock.
+//! This is bookkeeping over an injected clock. Apply, `LeaseKeeper` and `LeaderLeaseTask` share it under a lock.
 
 mod frozen;
 
@@ -12,26 +12,26 @@ use flotilla_cluster::lease::RHO_PERCENT;
 use flotilla_cluster::{Clock, Clocks, Lease};
 use flotilla_model::command::Renew;
 use flotilla_model::{Command, CommandOutput, Entry, Epoch, NodeId, Reply, State};
-pub use frozen::{Frozen, FrozenLease};
+pub use frozen::{FrozenLease, FrozenTracker};
 use tokio::sync::watch;
 
 use crate::metric;
 
 /// The maximum number of renewals in flight. Older send times are dropped, so those renewals extend nothing.
-const SENDS: usize = 64;
+const MAX_RENEWALS_IN_FLIGHT: usize = 64;
 /// A renewal that takes longer than this is logged as slow.
-const SLOW_WAY: Duration = Duration::from_secs(1);
+const SLOW_RENEWAL: Duration = Duration::from_secs(1);
 
 /// A node's last renewal, and the time at which this replica applied it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Note {
+pub struct RenewalRecord {
     pub epoch: Epoch,
     pub renewal: u64,
     pub at: Clocks,
 }
 
 /// The last entry that carried a renewal of this node, for the stopped-clock check (protocol rule 1.4).
-struct Carried {
+struct ClockSample {
     term: u64,
     leader_clock_ms: u64,
     sent: Clocks,
@@ -44,13 +44,13 @@ struct Registration {
     unresolved: bool,
 }
 
-enum Pending {
+enum PendingExtension {
     Registered { epoch: Epoch, sent: Clocks },
     Renewed { number: u64, sent: Clocks },
 }
 
 /// This node's lease, and the time of every live node's last renewal.
-pub struct LeaseBook {
+pub struct LeaseTracker {
     node: NodeId,
     start: u64,
     clock: Arc<dyn Clock>,
@@ -60,15 +60,15 @@ pub struct LeaseBook {
     /// First sends of renewals of the current epoch, by number.
     sends: BTreeMap<u64, Clocks>,
     next_number: u64,
-    carried: Option<Carried>,
-    notes: BTreeMap<NodeId, Note>,
+    clock_sample: Option<ClockSample>,
+    renewals: BTreeMap<NodeId, RenewalRecord>,
     /// Extensions that wait until the batch's cuts are effective.
-    pending: Vec<Pending>,
+    pending: Vec<PendingExtension>,
 }
 
-impl LeaseBook {
+impl LeaseTracker {
     pub fn new(node: NodeId, start: u64, clock: Arc<dyn Clock>) -> Self {
-        LeaseBook {
+        LeaseTracker {
             node,
             start,
             clock,
@@ -76,8 +76,8 @@ impl LeaseBook {
             registrations: BTreeMap::new(),
             sends: BTreeMap::new(),
             next_number: 1,
-            carried: None,
-            notes: BTreeMap::new(),
+            clock_sample: None,
+            renewals: BTreeMap::new(),
             pending: Vec::new(),
         }
     }
@@ -105,14 +105,14 @@ impl LeaseBook {
         let number = self.next_number;
         self.next_number += 1;
         self.sends.insert(number, self.clock.now());
-        if self.sends.len() > SENDS {
+        if self.sends.len() > MAX_RENEWALS_IN_FLIGHT {
             self.sends.pop_first();
         }
         Some(number)
     }
 
-    pub fn note(&self, node: NodeId) -> Option<Note> {
-        self.notes.get(&node).copied()
+    pub fn last_renewal(&self, node: NodeId) -> Option<RenewalRecord> {
+        self.renewals.get(&node).copied()
     }
 
     /// Processes one applied entry. An ended lease dies immediately, but extensions wait for [`Self::settle`].
@@ -120,7 +120,7 @@ impl LeaseBook {
         for (envelope, reply) in entry.commands.iter().zip(replies) {
             match (&envelope.command, reply) {
                 (Command::RegisterNode(command), Ok(CommandOutput::Registered { epoch })) => {
-                    self.take_note(command.node, state);
+                    self.record_renewal(command.node, state);
                     if command.node == self.node && command.start == self.start {
                         self.registered(*epoch, command.replaces);
                     }
@@ -134,8 +134,8 @@ impl LeaseBook {
 
     fn registered(&mut self, epoch: Epoch, replaces: Epoch) {
         let Some(sent) = self.registrations.get(&replaces).map(|one| one.sent) else { return };
-        self.pending.retain(|pending| !matches!(pending, Pending::Renewed { .. }));
-        self.pending.push(Pending::Registered { epoch, sent });
+        self.pending.retain(|pending| !matches!(pending, PendingExtension::Renewed { .. }));
+        self.pending.push(PendingExtension::Registered { epoch, sent });
     }
 
     fn observe_renewals(&mut self, renew: &Renew, state: &State) {
@@ -145,7 +145,7 @@ impl LeaseBook {
             if !counted {
                 continue;
             }
-            self.take_note(*node, state);
+            self.record_renewal(*node, state);
             let own = self.lease.as_ref().is_some_and(|lease| lease.epoch() == *epoch);
             if *node == self.node && own {
                 self.observe_own(renew, *number);
@@ -155,8 +155,9 @@ impl LeaseBook {
 
     fn observe_own(&mut self, renew: &Renew, number: u64) {
         let Some(sent) = self.sends.get(&number).copied() else { return };
-        self.pending.push(Pending::Renewed { number, sent });
-        let before = self.carried.replace(Carried { term: renew.term, leader_clock_ms: renew.leader_clock_ms, sent });
+        self.pending.push(PendingExtension::Renewed { number, sent });
+        let before =
+            self.clock_sample.replace(ClockSample { term: renew.term, leader_clock_ms: renew.leader_clock_ms, sent });
         let Some(before) = before.filter(|before| before.term == renew.term) else { return };
         let own_ns = self.clock.now().larger_since(before.sent);
         let leader_ns = renew.leader_clock_ms.saturating_sub(before.leader_clock_ms).saturating_mul(1_000_000);
@@ -191,32 +192,32 @@ impl LeaseBook {
         }
     }
 
-    fn take_note(&mut self, node: NodeId, state: &State) {
+    fn record_renewal(&mut self, node: NodeId, state: &State) {
         let now = self.clock.now();
         match state.node(node) {
             Some(row) if row.alive => {
-                self.notes.insert(node, Note { epoch: row.last_epoch, renewal: row.renewal, at: now });
+                self.renewals.insert(node, RenewalRecord { epoch: row.last_epoch, renewal: row.renewal, at: now });
             }
             _ => {
-                self.notes.remove(&node);
+                self.renewals.remove(&node);
             }
         }
     }
 
     /// Dates every renewal that this replica has not seen itself at the current time. Called after a restart or a
     /// snapshot.
-    pub fn note_everything(&mut self, state: &State) {
-        self.notes.retain(|node, _| state.node(*node).is_some_and(|row| row.alive));
+    pub fn observe_snapshot(&mut self, state: &State) {
+        self.renewals.retain(|node, _| state.node(*node).is_some_and(|row| row.alive));
         let news: Vec<NodeId> = state
             .nodes()
             .filter(|row| row.alive)
             .filter(|row| {
-                self.note(row.id).is_none_or(|note| note.epoch != row.last_epoch || note.renewal != row.renewal)
+                self.last_renewal(row.id).is_none_or(|note| note.epoch != row.last_epoch || note.renewal != row.renewal)
             })
             .map(|row| row.id)
             .collect();
         for node in news {
-            self.take_note(node, state);
+            self.record_renewal(node, state);
         }
         self.settle_from_snapshot(state);
         self.end_if_replaced(state);
@@ -228,8 +229,8 @@ impl LeaseBook {
         match &self.lease {
             Some(lease) if lease.epoch() == row.last_epoch => {
                 let (number, sent) = (row.renewal, self.sends.get(&row.renewal).copied());
-                self.carried = None;
-                self.pending.extend(sent.map(|sent| Pending::Renewed { number, sent }));
+                self.clock_sample = None;
+                self.pending.extend(sent.map(|sent| PendingExtension::Renewed { number, sent }));
             }
             // A snapshot does not show which epoch a registration replaced, so the node registers again.
             _ => {}
@@ -240,20 +241,20 @@ impl LeaseBook {
     pub fn settle(&mut self, lease: &watch::Sender<Option<Arc<Lease>>>, renewed: &watch::Sender<u64>) {
         for pending in std::mem::take(&mut self.pending) {
             match pending {
-                Pending::Registered { epoch, sent } => {
+                PendingExtension::Registered { epoch, sent } => {
                     let new = Arc::new(Lease::new(self.node, epoch, Arc::clone(&self.clock), sent));
                     tracing::info!(event = "lease_gained", epoch = epoch.0);
                     if let Some(old) = self.lease.replace(Arc::clone(&new)) {
                         old.kill();
                     }
-                    (self.next_number, self.carried) = (1, None);
+                    (self.next_number, self.clock_sample) = (1, None);
                     self.sends.clear();
                     self.registrations.clear();
                     renewed.send_replace(0);
                     lease.send_replace(Some(new));
                 }
-                Pending::Renewed { number, sent } => {
-                    note_way(number, self.clock.now().larger_since(sent));
+                PendingExtension::Renewed { number, sent } => {
+                    record_latency(number, self.clock.now().larger_since(sent));
                     #[cfg(feature = "planted-bugs")]
                     let now = flotilla_model::planted::is("extension-from-apply").then(|| self.clock.now());
                     #[cfg(feature = "planted-bugs")]
@@ -270,11 +271,11 @@ impl LeaseBook {
 }
 
 /// Records the time from a renewal's first send until it takes effect. This reveals stalls before they cost a lease.
-fn note_way(number: u64, ns: u64) {
-    let way = Duration::from_nanos(ns);
-    metric::renewed(way);
-    if way > SLOW_WAY {
-        let ms = way.as_millis() as u64;
+fn record_latency(number: u64, ns: u64) {
+    let latency = Duration::from_nanos(ns);
+    metric::renewed(latency);
+    if latency > SLOW_RENEWAL {
+        let ms = latency.as_millis() as u64;
         tracing::warn!(event = "slow_renewal", ms, number, "a lease renewal took long until it was applied here");
     }
 }
