@@ -17,9 +17,9 @@ pub use disk::{Disk, Storage};
 use flotilla_model::Amount;
 use stateright::{Model, Property};
 
-use crate::explore::{goes_by_steps, goes_on};
-use crate::logs::Logs;
-use crate::quota::{E, Process, row};
+use crate::explore::{has_actions, impl_transitions};
+use crate::logs::LogCache;
+use crate::quota::{ModelEntry, Process, row};
 use crate::world;
 
 /// The product's behaviour, or a deliberately broken rule that the search must detect.
@@ -31,29 +31,29 @@ pub enum Variant {
     /// Credits a file that still has another link (protocol rule 6.1).
     IgnoresLinks,
     /// Does not report a running measurement to the log (protocol rule 6.2).
-    MeasuresInSecret,
+    OmitsMeasurement,
     /// Reports the measurement only after the capture (protocol rule 6.2).
-    TellsAfterTheCapture,
+    ReportsAfterCapture,
     /// Names the credited inode without its birth time (protocol rule 6.2).
     NamesWithoutBirth,
     /// Credits a captured file without unlinking it (protocol rule 6.1).
-    KeepsTheCaughtFile,
+    KeepsCapturedFile,
 }
 
 impl Variant {
     pub const BROKEN: [Variant; 6] = [
         Variant::StatsBeforeTheCapture,
         Variant::IgnoresLinks,
-        Variant::MeasuresInSecret,
-        Variant::TellsAfterTheCapture,
+        Variant::OmitsMeasurement,
+        Variant::ReportsAfterCapture,
         Variant::NamesWithoutBirth,
-        Variant::KeepsTheCaughtFile,
+        Variant::KeepsCapturedFile,
     ];
 }
 
 /// A client's request to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum What {
+pub enum OperationKind {
     Remove(u8),
     /// Replaces the named file with a new one of this size.
     Replace(u8, i64),
@@ -64,7 +64,7 @@ pub enum What {
 pub enum Phase {
     Waiting,
     /// The operation has requested a grant.
-    Asking,
+    Requesting,
     /// The new file is staged and charged.
     Staged {
         number: u64,
@@ -78,7 +78,7 @@ pub enum Phase {
         token: Option<u64>,
     },
     /// The old file is captured. It will be measured under `token`, which was issued before the capture.
-    Caught {
+    Captured {
         caught: u64,
         token: Option<u64>,
     },
@@ -87,13 +87,13 @@ pub enum Phase {
         token: u64,
         index: u64,
     },
-    Over,
+    Finished,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
     pub process: usize,
-    pub what: What,
+    pub kind: OperationKind,
     pub phase: Phase,
     /// The file and size that the early `stat` returned in [`Variant::StatsBeforeTheCapture`].
     pub seen: Option<(u64, i64)>,
@@ -101,66 +101,66 @@ pub struct Operation {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
-    pub log: Vec<E>,
+pub struct ModelState {
+    pub log: Vec<ModelEntry>,
     pub processes: Vec<Process>,
     pub operations: Vec<Operation>,
     pub disk: Disk,
     pub repeats: u8,
-    pub tells: u8,
+    pub progress_reports: u8,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// One step of an operation.
-    Go(usize),
+    Advance(usize),
     Settle(usize),
     CatchUp(usize),
     /// A node sends an empty settlement to report its progress. The log retains credited names until then.
-    Tell(usize),
+    ReportProgress(usize),
     Arrive {
         process: usize,
         flight: usize,
         again: bool,
     },
-    Hear {
+    ReceiveReply {
         process: usize,
         flight: usize,
     },
 }
 
 /// The model and its parameters.
-pub struct Credits {
+pub struct CreditsModel {
     pub variant: Variant,
     pub storage: Storage,
     /// Whether the file has a second name.
     pub second_name: bool,
-    pub operations: Vec<(usize, What)>,
+    pub operations: Vec<(usize, OperationKind)>,
     pub repeats: u8,
-    pub tells: u8,
+    pub progress_reports: u8,
     /// Whether the search starts after every operation has linked the old file into staging.
     pub linked: bool,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
 pub const FIRST_SIZE: i64 = 2;
 /// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
 /// The grant that a session receives when it opens.
-const ROOM: i64 = 1 << 20;
+const FIRST_GRANT: i64 = 1 << 20;
 
-impl Credits {
-    pub fn new(variant: Variant, storage: Storage, second_name: bool, operations: &[(usize, What)]) -> Self {
+impl CreditsModel {
+    pub fn new(variant: Variant, storage: Storage, second_name: bool, operations: &[(usize, OperationKind)]) -> Self {
         let mut begin = world::with_user(2, 0, LIMIT, Amount::new(FIRST_SIZE, 1));
-        begin.extend(world::opened(ROOM));
-        let logs = Logs::behind(begin);
-        Credits {
+        begin.extend(world::opened(FIRST_GRANT));
+        let logs = LogCache::after(begin);
+        CreditsModel {
             variant,
             storage,
             second_name,
             operations: operations.to_vec(),
             repeats: 0,
-            tells: 0,
+            progress_reports: 0,
             linked: false,
             logs,
         }
@@ -170,7 +170,7 @@ impl Credits {
     ///
     /// [`Storage::LinksSeenLate`] is exempt. There a file can be credited while another node still has a link to it in
     /// staging, so the count is briefly too low. Only a second credit would be a violation.
-    fn is_counted(&self, s: &S) -> bool {
+    fn is_counted(&self, s: &ModelState) -> bool {
         if self.storage == Storage::LinksSeenLate {
             return true;
         }
@@ -178,35 +178,38 @@ impl Credits {
         s.disk.stored() <= row(&self.logs.at(&s.log).state).taken().bytes - unspent
     }
 
-    fn is_quiet(s: &S) -> bool {
-        let quiet = |process: &Process| process.flights.is_empty() && !process.book.is_dirty();
-        s.operations.iter().all(|one| one.phase == Phase::Over) && s.processes.iter().all(quiet)
+    fn is_quiet(s: &ModelState) -> bool {
+        let quiet = |process: &Process| process.flights.is_empty() && !process.engine.is_dirty();
+        s.operations.iter().all(|one| one.phase == Phase::Finished) && s.processes.iter().all(quiet)
     }
 
-    fn is_exact(&self, s: &S) -> bool {
+    fn is_exact(&self, s: &ModelState) -> bool {
         let row = row(&self.logs.at(&s.log).state).clone();
-        !Credits::is_quiet(s)
+        !CreditsModel::is_quiet(s)
             || self.storage == Storage::LinksSeenLate
             || row.marked
             || row.used.bytes == s.disk.stored()
     }
 }
 
-impl Model for Credits {
-    goes_by_steps!();
+impl Model for CreditsModel {
+    impl_transitions!();
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("no more is stored than is counted", Credits::is_counted),
-            Property::always("when all is quiet just what is stored is used", Credits::is_exact),
-            Property::always("when all is quiet no less is used than is stored", |model: &Credits, s: &S| {
-                !Credits::is_quiet(s) || row(&model.logs.at(&s.log).state).used.bytes >= s.disk.stored()
+            Property::always("no more is stored than is counted", CreditsModel::is_counted),
+            Property::always("when all is quiet just what is stored is used", CreditsModel::is_exact),
+            Property::always(
+                "when all is quiet no less is used than is stored",
+                |model: &CreditsModel, s: &ModelState| {
+                    !CreditsModel::is_quiet(s) || row(&model.logs.at(&s.log).state).used.bytes >= s.disk.stored()
+                },
+            ),
+            Property::always("all comes to its end", |model: &CreditsModel, s: &ModelState| {
+                has_actions(model, s) || CreditsModel::is_quiet(s)
             }),
-            Property::always("all comes to its end", |model: &Credits, s: &S| {
-                goes_on(model, s) || Credits::is_quiet(s)
-            }),
-            Property::sometimes("all is quiet", |_, s: &S| Credits::is_quiet(s)),
-            Property::sometimes("a file is credited", |model: &Credits, s: &S| {
+            Property::sometimes("all is quiet", |_, s: &ModelState| CreditsModel::is_quiet(s)),
+            Property::sometimes("a file is credited", |model: &CreditsModel, s: &ModelState| {
                 !row(&model.logs.at(&s.log).state).credited.is_empty()
             }),
         ]

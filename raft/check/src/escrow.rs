@@ -15,9 +15,9 @@ use std::ops::RangeInclusive;
 use flotilla_model::Amount;
 use stateright::{Model, Property};
 
-use crate::explore::{goes_by_steps, goes_on};
-use crate::logs::Logs;
-use crate::quota::{E, Process, row};
+use crate::explore::{has_actions, impl_transitions};
+use crate::logs::LogCache;
+use crate::quota::{ModelEntry, Process, row};
 use crate::world;
 
 /// The product's behaviour, or a deliberately broken rule that the search must detect.
@@ -27,13 +27,13 @@ pub enum Variant {
     /// Writes bytes before charging them (protocol rule 4.2).
     WritesFirst,
     /// Spends a requested grant before the reply arrives (protocol rule 4.2).
-    SpendsWhatItAskedFor,
+    SpendsBeforeGrant,
     /// Returns a failed upload's quota before unlinking its file (protocol rule 5.2).
     GivesBackBeforeUnlink,
     /// Spends quota that it has returned in answer to a recall (protocol rule 5.1).
-    KeepsWhatItReturns,
+    SpendsReturnedQuota,
     /// Applies a repeated command again (protocol rule 2.4).
-    TakesTwice,
+    AppliesTwice,
     /// Ignores recalls (protocol rule 5.1).
     NeverAnswers,
     /// Never returns a failed upload's quota (protocol rule 5.2).
@@ -44,21 +44,21 @@ pub enum Variant {
     PublishesForFree,
     /// Lets a write use quota that is reserved for a waiting write of the same upload. A refusal returns that quota
     /// immediately (protocol rule 5.2).
-    UsesWhatAnAskFound,
+    UsesReservedQuota,
 }
 
 impl Variant {
     pub const BROKEN: [Variant; 10] = [
         Variant::WritesFirst,
-        Variant::SpendsWhatItAskedFor,
+        Variant::SpendsBeforeGrant,
         Variant::GivesBackBeforeUnlink,
-        Variant::KeepsWhatItReturns,
-        Variant::TakesTwice,
+        Variant::SpendsReturnedQuota,
+        Variant::AppliesTwice,
         Variant::NeverAnswers,
         Variant::KeepsFailedRoom,
         Variant::DeadGrantsAreFree,
         Variant::PublishesForFree,
-        Variant::UsesWhatAnAskFound,
+        Variant::UsesReservedQuota,
     ];
 }
 
@@ -67,7 +67,7 @@ impl Variant {
 pub struct Budget {
     pub repeats: u8,
     /// The number of waits that may time out.
-    pub ends_of_waits: u8,
+    pub timeouts: u8,
     pub deaths: u8,
 }
 
@@ -75,7 +75,7 @@ pub struct Budget {
 pub enum Phase {
     Running,
     /// The upload's quota request is pending.
-    Asking,
+    Requesting,
     /// The request was refused, and the staged file still exists.
     Refused,
     Published,
@@ -96,8 +96,8 @@ pub struct Upload {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
-    pub log: Vec<E>,
+pub struct ModelState {
+    pub log: Vec<ModelEntry>,
     pub processes: Vec<Process>,
     pub uploads: Vec<Upload>,
     /// The total size of the published files.
@@ -116,14 +116,14 @@ pub enum Step {
     Discard(usize),
     EndWait(usize),
     Settle(usize),
-    Look(usize),
+    Reconcile(usize),
     CatchUp(usize),
     Arrive {
         process: usize,
         flight: usize,
         again: bool,
     },
-    Hear {
+    ReceiveReply {
         process: usize,
         flight: usize,
     },
@@ -132,7 +132,7 @@ pub enum Step {
 }
 
 /// The model and its parameters.
-pub struct Escrow {
+pub struct EscrowModel {
     pub variant: Variant,
     pub budget: Budget,
     pub limit: i64,
@@ -140,10 +140,10 @@ pub struct Escrow {
     pub uploads: Vec<(u64, i64, i64)>,
     /// The number of uploads that must succeed if no wait times out and no node dies.
     pub succeed: RangeInclusive<usize>,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
-impl Escrow {
+impl EscrowModel {
     pub fn new(
         variant: Variant,
         budget: Budget,
@@ -153,29 +153,30 @@ impl Escrow {
     ) -> Self {
         let mut begin = world::with_user(2, 0, limit as u64, Amount::ZERO);
         begin.extend(world::opened(0));
-        let logs = Logs::behind(begin);
-        Escrow { variant, budget, limit, uploads: uploads.to_vec(), succeed, logs }
+        let logs = LogCache::after(begin);
+        EscrowModel { variant, budget, limit, uploads: uploads.to_vec(), succeed, logs }
     }
 
-    fn stored(s: &S) -> i64 {
+    fn stored(s: &ModelState) -> i64 {
         s.published + s.uploads.iter().map(|upload| upload.written).sum::<i64>()
     }
 
-    fn is_counted(&self, s: &S) -> bool {
-        Escrow::stored(s) <= row(&self.logs.at(&s.log).state).taken().bytes
+    fn is_counted(&self, s: &ModelState) -> bool {
+        EscrowModel::stored(s) <= row(&self.logs.at(&s.log).state).taken().bytes
     }
 
     /// Returns whether all uploads and settlements of the live nodes have finished.
-    fn is_quiet(s: &S) -> bool {
+    fn is_quiet(s: &ModelState) -> bool {
         let over = |upload: &Upload| {
             matches!(upload.phase, Phase::Published | Phase::Discarded) || s.processes[upload.process].lease_dead
         };
-        let quiet = |process: &Process| process.lease_dead || (process.flights.is_empty() && !process.book.is_dirty());
+        let quiet =
+            |process: &Process| process.lease_dead || (process.flights.is_empty() && !process.engine.is_dirty());
         s.uploads.iter().all(over) && s.processes.iter().all(quiet)
     }
 
-    fn ends_right(&self, s: &S) -> bool {
-        if !Escrow::is_quiet(s) || s.processes.iter().any(|process| process.lease_dead) {
+    fn ends_right(&self, s: &ModelState) -> bool {
+        if !EscrowModel::is_quiet(s) || s.processes.iter().any(|process| process.lease_dead) {
             return true;
         }
         let succeeded = s.uploads.iter().filter(|upload| upload.phase == Phase::Published).count();
@@ -184,37 +185,39 @@ impl Escrow {
         let none_lost = row(state).outstanding().bytes == unspent;
         row(state).used.bytes == s.published
             && none_lost
-            && (self.succeed.contains(&succeeded) || s.left.ends_of_waits < self.budget.ends_of_waits)
+            && (self.succeed.contains(&succeeded) || s.left.timeouts < self.budget.timeouts)
     }
 }
 
-impl Model for Escrow {
-    goes_by_steps!();
+impl Model for EscrowModel {
+    impl_transitions!();
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let invariants = |model: &Escrow, s: &S| {
+        let invariants = |model: &EscrowModel, s: &ModelState| {
             let state = &model.logs.at(&s.log).state;
             use flotilla_model::invariant::{grants_within_limit, holders_count_sessions};
             grants_within_limit(state).and_then(|()| holders_count_sessions(state)).is_ok()
         };
         let mut all = vec![
-            Property::always("no more is stored than the limit", |model: &Escrow, s: &S| {
-                Escrow::stored(s) <= model.limit
+            Property::always("no more is stored than the limit", |model: &EscrowModel, s: &ModelState| {
+                EscrowModel::stored(s) <= model.limit
             }),
-            Property::always("no more is stored than is counted", Escrow::is_counted),
+            Property::always("no more is stored than is counted", EscrowModel::is_counted),
             Property::always(
                 "in the end used is what is stored, no room is lost, as many succeed as can",
-                Escrow::ends_right,
+                EscrowModel::ends_right,
             ),
-            Property::always("nobody waits for ever", |model: &Escrow, s: &S| goes_on(model, s) || Escrow::is_quiet(s)),
+            Property::always("nobody waits for ever", |model: &EscrowModel, s: &ModelState| {
+                has_actions(model, s) || EscrowModel::is_quiet(s)
+            }),
             Property::always("the state's invariants", invariants),
-            Property::sometimes("an upload succeeds", |_, s: &S| {
+            Property::sometimes("an upload succeeds", |_, s: &ModelState| {
                 s.uploads.iter().any(|upload| upload.phase == Phase::Published)
             }),
-            Property::sometimes("all is quiet", |_, s: &S| Escrow::is_quiet(s)),
+            Property::sometimes("all is quiet", |_, s: &ModelState| EscrowModel::is_quiet(s)),
         ];
         if self.uploads.iter().map(|upload| upload.1).sum::<i64>() > self.limit {
-            all.push(Property::sometimes("an upload is refused", |_, s: &S| {
+            all.push(Property::sometimes("an upload is refused", |_, s: &ModelState| {
                 s.uploads.iter().any(|upload| upload.phase == Phase::Discarded)
             }));
         }

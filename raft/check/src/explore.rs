@@ -6,30 +6,30 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-/// Implements the common part of `Model`. The types `S` and `Step` must be in scope, and so must a module `step` with
+/// Implements the common part of `Model`. The types `ModelState` and `Step` must be in scope, and so must a module `step` with
 /// the initial state and the transitions.
-macro_rules! goes_by_steps {
+macro_rules! impl_transitions {
     () => {
-        type State = S;
+        type State = ModelState;
         type Action = Step;
 
-        fn init_states(&self) -> Vec<S> {
+        fn init_states(&self) -> Vec<ModelState> {
             vec![step::begin(self)]
         }
 
-        fn actions(&self, s: &S, steps: &mut Vec<Step>) {
+        fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
             step::possible(self, s, steps);
         }
 
-        fn next_state(&self, s: &S, step: Step) -> Option<S> {
+        fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
             Some(step::take(self, s, step))
         }
     };
 }
-pub(crate) use goes_by_steps;
+pub(crate) use impl_transitions;
 
 /// Returns whether any action is enabled in `state`.
-pub fn goes_on<M: Model>(model: &M, state: &M::State) -> bool {
+pub fn has_actions<M: Model>(model: &M, state: &M::State) -> bool {
     let mut steps = Vec::new();
     model.actions(state, &mut steps);
     !steps.is_empty()
@@ -52,7 +52,7 @@ impl Default for Bound {
 
 impl Bound {
     /// Limits the search to `states` states. `FLOTILLA_CHECK=deep` removes that limit.
-    pub fn of_the_gate(states: usize) -> Self {
+    pub fn for_gate(states: usize) -> Self {
         let deep = std::env::var("FLOTILLA_CHECK").is_ok_and(|how| how == "deep");
         let time = Duration::from_secs(if deep { 3_600 } else { 1_800 });
         Bound { states: (!deep).then_some(states), time, ..Bound::default() }
@@ -61,7 +61,7 @@ impl Bound {
 
 /// The result of a search.
 #[derive(Debug)]
-pub struct Found {
+pub struct SearchReport {
     pub name: String,
     pub states: usize,
     pub unique: usize,
@@ -74,11 +74,11 @@ pub struct Found {
     /// Whether every state within the model's own bounds was visited.
     pub complete: bool,
     /// Whether the search timed out before it reached a requested bound.
-    pub cut_short: bool,
+    pub timed_out: bool,
 }
 
 /// Searches breadth first, and stops at the first violation.
-pub fn explore<M>(name: &str, model: M, bound: Bound) -> Found
+pub fn explore<M>(name: &str, model: M, bound: Bound) -> SearchReport
 where
     M: Model + Send + Sync + 'static,
     M::State: Hash + Send + Sync + Clone + PartialEq + Debug + 'static,
@@ -110,20 +110,20 @@ where
     }
     let counted = bound.states.is_some_and(|states| checker.state_count() >= states);
     let deep = bound.depth.is_some_and(|depth| checker.max_depth() >= depth);
-    Found {
+    SearchReport {
         name: name.to_owned(),
         states: checker.state_count(),
         unique: checker.unique_state_count(),
         depth: checker.max_depth(),
         took,
         complete: violation.is_none() && !counted && !deep && took < bound.time,
-        cut_short: violation.is_none() && !counted && !deep && took >= bound.time,
+        timed_out: violation.is_none() && !counted && !deep && took >= bound.time,
         violation,
         unseen,
     }
 }
 
-impl fmt::Display for Found {
+impl fmt::Display for SearchReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = match (&self.violation, self.complete) {
             (Some((property, steps)), _) => format!("VIOLATION of \"{property}\" in {} steps", steps.len()),
@@ -139,7 +139,7 @@ impl fmt::Display for Found {
     }
 }
 
-impl Found {
+impl SearchReport {
     /// Prints the result, with the steps of any counterexample.
     pub fn print(&self) {
         println!("{self}");
@@ -154,7 +154,7 @@ impl Found {
     /// Asserts that the search reached its bound without a violation, and reached every `sometimes` property.
     pub fn assert_holds(&self) {
         self.print();
-        assert!(!self.cut_short, "{}: the search timed out before it reached its bound", self.name);
+        assert!(!self.timed_out, "{}: the search timed out before it reached its bound", self.name);
         assert!(self.violation.is_none(), "{self}");
         assert!(self.unseen.is_empty(), "{}: never met: {:?}", self.name, self.unseen);
     }
@@ -162,7 +162,7 @@ impl Found {
     /// Like [`Self::assert_holds`], but allows unreached `sometimes` properties.
     pub fn assert_safe(&self) {
         println!("{self}");
-        assert!(!self.cut_short && self.violation.is_none(), "{self}");
+        assert!(!self.timed_out && self.violation.is_none(), "{self}");
     }
 
     /// Asserts that the search found a violation, as it must for a broken variant.

@@ -24,11 +24,11 @@ use flotilla_raft::testing::{FrozenLease, FrozenTracker, LeaseTracker};
 use stateright::{Model, Property};
 pub use variant::Variant;
 
-use crate::logs::{Logs, Symbol, cluster, register, unnumbered};
+use crate::logs::{LogCache, ToEnvelope, cluster, register, unnumbered};
 
 pub const HOLDER: NodeId = NodeId(1);
 /// The log index of the holder's first registration.
-const FIRST: u64 = 5;
+const FIRST_EPOCH: u64 = 5;
 /// The initial clock value. Both clocks start far from zero and from each other.
 const BOOT: u64 = 20_000_000_000_000;
 const RAW: u64 = 10_000_000_000_000;
@@ -36,22 +36,22 @@ const COARSE_US: u64 = 2_000_000;
 
 /// A log entry of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum E {
+pub enum ModelEntry {
     Register { replaces: u64 },
     Renew { term: u8, leader_ms: u64, epoch: u64, number: u64 },
     Expire { epoch: u64, seen: u64 },
 }
 
-impl Symbol for E {
+impl ToEnvelope for ModelEntry {
     fn envelope(&self) -> Envelope {
         unnumbered(match *self {
-            E::Register { replaces } => register(HOLDER.0, 1, replaces),
-            E::Renew { term, leader_ms, epoch, number } => Command::Renew(Renew {
+            ModelEntry::Register { replaces } => register(HOLDER.0, 1, replaces),
+            ModelEntry::Renew { term, leader_ms, epoch, number } => Command::Renew(Renew {
                 term: term.into(),
                 leader_clock_ms: leader_ms,
                 renewals: vec![(HOLDER, Epoch(epoch), number)],
             }),
-            E::Expire { epoch, seen } => {
+            ModelEntry::Expire { epoch, seen } => {
                 Command::Expire(Expire { node: HOLDER, epoch: Epoch(epoch), last_renewal: seen })
             }
         })
@@ -60,7 +60,7 @@ impl Symbol for E {
 
 /// A message in flight. It goes to the replica that leads when it arrives.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wire {
+pub enum LeaseMessage {
     Renewal { epoch: u64, number: u64 },
     Registration { replaces: u64 },
 }
@@ -68,7 +68,7 @@ pub enum Wire {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
     pub applied: usize,
-    pub book: FrozenTracker,
+    pub tracker: FrozenTracker,
 }
 
 /// The clock rates of the three machines, in thousandths of true time. The first machine is the holder.
@@ -102,7 +102,7 @@ pub struct Budget {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
+pub struct ModelState {
     /// True time.
     pub now: u64,
     pub rates: Rates,
@@ -112,11 +112,11 @@ pub struct S {
     pub base: usize,
     /// The true time at which the term began.
     pub since: u64,
-    pub log: Vec<E>,
+    pub log: Vec<ModelEntry>,
     pub committed: usize,
     pub replicas: [Replica; 3],
-    pub wires: Vec<Wire>,
-    pub decided: Option<E>,
+    pub in_flight: Vec<LeaseMessage>,
+    pub decided: Option<ModelEntry>,
     pub left: Budget,
     pub renewed: bool,
     pub snapshot_renewed: bool,
@@ -127,7 +127,7 @@ pub struct S {
 pub enum Step {
     Time { us: u64 },
     Send,
-    Arrive { wire: Wire, again: bool },
+    Arrive { wire: LeaseMessage, again: bool },
     Commit,
     Apply { replica: usize },
     Snapshot { replica: usize },
@@ -139,32 +139,32 @@ pub enum Step {
 }
 
 /// The model and its parameters.
-pub struct Lease {
+pub struct LeaseModel {
     pub variant: Variant,
     pub budget: Budget,
     pub rates: Vec<Rates>,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
-impl Lease {
+impl LeaseModel {
     pub fn new(variant: Variant, budget: Budget, rates: &[Rates]) -> Self {
         let first = unnumbered(register(HOLDER.0, 1, 0));
-        let logs = Logs::behind(cluster(3).into_iter().chain([first]));
-        assert_eq!(logs.base().index, FIRST);
-        Lease { variant, budget, rates: rates.to_vec(), logs }
+        let logs = LogCache::after(cluster(3).into_iter().chain([first]));
+        assert_eq!(logs.base().index, FIRST_EPOCH);
+        LeaseModel { variant, budget, rates: rates.to_vec(), logs }
     }
 }
 
 /// A machine's clocks at one moment.
-pub struct At(pub Clocks);
+pub struct FixedClock(pub Clocks);
 
-impl Clock for At {
+impl Clock for FixedClock {
     fn now(&self) -> Clocks {
         self.0
     }
 }
 
-impl S {
+impl ModelState {
     pub fn clocks(&self, replica: usize) -> Clocks {
         let Rates { boot, raw } = self.rates;
         Clocks { boot: BOOT + self.now * boot[replica], raw: RAW + self.now * raw[replica] }
@@ -177,17 +177,17 @@ impl S {
         [when(clocks.boot - BOOT, boot[replica]), when(clocks.raw - RAW, raw[replica])]
     }
 
-    pub fn book(&self, replica: usize) -> LeaseTracker {
-        let clock = Arc::new(At(self.clocks(replica)));
-        LeaseTracker::thaw(NodeId(replica as u64 + 1), 1, clock, &self.replicas[replica].book)
+    pub fn tracker(&self, replica: usize) -> LeaseTracker {
+        let clock = Arc::new(FixedClock(self.clocks(replica)));
+        LeaseTracker::thaw(NodeId(replica as u64 + 1), 1, clock, &self.replicas[replica].tracker)
     }
 
     /// Returns the next moment at which the passing of time alone may change something.
-    fn next(&self, model: &Lease) -> Option<u64> {
+    fn next(&self, model: &LeaseModel) -> Option<u64> {
         let coarse = (self.now / COARSE_US + 1) * COARSE_US;
         let old = |at: Clocks| Clocks { boot: at.boot + model.expiry_ns(), raw: at.raw + model.expiry_ns() };
-        let lease = self.replicas[0].book.lease.map(|lease| self.reaches(0, lease.deadline));
-        let note = self.replicas[self.leader].book.renewals.first();
+        let lease = self.replicas[0].tracker.lease.map(|lease| self.reaches(0, lease.deadline));
+        let note = self.replicas[self.leader].tracker.renewals.first();
         let note = note.map(|(_, note)| self.reaches(self.leader, old(note.at)));
         let fine = [lease, note].into_iter().flatten().flatten().flatten().filter(|at| *at > self.now).min();
         let next = fine.map_or(coarse, |at| at.min(coarse));
@@ -195,22 +195,22 @@ impl S {
     }
 }
 
-impl Model for Lease {
-    type State = S;
+impl Model for LeaseModel {
+    type State = ModelState;
     type Action = Step;
 
-    fn init_states(&self) -> Vec<S> {
+    fn init_states(&self) -> Vec<ModelState> {
         self.rates.iter().map(|rates| step::begin(self, *rates)).collect()
     }
 
-    fn actions(&self, s: &S, steps: &mut Vec<Step>) {
+    fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
         if s.broken.is_some() || self.is_over(s) {
             return;
         }
         if let Some(next) = s.next(self) {
             steps.push(Step::Time { us: next });
         }
-        let holder = &s.replicas[0].book;
+        let holder = &s.replicas[0].tracker;
         let dead = holder.lease.is_none_or(|lease| self.is_dead(lease, s));
         if s.left.renewals > 0 && !dead {
             steps.push(Step::Send);
@@ -219,7 +219,7 @@ impl Model for Lease {
             steps.push(Step::Register);
         }
         let leads = s.replicas[s.leader].applied >= s.base;
-        for wire in s.wires.iter().filter(|_| leads) {
+        for wire in s.in_flight.iter().filter(|_| leads) {
             steps.push(Step::Arrive { wire: wire.clone(), again: false });
             if s.left.repeats > 0 {
                 steps.push(Step::Arrive { wire: wire.clone(), again: true });
@@ -253,66 +253,69 @@ impl Model for Lease {
         }
     }
 
-    fn next_state(&self, s: &S, step: Step) -> Option<S> {
+    fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
         step::take(self, s, step)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let over = |model: &Lease, s: &S| {
+        let over = |model: &LeaseModel, s: &ModelState| {
             let state = &model.logs.at(&s.log[..s.committed]).state;
-            !state.epoch_alive(HOLDER, Epoch(FIRST))
+            !state.epoch_alive(HOLDER, Epoch(FIRST_EPOCH))
         };
         let mut all = vec![
-            Property::always("no session of an ended epoch passes its check", Lease::is_exclusive),
-            Property::always("no lease is lost without a reason", |_, s: &S| s.broken.is_none()),
+            Property::always("no session of an ended epoch passes its check", LeaseModel::is_exclusive),
+            Property::always("no lease is lost without a reason", |_, s: &ModelState| s.broken.is_none()),
             Property::sometimes("an epoch is expired", over),
         ];
         if self.budget.renewals > 0 {
-            all.push(Property::sometimes("a renewal extends the lease", |_, s: &S| s.renewed));
+            all.push(Property::sometimes("a renewal extends the lease", |_, s: &ModelState| s.renewed));
         }
         if self.budget.renewals > 0 && self.budget.snapshots > 0 {
-            all.push(Property::sometimes("a renewal comes in a snapshot", |_, s: &S| s.snapshot_renewed));
+            all.push(Property::sometimes("a renewal comes in a snapshot", |_, s: &ModelState| s.snapshot_renewed));
         }
         if self.budget.elections > 1 {
-            all.push(Property::sometimes("a third leader", |_, s: &S| s.term == 3));
+            all.push(Property::sometimes("a third leader", |_, s: &ModelState| s.term == 3));
         }
         if self.budget.registrations > 0 {
-            let again = |_: &Lease, s: &S| s.replicas[0].book.lease.is_some_and(|lease| lease.epoch.0 > FIRST);
+            let again = |_: &LeaseModel, s: &ModelState| {
+                s.replicas[0].tracker.lease.is_some_and(|lease| lease.epoch.0 > FIRST_EPOCH)
+            };
             all.push(Property::sometimes("a second lease", again));
         }
         all
     }
 }
 
-impl Lease {
+impl LeaseModel {
     /// Returns how long a leader waits after the last renewal before it expires the lease.
     pub fn expiry_ns(&self) -> u64 {
         if self.variant == Variant::NoAllowance { TTL_MS * 1_000_000 } else { EXPIRY_NS }
     }
 
     /// Returns whether the holder's own check finds the lease dead.
-    fn is_dead(&self, lease: FrozenLease, s: &S) -> bool {
+    fn is_dead(&self, lease: FrozenLease, s: &ModelState) -> bool {
         let now = s.clocks(0);
         match self.variant {
-            Variant::AsksBothClocks => now.boot >= lease.deadline.boot && now.raw >= lease.deadline.raw,
+            Variant::RequiresBothClocks => now.boot >= lease.deadline.boot && now.raw >= lease.deadline.raw,
             _ => lease.is_dead(now),
         }
     }
 
     /// Returns whether the lease and its epoch have ended, and no pending message or entry could revive either.
-    fn is_over(&self, s: &S) -> bool {
+    fn is_over(&self, s: &ModelState) -> bool {
         let holder = &s.replicas[0];
-        let dead = holder.book.lease.is_none_or(|lease| self.is_dead(lease, s));
-        let quiet = s.wires.is_empty() && s.left.registrations == 0 && holder.applied == s.log.len();
+        let dead = holder.tracker.lease.is_none_or(|lease| self.is_dead(lease, s));
+        let quiet = s.in_flight.is_empty() && s.left.registrations == 0 && holder.applied == s.log.len();
         let state = &self.logs.at(&s.log[..s.committed]).state;
         dead && quiet && !state.node(HOLDER).is_some_and(|row| row.alive)
     }
 
-    fn is_exclusive(&self, s: &S) -> bool {
-        let Some(lease) = s.replicas[0].book.lease.filter(|lease| !self.is_dead(*lease, s)) else { return true };
+    fn is_exclusive(&self, s: &ModelState) -> bool {
+        let Some(lease) = s.replicas[0].tracker.lease.filter(|lease| !self.is_dead(*lease, s)) else { return true };
         let state = &self.logs.at(&s.log[..s.committed]).state;
         // In this variant, a session of the first epoch uses the newest lease.
-        let first_lives = self.variant == Variant::OneDeadlinePerProcess && !state.epoch_alive(HOLDER, Epoch(FIRST));
+        let first_lives =
+            self.variant == Variant::OneDeadlinePerProcess && !state.epoch_alive(HOLDER, Epoch(FIRST_EPOCH));
         state.epoch_alive(HOLDER, lease.epoch) && !first_lives
     }
 }

@@ -19,9 +19,9 @@ use flotilla_model::{Amount, Epoch, NodeId};
 use stateright::{Model, Property};
 pub use variant::Variant;
 
-use crate::explore::{goes_by_steps, goes_on};
-use crate::logs::Logs;
-use crate::quota::{E, Process, row};
+use crate::explore::{has_actions, impl_transitions};
+use crate::logs::LogCache;
+use crate::quota::{ModelEntry, Process, row};
 use crate::world::{self, FIRST_EPOCH};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -41,7 +41,7 @@ pub struct File {
 
 /// A client's request. All but `Upload` act on the existing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum What {
+pub enum OperationKind {
     /// Uploads a new file into the folder that is walked first.
     Upload,
     /// Moves the file from the folder that is walked last into the one that is walked first.
@@ -60,9 +60,9 @@ pub enum Phase {
     Idle,
     /// The operation is registered with the quota engine and has passed its last check. Its system call will run,
     /// however late.
-    Begun(Mark),
+    Begun(OperationRef),
     /// The system call has taken effect.
-    Done(Mark),
+    Done(OperationRef),
     /// The captured file is being measured. `index` is the log index of the measurement.
     Measuring {
         token: u64,
@@ -77,12 +77,12 @@ pub enum Phase {
     Held {
         token: u64,
     },
-    Over,
+    Finished,
 }
 
 /// The quota engine's reference to an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Mark {
+pub struct OperationRef {
     /// The number of its charge, or the token of its measurement.
     pub number: Option<u64>,
     /// The scan that was confirmed when a write in place began.
@@ -93,13 +93,13 @@ pub struct Mark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
     pub node: usize,
-    pub what: What,
+    pub kind: OperationKind,
     pub phase: Phase,
 }
 
 /// The size that a node has charged for the file, and the scan since which it is known. Mirrors `OpenInode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Known {
+pub struct ChargedSize {
     pub charged: i64,
     pub at: u64,
 }
@@ -121,7 +121,7 @@ pub enum Scanner {
 
 /// The status of the first node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Fate {
+pub enum ProcessStatus {
     Runs,
     /// The first node's lease is dead. It only finishes operations that passed their check, and settles eventually.
     LeaseDead,
@@ -130,18 +130,18 @@ pub enum Fate {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
-    pub log: Vec<E>,
+pub struct ModelState {
+    pub log: Vec<ModelEntry>,
     /// One process per participating node.
     pub processes: Vec<Process>,
-    pub fate: Fate,
+    pub status: ProcessStatus,
     pub operations: Vec<Operation>,
     /// The existing file and the uploaded file.
     pub files: [File; 2],
-    pub known: [Known; 2],
+    pub known: [ChargedSize; 2],
     pub scanner: Scanner,
     /// Duplicates of unnumbered commands that are still in flight.
-    pub plain: Vec<E>,
+    pub plain: Vec<ModelEntry>,
     pub fenced: bool,
     pub scans: u8,
     pub repeats: u8,
@@ -150,7 +150,7 @@ pub struct S {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    Go(usize),
+    Advance(usize),
     Settle(usize),
     CatchUp(usize),
     /// A confirmation stops waiting for earlier writes.
@@ -160,7 +160,7 @@ pub enum Step {
         flight: usize,
         again: bool,
     },
-    Hear {
+    ReceiveReply {
         process: usize,
         flight: usize,
     },
@@ -179,30 +179,30 @@ pub enum Step {
 }
 
 /// The model and its parameters.
-pub struct Live {
+pub struct LiveScanModel {
     pub variant: Variant,
-    pub operations: Vec<(usize, What)>,
+    pub operations: Vec<(usize, OperationKind)>,
     pub scans: u8,
     pub repeats: u8,
     pub deaths: u8,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
 /// The initial size of the existing file.
-pub const FOUND: i64 = 3;
+pub const INITIAL_SIZE: i64 = 3;
 pub const UPLOADED: i64 = 2;
 /// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
-const ROOM: i64 = 1 << 20;
+const FIRST_GRANT: i64 = 1 << 20;
 
-impl Live {
-    pub fn new(variant: Variant, operations: &[(usize, What)]) -> Self {
-        let mut begin = world::with_user(2, 0, LIMIT, Amount::new(FOUND, 1));
-        let logs = Logs::behind(begin.clone());
+impl LiveScanModel {
+    pub fn new(variant: Variant, operations: &[(usize, OperationKind)]) -> Self {
+        let mut begin = world::with_user(2, 0, LIMIT, Amount::new(INITIAL_SIZE, 1));
+        let logs = LogCache::after(begin.clone());
         let operations = operations.to_vec();
-        let model = Live { variant, operations, scans: 1, repeats: 0, deaths: 0, logs };
-        begin.extend(world::opened(ROOM).into_iter().take(model.nodes()));
-        Live { logs: Logs::behind(begin), ..model }
+        let model = LiveScanModel { variant, operations, scans: 1, repeats: 0, deaths: 0, logs };
+        begin.extend(world::opened(FIRST_GRANT).into_iter().take(model.nodes()));
+        LiveScanModel { logs: LogCache::after(begin), ..model }
     }
 
     /// Returns the number of participating nodes.
@@ -210,37 +210,37 @@ impl Live {
         self.operations.iter().map(|(node, _)| node + 1).max().unwrap_or(1)
     }
 
-    fn stored(s: &S) -> i64 {
+    fn stored(s: &ModelState) -> i64 {
         s.files.iter().map(|file| file.size).sum()
     }
 
     /// Checks that no more is stored than is counted. Unspent grants do not count.
-    fn is_counted(&self, s: &S) -> bool {
+    fn is_counted(&self, s: &ModelState) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
         let unspent: i64 = s.processes.iter().filter(|one| is_held(row, one)).map(|one| one.unspent().bytes).sum();
-        state.account_is_uncertain(row) || Live::stored(s) <= row.taken().bytes - unspent
+        state.account_is_uncertain(row) || LiveScanModel::stored(s) <= row.taken().bytes - unspent
     }
 
-    fn is_quiet(s: &S) -> bool {
-        let quiet = |process: &Process| process.flights.is_empty() && !process.book.is_dirty();
-        let alive = usize::from(s.fate != Fate::Runs);
-        let over = |one: &Operation| one.phase == Phase::Over || (one.phase == Phase::Idle && one.node < alive);
-        s.fate != Fate::LeaseDead
+    fn is_quiet(s: &ModelState) -> bool {
+        let quiet = |process: &Process| process.flights.is_empty() && !process.engine.is_dirty();
+        let alive = usize::from(s.status != ProcessStatus::Runs);
+        let over = |one: &Operation| one.phase == Phase::Finished || (one.phase == Phase::Idle && one.node < alive);
+        s.status != ProcessStatus::LeaseDead
             && s.operations.iter().all(over)
             && s.processes[alive..].iter().all(quiet)
             && s.scanner == Scanner::Idle
             && s.plain.is_empty()
     }
 
-    fn is_exact(&self, s: &S) -> bool {
+    fn is_exact(&self, s: &ModelState) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
-        !Live::is_quiet(s) || state.wants_scan(row) || row.used.bytes == Live::stored(s)
+        !LiveScanModel::is_quiet(s) || state.wants_scan(row) || row.used.bytes == LiveScanModel::stored(s)
     }
 
     /// Returns whether a scan was committed and left the account unmarked (if `exact`) or marked.
-    fn is_committed(&self, s: &S, exact: bool) -> bool {
+    fn is_committed(&self, s: &ModelState, exact: bool) -> bool {
         let state = &self.logs.at(&s.log).state;
         row(state).scan_committed > 0 && row(state).marked != exact
     }
@@ -252,30 +252,38 @@ fn is_held(row: &flotilla_model::Account, process: &Process) -> bool {
     holder.is_some_and(|holder| !holder.outstanding().is_zero())
 }
 
-impl Model for Live {
-    goes_by_steps!();
+impl Model for LiveScanModel {
+    impl_transitions!();
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut all = vec![
-            Property::always("no more is stored than is counted", Live::is_counted),
-            Property::always("when all is quiet just what is stored is used", Live::is_exact),
-            Property::always("all comes to its end", |model: &Live, s: &S| goes_on(model, s) || Live::is_quiet(s)),
-            Property::sometimes("a scan is exact", |model: &Live, s: &S| {
-                Live::is_quiet(s) && model.is_committed(s, true)
+            Property::always("no more is stored than is counted", LiveScanModel::is_counted),
+            Property::always("when all is quiet just what is stored is used", LiveScanModel::is_exact),
+            Property::always("all comes to its end", |model: &LiveScanModel, s: &ModelState| {
+                has_actions(model, s) || LiveScanModel::is_quiet(s)
             }),
-            Property::sometimes("all is quiet", |_, s: &S| Live::is_quiet(s)),
+            Property::sometimes("a scan is exact", |model: &LiveScanModel, s: &ModelState| {
+                LiveScanModel::is_quiet(s) && model.is_committed(s, true)
+            }),
+            Property::sometimes("all is quiet", |_, s: &ModelState| LiveScanModel::is_quiet(s)),
         ];
-        let moves = |what: &What| matches!(what, What::Rename | What::Shrink(_) | What::RemoveOpen);
-        if self.operations.iter().any(|(_, what)| moves(what)) {
-            all.push(Property::sometimes("a scan is disturbed", |model: &Live, s: &S| {
+        let moves = |kind: &OperationKind| {
+            matches!(kind, OperationKind::Rename | OperationKind::Shrink(_) | OperationKind::RemoveOpen)
+        };
+        if self.operations.iter().any(|(_, kind)| moves(kind)) {
+            all.push(Property::sometimes("a scan is disturbed", |model: &LiveScanModel, s: &ModelState| {
                 row(&model.logs.at(&s.log).state).scan_tries > 0
             }));
         } else {
-            all.push(Property::sometimes("a scan leaves a doubt", |model: &Live, s: &S| model.is_committed(s, false)));
+            all.push(Property::sometimes("a scan leaves a doubt", |model: &LiveScanModel, s: &ModelState| {
+                model.is_committed(s, false)
+            }));
         }
         if self.deaths > 0 {
-            all.push(Property::sometimes("a dead epoch settles itself", |_, s: &S| s.fate == Fate::Settled));
-            all.push(Property::sometimes("a node dies during a scan", |model: &Live, s: &S| {
+            all.push(Property::sometimes("a dead epoch settles itself", |_, s: &ModelState| {
+                s.status == ProcessStatus::Settled
+            }));
+            all.push(Property::sometimes("a node dies during a scan", |model: &LiveScanModel, s: &ModelState| {
                 let state = &model.logs.at(&s.log).state;
                 s.scanner != Scanner::Idle && !state.epoch_alive(NodeId(1), Epoch(FIRST_EPOCH))
             }));

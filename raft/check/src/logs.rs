@@ -10,33 +10,33 @@ use flotilla_model::{
 };
 
 /// A model's compact form of a log entry.
-pub trait Symbol: Clone + Eq + Hash + Send + Sync {
+pub trait ToEnvelope: Clone + Eq + Hash + Send + Sync {
     fn envelope(&self) -> Envelope;
 }
 
 /// A log's last entry, its replies, and the state after it.
-pub struct Point {
+pub struct AppliedLog {
     pub index: LogIndex,
     pub entry: Entry,
     pub applied: ApplyOutput,
     pub state: Arc<State>,
 }
 
-impl Point {
+impl AppliedLog {
     pub fn reply(&self) -> &Reply {
         &self.applied.replies[0]
     }
 }
 
 /// The results of all logs that were applied so far.
-pub struct Logs<S> {
-    base: Arc<Point>,
-    points: Mutex<HashMap<Vec<S>, Arc<Point>>>,
+pub struct LogCache<S> {
+    base: Arc<AppliedLog>,
+    points: Mutex<HashMap<Vec<S>, Arc<AppliedLog>>>,
 }
 
-impl<S: Symbol> Logs<S> {
+impl<S: ToEnvelope> LogCache<S> {
     /// Creates a cache for logs that start after these commands.
-    pub fn behind(commands: impl IntoIterator<Item = Envelope>) -> Self {
+    pub fn after(commands: impl IntoIterator<Item = Envelope>) -> Self {
         let mut state = State::default();
         let mut last = None;
         for (number, envelope) in commands.into_iter().enumerate() {
@@ -47,16 +47,16 @@ impl<S: Symbol> Logs<S> {
             last = Some((index, entry, applied));
         }
         let (index, entry, applied) = last.expect("a command at least");
-        let base = Point { index, entry, applied, state: Arc::new(state) };
-        Logs { base: Arc::new(base), points: Mutex::default() }
+        let base = AppliedLog { index, entry, applied, state: Arc::new(state) };
+        LogCache { base: Arc::new(base), points: Mutex::default() }
     }
 
-    pub fn base(&self) -> &Arc<Point> {
+    pub fn base(&self) -> &Arc<AppliedLog> {
         &self.base
     }
 
     /// Returns the result of applying `log`.
-    pub fn at(&self, log: &[S]) -> Arc<Point> {
+    pub fn at(&self, log: &[S]) -> Arc<AppliedLog> {
         let Some((last, before)) = log.split_last() else { return Arc::clone(&self.base) };
         if let Some(point) = self.points.lock().expect("no panic while locked").get(log) {
             return Arc::clone(point);
@@ -66,7 +66,7 @@ impl<S: Symbol> Logs<S> {
         let entry = entry(index, last.envelope());
         let mut state = State::clone(&before.state);
         let applied = state.apply(index, &entry);
-        let point = Arc::new(Point { index, entry, applied, state: Arc::new(state) });
+        let point = Arc::new(AppliedLog { index, entry, applied, state: Arc::new(state) });
         self.points.lock().expect("no panic while locked").insert(log.to_vec(), Arc::clone(&point));
         point
     }

@@ -30,7 +30,7 @@ pub enum Job {
 }
 
 /// The model and its parameters.
-pub struct Objects {
+pub struct ObjectsModel {
     pub variant: Variant,
     pub has_conditions: bool,
     pub jobs: [Job; 3],
@@ -39,7 +39,7 @@ pub struct Objects {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Request {
     Unsent,
-    OnItsWay,
+    InFlight,
     Answered(bool),
 }
 
@@ -59,7 +59,7 @@ struct Node {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
+pub struct ModelState {
     /// The file at each key, identified by the node that created it.
     keys: [Option<usize>; 2],
     nodes: [Node; 3],
@@ -75,9 +75,9 @@ const COMMITTED: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Step {
-    LookAndSend(usize),
+    StatAndSend(usize),
     Arrive(usize),
-    Hear(usize),
+    ReceiveReply(usize),
     GiveUp(usize),
     Scan,
 }
@@ -92,22 +92,22 @@ impl Node {
     }
 }
 
-impl Objects {
+impl ObjectsModel {
     fn is_free(&self, job: Job) -> bool {
         self.variant == Variant::FreeRename && matches!(job, Job::Rename | Job::RemoveSource)
     }
 
-    fn send(&self, s: &mut S, at: usize) -> Option<()> {
+    fn send(&self, s: &mut ModelState, at: usize) -> Option<()> {
         let node = &mut s.nodes[at];
         (node.request == Request::Unsent && (node.job == Job::Put || s.keys[0].is_some())).then_some(())?;
         (node.request, node.seen, node.looked_after_scan) =
-            (Request::OnItsWay, s.keys[node.key()], s.scan == COMMITTED);
+            (Request::InFlight, s.keys[node.key()], s.scan == COMMITTED);
         node.holds = i8::from(node.stores() && !self.is_free(node.job));
         Some(())
     }
 
-    fn arrive(&self, s: &mut S, at: usize) -> Option<()> {
-        let node = Some(&mut s.nodes[at]).filter(|node| node.request == Request::OnItsWay)?;
+    fn arrive(&self, s: &mut ModelState, at: usize) -> Option<()> {
+        let node = Some(&mut s.nodes[at]).filter(|node| node.request == Request::InFlight)?;
         let passes = !self.has_conditions || s.keys[node.key()].is_some() == node.seen.is_some();
         if passes {
             s.keys[node.key()] = node.stores().then_some(at);
@@ -116,20 +116,20 @@ impl Objects {
         Some(())
     }
 
-    fn end(&self, s: &mut S, at: usize, is_heard: bool) -> Option<()> {
+    fn end(&self, s: &mut ModelState, at: usize, is_heard: bool) -> Option<()> {
         let node = Some(s.nodes[at]).filter(|node| !node.is_done && node.request != Request::Unsent)?;
         s.nodes[at] = Node { is_done: true, holds: 0, ..node };
         match node.request {
-            Request::OnItsWay if is_heard => return None,
+            Request::InFlight if is_heard => return None,
             Request::Answered(false) if is_heard => return Some(()),
             _ if !is_heard && self.variant == Variant::RepeatsPut && node.job == Job::Put && !node.has_repeated => {
-                s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
+                s.nodes[at] = Node { request: Request::InFlight, has_repeated: true, ..node };
                 return Some(());
             }
             // The store returned an error of its own. The PUT may still have taken effect.
             Request::Answered(_) if !is_heard && node.job == Job::Put && !node.has_repeated => {
                 (s.used, s.found) = (s.used + node.holds, s.found + node.holds);
-                s.nodes[at] = Node { request: Request::OnItsWay, has_repeated: true, ..node };
+                s.nodes[at] = Node { request: Request::InFlight, has_repeated: true, ..node };
                 return Some(());
             }
             _ => (s.used, s.found) = (s.used + node.holds, s.found + node.holds),
@@ -143,7 +143,7 @@ impl Objects {
         Some(())
     }
 
-    fn credit(&self, s: &mut S, node: Node) {
+    fn credit(&self, s: &mut ModelState, node: Node) {
         let is_stale = s.scan == COMMITTED && !node.looked_after_scan && self.variant != Variant::MeasuredAtAnswer;
         if let Some(name) = node.seen.filter(|_| !is_stale && (node.stores() || !self.is_free(node.job))) {
             let is_known = std::mem::replace(&mut s.credited[name], self.variant != Variant::CreditsWithoutNames);
@@ -151,8 +151,8 @@ impl Objects {
         }
     }
 
-    fn scan(&self, s: &mut S) -> Option<()> {
-        let waits = s.nodes.iter().any(|node| node.is_awaited && node.request == Request::OnItsWay);
+    fn scan(&self, s: &mut ModelState) -> Option<()> {
+        let waits = s.nodes.iter().any(|node| node.is_awaited && node.request == Request::InFlight);
         match s.scan {
             0 => {
                 s.found = 0;
@@ -168,23 +168,23 @@ impl Objects {
         Some(())
     }
 
-    fn counts_all(&self, s: &S) -> bool {
+    fn counts_all(&self, s: &ModelState) -> bool {
         // A free rename has two files for a while by design, and it disturbs scans.
         let is_excused = self.variant == Variant::FreeRename
             && (s.scan > 0
                 || s.nodes
                     .iter()
-                    .any(|node| node.job == Job::Rename || !node.is_done || node.request == Request::OnItsWay));
+                    .any(|node| node.job == Job::Rename || !node.is_done || node.request == Request::InFlight));
         is_excused
             || s.keys.iter().flatten().count() as i8 <= s.used + s.nodes.iter().map(|node| node.holds).sum::<i8>()
     }
 }
 
-impl Model for Objects {
-    type State = S;
+impl Model for ObjectsModel {
+    type State = ModelState;
     type Action = Step;
 
-    fn init_states(&self) -> Vec<S> {
+    fn init_states(&self) -> Vec<ModelState> {
         let [is_done, looked_after_scan, has_repeated, is_awaited] = [false; 4];
         let node = |job| Node {
             job,
@@ -196,20 +196,29 @@ impl Model for Objects {
             has_repeated,
             is_awaited,
         };
-        vec![S { keys: [Some(3), None], nodes: self.jobs.map(node), used: 1, credited: [false; 4], scan: 0, found: 0 }]
+        vec![ModelState {
+            keys: [Some(3), None],
+            nodes: self.jobs.map(node),
+            used: 1,
+            credited: [false; 4],
+            scan: 0,
+            found: 0,
+        }]
     }
 
-    fn actions(&self, _: &S, steps: &mut Vec<Step>) {
-        steps.extend((0..3).flat_map(|at| [Step::LookAndSend(at), Step::Arrive(at), Step::Hear(at), Step::GiveUp(at)]));
+    fn actions(&self, _: &ModelState, steps: &mut Vec<Step>) {
+        steps.extend(
+            (0..3).flat_map(|at| [Step::StatAndSend(at), Step::Arrive(at), Step::ReceiveReply(at), Step::GiveUp(at)]),
+        );
         steps.push(Step::Scan);
     }
 
-    fn next_state(&self, s: &S, step: Step) -> Option<S> {
+    fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
         let mut next = s.clone();
         match step {
-            Step::LookAndSend(at) => self.send(&mut next, at),
+            Step::StatAndSend(at) => self.send(&mut next, at),
             Step::Arrive(at) => self.arrive(&mut next, at),
-            Step::Hear(at) => self.end(&mut next, at, true),
+            Step::ReceiveReply(at) => self.end(&mut next, at, true),
             Step::GiveUp(at) => self.end(&mut next, at, false),
             Step::Scan => self.scan(&mut next),
         }?;
@@ -217,7 +226,8 @@ impl Model for Objects {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let ends = |_: &Self, s: &S| s.scan == COMMITTED && s.credited[3] && s.nodes.iter().all(|node| node.is_done);
+        let ends =
+            |_: &Self, s: &ModelState| s.scan == COMMITTED && s.credited[3] && s.nodes.iter().all(|node| node.is_done);
         vec![
             Property::always("no less is counted than is stored", Self::counts_all),
             Property::sometimes("all ends", ends),

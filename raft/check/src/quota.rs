@@ -8,14 +8,14 @@ use flotilla_model::{
     Username,
 };
 
-use crate::logs::{Logs, Symbol, register, unnumbered};
+use crate::logs::{LogCache, ToEnvelope, register, unnumbered};
 use crate::world::{USER, USER_AT};
 
 pub const ACCOUNT: AccountId = AccountId(USER_AT);
 
 /// A log entry of the quota models.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum E {
+pub enum ModelEntry {
     /// Opens a session and requests a first grant of `ahead` bytes.
     Open {
         node: u64,
@@ -45,14 +45,14 @@ pub enum E {
     },
 }
 
-impl Symbol for E {
+impl ToEnvelope for ModelEntry {
     fn envelope(&self) -> Envelope {
         let numbered = |node: u64, epoch: u64, number: u64, command| {
             let id = CommandId::Node { node: NodeId(node), epoch: Epoch(epoch), number, answered_below: 1 };
             Envelope { id, actor: "node".into(), command }
         };
         match self {
-            E::Open { node, epoch, ahead } => {
+            ModelEntry::Open { node, epoch, ahead } => {
                 let open = OpenSession {
                     username: user(),
                     incarnation: USER_AT,
@@ -64,20 +64,20 @@ impl Symbol for E {
                 };
                 numbered(*node, *epoch, 1, Command::OpenSession(open))
             }
-            E::Close { node, epoch, number } => {
+            ModelEntry::Close { node, epoch, number } => {
                 let session = SessionId { node: NodeId(*node), epoch: Epoch(*epoch), number: 1 };
                 let reason = "over".into();
                 let close = CloseSession { session, reason, bytes_uploaded: 0, bytes_downloaded: 0 };
                 numbered(*node, *epoch, *number, Command::CloseSession(close))
             }
-            E::Numbered { node, epoch, number, command } => {
+            ModelEntry::Numbered { node, epoch, number, command } => {
                 numbered(*node, *epoch, *number, Command::Account(command.clone()))
             }
-            E::Plain(command) => unnumbered(Command::Account(command.clone())),
-            E::Expire { node, epoch } => {
+            ModelEntry::Plain(command) => unnumbered(Command::Account(command.clone())),
+            ModelEntry::Expire { node, epoch } => {
                 unnumbered(Command::Expire(Expire { node: NodeId(*node), epoch: Epoch(*epoch), last_renewal: 0 }))
             }
-            E::Register { node, start, replaces } => unnumbered(register(*node, *start, *replaces)),
+            ModelEntry::Register { node, start, replaces } => unnumbered(register(*node, *start, *replaces)),
         }
     }
 }
@@ -100,16 +100,16 @@ pub fn bytes(bytes: i64) -> Amount {
 
 /// A numbered command that is sent but not yet answered. It may arrive any number of times.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Flight {
-    pub entry: E,
-    pub errand: ProposalKind,
+pub struct InFlightCommand {
+    pub entry: ModelEntry,
+    pub kind: ProposalKind,
     /// The length of the log just after the command first arrived.
     pub arrived: Option<usize>,
 }
 
-impl Flight {
+impl InFlightCommand {
     pub fn command(&mut self) -> Option<&mut AccountCommand> {
-        if let E::Numbered { command, .. } = &mut self.entry { Some(command) } else { None }
+        if let ModelEntry::Numbered { command, .. } = &mut self.entry { Some(command) } else { None }
     }
 }
 
@@ -121,8 +121,8 @@ pub struct Process {
     pub lease_dead: bool,
     /// The number of log entries that it has applied.
     pub applied: usize,
-    pub book: QuotaEngine,
-    pub flights: Vec<Flight>,
+    pub engine: QuotaEngine,
+    pub flights: Vec<InFlightCommand>,
     /// The engine's decisions that the model has not consumed yet: the upload, and whether its request was granted.
     pub decided: Vec<(u64, bool)>,
     /// The scan whose confirmation waits for writes.
@@ -135,11 +135,11 @@ impl Process {
     /// Creates the process of `node`, whose session must be open in `state`.
     pub fn begin(state: &State, node: u64) -> Self {
         let epoch = state.node(NodeId(node)).expect("a node").last_epoch;
-        let mut book = QuotaEngine::open(row(state), NodeId(node), epoch).expect("a session");
-        book.on(Event::Enter);
+        let mut engine = QuotaEngine::open(row(state), NodeId(node), epoch).expect("a session");
+        engine.on(Event::Enter);
         let session = state.session(SessionId { node: NodeId(node), epoch, number: 1 }).expect("its session");
         if let Some(first) = session.first_grant {
-            book.on(Event::FirstGrant(first, session.opened_index));
+            engine.on(Event::FirstGrant(first, session.opened_index));
         }
         let (lease_dead, applied, flights, decided, awaits_writes) = Default::default();
         Process {
@@ -147,7 +147,7 @@ impl Process {
             epoch: epoch.0,
             lease_dead,
             applied,
-            book,
+            engine,
             flights,
             decided,
             awaits_writes,
@@ -159,9 +159,9 @@ impl Process {
     /// Feeds an event to the engine and performs its actions. Requests to reconcile or settle are ignored, because the
     /// model may take those steps at any time.
     pub fn on(&mut self, event: Event<'_>) {
-        for action in self.book.on(event) {
+        for action in self.engine.on(event) {
             match action {
-                Action::Propose(errand, command) => self.send(errand, command),
+                Action::Propose(kind, command) => self.send(kind, command),
                 Action::Settle(one) => {
                     self.send(ProposalKind::Settlement, AccountCommand::Settle(Settle { accounts: vec![one] }))
                 }
@@ -173,32 +173,32 @@ impl Process {
     }
 
     pub fn is_changed_by(&self, event: Event<'_>) -> bool {
-        let mut book = self.book.clone();
-        book.on(event);
-        book != self.book
+        let mut engine = self.engine.clone();
+        engine.on(event);
+        engine != self.engine
     }
 
-    pub fn send(&mut self, errand: ProposalKind, command: AccountCommand) {
+    pub fn send(&mut self, kind: ProposalKind, command: AccountCommand) {
         self.commands += 1;
-        if errand == ProposalKind::Grant {
-            self.book.on(Event::Numbered(self.commands));
+        if kind == ProposalKind::Grant {
+            self.engine.on(Event::Numbered(self.commands));
         }
-        let entry = E::Numbered { node: self.node, epoch: self.epoch, number: self.commands, command };
-        self.flights.push(Flight { entry, errand, arrived: None });
+        let entry = ModelEntry::Numbered { node: self.node, epoch: self.epoch, number: self.commands, command };
+        self.flights.push(InFlightCommand { entry, kind, arrived: None });
     }
 
     pub fn send_close(&mut self) {
         self.commands += 1;
-        let entry = E::Close { node: self.node, epoch: self.epoch, number: self.commands };
-        self.flights.push(Flight { entry, errand: ProposalKind::Notice, arrived: None });
+        let entry = ModelEntry::Close { node: self.node, epoch: self.epoch, number: self.commands };
+        self.flights.push(InFlightCommand { entry, kind: ProposalKind::Notice, arrived: None });
     }
 
-    pub fn has(&self, errand: ProposalKind) -> bool {
-        self.flights.iter().any(|flight| flight.errand == errand)
+    pub fn has(&self, kind: ProposalKind) -> bool {
+        self.flights.iter().any(|flight| flight.kind == kind)
     }
 
     pub fn unspent(&self) -> Amount {
-        self.book.spendable(Limits::NONE)
+        self.engine.spendable(Limits::NONE)
     }
 
     pub fn begin_upload(&mut self) -> u64 {
@@ -209,12 +209,12 @@ impl Process {
 
     /// Charges an upload up to `total`. Returns false if the node's grant does not cover it.
     pub fn raise_to(&mut self, upload: u64, limits: Limits, total: Amount) -> bool {
-        self.book
+        self.engine
             .on(Event::TryCharge { upload, want: ChargeAmount::Total(total), limits: Some(limits) })
             .contains(&Action::Charged)
     }
 
-    pub fn ask(&mut self, state: &State, upload: u64, total: Amount) {
+    pub fn request_quota(&mut self, state: &State, upload: u64, total: Amount) {
         let spender = &Spender { username: user(), incarnation: USER_AT };
         self.on(Event::Request { upload, want: ChargeAmount::Total(total), spender, state });
     }
@@ -237,7 +237,7 @@ impl Process {
     }
 
     pub fn may_settle(&self) -> bool {
-        self.book.is_dirty() && self.is_changed_by(Event::Settle(0))
+        self.engine.is_dirty() && self.is_changed_by(Event::Settle(0))
     }
 
     pub fn settle(&mut self, state: &State) {
@@ -245,32 +245,32 @@ impl Process {
     }
 
     /// Applies the whole log and reconciles the engine with the account.
-    pub fn catch_up(&mut self, logs: &Logs<E>, log: &[E]) {
+    pub fn catch_up(&mut self, logs: &LogCache<ModelEntry>, log: &[ModelEntry]) {
         self.applied = log.len();
         self.on(Event::Reconcile(&logs.at(log).state));
     }
 
     /// Delivers a command's reply, and applies the log up to that command.
-    pub fn hear(&mut self, logs: &Logs<E>, log: &[E], flight: usize) {
-        let Flight { errand, arrived, .. } = self.flights.remove(flight);
+    pub fn receive_reply(&mut self, logs: &LogCache<ModelEntry>, log: &[ModelEntry], flight: usize) {
+        let InFlightCommand { kind, arrived, .. } = self.flights.remove(flight);
         let arrived = arrived.expect("only what has arrived is answered");
-        self.on(Event::Replied(errand, Some(logs.at(&log[..arrived]).reply())));
+        self.on(Event::Replied(kind, Some(logs.at(&log[..arrived]).reply())));
         self.catch_up(logs, &log[..self.applied.max(arrived)]);
     }
 
     /// Ends the uploads and the session of a process whose epoch is over. Returns the commands that may still arrive,
     /// and the final settlement.
-    pub fn thaw(&mut self, state: &State) -> (Vec<E>, Option<SettleDead>) {
+    pub fn thaw(&mut self, state: &State) -> (Vec<ModelEntry>, Option<SettleDead>) {
         let flights = std::mem::take(&mut self.flights);
-        let unheard = flights.iter().map(|flight| Event::Replied(flight.errand, None));
+        let unheard = flights.iter().map(|flight| Event::Replied(flight.kind, None));
         for event in unheard.chain((1..=self.begun).map(Event::End)).chain([Event::Leave]) {
-            self.book.on(event);
+            self.engine.on(event);
         }
-        let last = self.book.on(Event::Reconcile(state)).into_iter().find_map(|action| match action {
+        let last = self.engine.on(Event::Reconcile(state)).into_iter().find_map(|action| match action {
             Action::Propose(_, AccountCommand::SettleDead(last)) => Some(last),
             _ => None,
         });
-        assert!(last.is_some() || self.book.is_finished(state), "something of the dead epoch still runs");
+        assert!(last.is_some() || self.engine.is_finished(state), "something of the dead epoch still runs");
         (flights.into_iter().filter(|flight| flight.arrived.is_none()).map(|flight| flight.entry).collect(), last)
     }
 }

@@ -48,7 +48,7 @@ enum Writer {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
+pub struct ModelState {
     stored: Vec<Block>,
     /// The file in staging or among the parts.
     staged: Vec<Block>,
@@ -61,7 +61,7 @@ pub struct S {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Client,
-    LoseLine,
+    Disconnect,
     Checkpoint,
     Publish,
     EndWriter,
@@ -69,13 +69,13 @@ pub enum Step {
 }
 
 /// The model and its parameters.
-pub struct Replace {
+pub struct ReplaceModel {
     pub variant: Variant,
     pub old_size: usize,
 }
 
-impl Replace {
-    fn client(&self, s: &mut S) -> Option<Client> {
+impl ReplaceModel {
+    fn client(&self, s: &mut ModelState) -> Option<Client> {
         let part = s.noted_length.filter(|_| s.writer.is_none());
         Some(match s.client {
             Client::Starting => {
@@ -101,7 +101,7 @@ impl Replace {
         })
     }
 
-    fn resume(&self, s: &mut S, size: usize, is_part: bool) -> Client {
+    fn resume(&self, s: &mut ModelState, size: usize, is_part: bool) -> Client {
         let fits = |length| (is_part && length == size) || self.variant == Variant::IgnoresShownSize;
         match s.noted_length {
             Some(length) if s.writer.is_none() && fits(length) => {
@@ -118,13 +118,13 @@ impl Replace {
     }
 }
 
-impl Model for Replace {
-    type State = S;
+impl Model for ReplaceModel {
+    type State = ModelState;
     type Action = Step;
 
-    fn init_states(&self) -> Vec<S> {
+    fn init_states(&self) -> Vec<ModelState> {
         let stored = vec![Block::Old; self.old_size];
-        vec![S {
+        vec![ModelState {
             stored,
             staged: Vec::new(),
             noted_length: None,
@@ -134,15 +134,22 @@ impl Model for Replace {
         }]
     }
 
-    fn actions(&self, _: &S, steps: &mut Vec<Step>) {
-        steps.extend([Step::Client, Step::LoseLine, Step::Checkpoint, Step::Publish, Step::EndWriter, Step::DropPart]);
+    fn actions(&self, _: &ModelState, steps: &mut Vec<Step>) {
+        steps.extend([
+            Step::Client,
+            Step::Disconnect,
+            Step::Checkpoint,
+            Step::Publish,
+            Step::EndWriter,
+            Step::DropPart,
+        ]);
     }
 
-    fn next_state(&self, s: &S, step: Step) -> Option<S> {
+    fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
         let (mut s, is_connected) = (s.clone(), matches!(s.client, Client::Writing { .. }));
         match (step, s.writer) {
             (Step::Client, _) => s.client = self.client(&mut s)?,
-            (Step::LoseLine, _) if is_connected => s.client = Client::Reconnecting,
+            (Step::Disconnect, _) if is_connected => s.client = Client::Reconnecting,
             (Step::Checkpoint, Some(Writer::Staging)) => s.noted_length = Some(s.staged.len().saturating_sub(1)),
             (Step::Publish, Some(Writer::Closing)) => {
                 std::mem::swap(&mut s.stored, &mut s.staged);
@@ -163,11 +170,15 @@ impl Model for Replace {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("success means the new file", |_, s: &S| s.client != Client::Succeeded || s.stored == NEW),
-            Property::always("the name holds a whole file", |model: &Self, s: &S| {
+            Property::always("success means the new file", |_, s: &ModelState| {
+                s.client != Client::Succeeded || s.stored == NEW
+            }),
+            Property::always("the name holds a whole file", |model: &Self, s: &ModelState| {
                 s.stored == NEW || s.stored == vec![Block::Old; model.old_size]
             }),
-            Property::sometimes("a part is resumed", |_, s: &S| s.client == Client::Succeeded && s.has_resumed),
+            Property::sometimes("a part is resumed", |_, s: &ModelState| {
+                s.client == Client::Succeeded && s.has_resumed
+            }),
         ]
     }
 }

@@ -17,9 +17,9 @@ use flotilla_model::command::AccountCommand;
 use flotilla_model::{Amount, Command, Epoch, NodeId};
 use stateright::{Model, Property};
 
-use crate::explore::goes_by_steps;
-use crate::logs::{Logs, unnumbered};
-use crate::quota::{ACCOUNT, E, Process, row};
+use crate::explore::impl_transitions;
+use crate::logs::{LogCache, unnumbered};
+use crate::quota::{ACCOUNT, ModelEntry, Process, row};
 use crate::world;
 
 /// The product's behaviour, or a deliberately broken rule that the search must detect.
@@ -27,7 +27,7 @@ use crate::world;
 pub enum Variant {
     Product,
     /// A fence is logged but not performed (protocol rule 8.5).
-    FencesInWordOnly,
+    SkipsFence,
     /// The scan does not wait for a process that may still write (protocol rule 7.2).
     ForcesAlways,
     /// The scan commits a walk that started before its begin (protocol rule 7.2).
@@ -44,7 +44,7 @@ pub enum Variant {
 
 impl Variant {
     pub const BROKEN: [Variant; 7] = [
-        Variant::FencesInWordOnly,
+        Variant::SkipsFence,
         Variant::ForcesAlways,
         Variant::WalksBeforeTheBegin,
         Variant::FenceLeavesTheFolder,
@@ -59,7 +59,7 @@ impl Variant {
 pub enum Job {
     Idle,
     /// The job has requested a grant.
-    Asking,
+    Requesting,
     /// The job is charged under this number. An upload's file is in staging.
     Charged(u64),
     /// The job has passed its last check. Its system call will run, however late.
@@ -74,7 +74,7 @@ pub enum Removal {
     Checked {
         token: u64,
     },
-    Caught {
+    Captured {
         token: u64,
     },
     Measured {
@@ -86,7 +86,7 @@ pub enum Removal {
 
 /// The status of the first node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Fate {
+pub enum ProcessStatus {
     Runs,
     /// The process only finishes calls that passed their check, and may thaw later.
     LeaseDead,
@@ -124,15 +124,15 @@ pub enum Guest {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
-    pub log: Vec<E>,
+pub struct ModelState {
+    pub log: Vec<ModelEntry>,
     pub first: Process,
-    pub fate: Fate,
+    pub status: ProcessStatus,
     pub upload: Job,
     pub in_place: Job,
     pub removal: Removal,
     /// Unnumbered commands in flight. They may arrive twice.
-    pub plain: Vec<E>,
+    pub plain: Vec<ModelEntry>,
     /// Entries that the second node has applied.
     pub applied: usize,
     pub scanner: Scanner,
@@ -145,7 +145,7 @@ pub struct S {
     pub caught: i64,
     /// Whether the staging folder is removed. The next field is set once the fence is proposed.
     pub fenced: bool,
-    pub told: bool,
+    pub fence_proposed: bool,
     /// Whether a removal was attempted after the fence.
     pub removed_late: bool,
     pub scans: u8,
@@ -159,7 +159,7 @@ pub enum Step {
     Remove,
     Settle,
     Arrive { flight: usize },
-    Hear { flight: usize },
+    ReceiveReply { flight: usize },
     LeaseDies,
     Expire,
     Kill,
@@ -173,7 +173,7 @@ pub enum Step {
     Commit,
     Guest,
     GuestArrives { flight: usize },
-    GuestHears { flight: usize },
+    GuestReceivesReply { flight: usize },
 }
 
 /// The jobs that take part in a search, and its bounds.
@@ -190,70 +190,72 @@ pub struct Jobs {
 }
 
 /// The model and its parameters.
-pub struct Scan {
+pub struct IdleScanModel {
     pub variant: Variant,
     pub jobs: Jobs,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
 /// The initial size of two files together: one that is removed and one that grows.
-pub const FOUND: i64 = 3;
+pub const INITIAL_SIZE: i64 = 3;
 pub const REMOVED: i64 = 2;
 /// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
 /// The grant that a session receives when it opens.
-pub const ROOM: i64 = 1 << 20;
+pub const FIRST_GRANT: i64 = 1 << 20;
 
-impl Scan {
+impl IdleScanModel {
     pub fn new(variant: Variant, jobs: Jobs) -> Self {
-        let mut begin = world::with_user(2, 0, LIMIT, Amount::new(FOUND, 2));
-        begin.extend(world::opened(ROOM).into_iter().take(1));
+        let mut begin = world::with_user(2, 0, LIMIT, Amount::new(INITIAL_SIZE, 2));
+        begin.extend(world::opened(FIRST_GRANT).into_iter().take(1));
         if jobs.forced {
             begin.push(unnumbered(Command::Account(AccountCommand::WantScan { account: ACCOUNT, force: true })));
         }
-        Scan { variant, jobs, logs: Logs::behind(begin) }
+        IdleScanModel { variant, jobs, logs: LogCache::after(begin) }
     }
 
-    fn stored(s: &S) -> i64 {
+    fn stored(s: &ModelState) -> i64 {
         s.named + s.staged + s.caught
     }
 
-    fn is_counted(&self, s: &S) -> bool {
+    fn is_counted(&self, s: &ModelState) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
-        state.account_is_uncertain(row) || Scan::stored(s) <= row.taken().bytes
+        state.account_is_uncertain(row) || IdleScanModel::stored(s) <= row.taken().bytes
     }
 
     /// Returns whether the first node is finished, the second has no session, and the account needs no scan.
-    fn is_quiet(&self, s: &S) -> bool {
-        let over = matches!(s.fate, Fate::Killed | Fate::Settled) && s.plain.is_empty();
+    fn is_quiet(&self, s: &ModelState) -> bool {
+        let over = matches!(s.status, ProcessStatus::Killed | ProcessStatus::Settled) && s.plain.is_empty();
         let state = &self.logs.at(&s.log).state;
         let over = over && !state.epoch_alive(NodeId(1), Epoch(world::FIRST_EPOCH));
         over && matches!(s.guest, Guest::Away | Guest::Gone) && !state.wants_scan(row(state))
     }
 
-    fn is_scanned(&self, s: &S) -> bool {
+    fn is_scanned(&self, s: &ModelState) -> bool {
         row(&self.logs.at(&s.log).state).scan_committed > 0
     }
 
-    fn is_exact(&self, s: &S) -> bool {
-        !self.is_quiet(s) || row(&self.logs.at(&s.log).state).used.bytes == Scan::stored(s)
+    fn is_exact(&self, s: &ModelState) -> bool {
+        !self.is_quiet(s) || row(&self.logs.at(&s.log).state).used.bytes == IdleScanModel::stored(s)
     }
 }
 
-impl Model for Scan {
-    goes_by_steps!();
+impl Model for IdleScanModel {
+    impl_transitions!();
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut all = vec![
-            Property::always("no more is stored than is counted", Scan::is_counted),
-            Property::always("when all is quiet just what is stored is used", Scan::is_exact),
-            Property::sometimes("a scan is committed", Scan::is_scanned),
-            Property::sometimes("all is quiet", |model: &Scan, s: &S| model.is_quiet(s) && model.is_scanned(s)),
-            Property::sometimes("a dead epoch settles itself", |_, s: &S| s.fate == Fate::Settled),
+            Property::always("no more is stored than is counted", IdleScanModel::is_counted),
+            Property::always("when all is quiet just what is stored is used", IdleScanModel::is_exact),
+            Property::sometimes("a scan is committed", IdleScanModel::is_scanned),
+            Property::sometimes("all is quiet", |model: &IdleScanModel, s: &ModelState| {
+                model.is_quiet(s) && model.is_scanned(s)
+            }),
+            Property::sometimes("a dead epoch settles itself", |_, s: &ModelState| s.status == ProcessStatus::Settled),
         ];
         if self.jobs.remove {
-            all.push(Property::sometimes("a removal is attempted after a fence", |_, s: &S| s.removed_late));
+            all.push(Property::sometimes("a removal is attempted after a fence", |_, s: &ModelState| s.removed_late));
         }
         all
     }

@@ -21,8 +21,8 @@ use flotilla_model::{Amount, Command, CommandId, Envelope, Epoch, NodeId, Sessio
 use stateright::{Model, Property};
 pub use variant::Variant;
 
-use crate::explore::goes_by_steps;
-use crate::logs::{Logs, Symbol, register, unnumbered};
+use crate::explore::impl_transitions;
+use crate::logs::{LogCache, ToEnvelope, register, unnumbered};
 use crate::world;
 
 pub const NODES: usize = 2;
@@ -38,7 +38,7 @@ pub struct Id {
 
 /// A log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum E {
+pub enum ModelEntry {
     Open(Id),
     /// One more slot for the session of this number.
     Add(Id, u64),
@@ -68,11 +68,11 @@ impl Id {
     }
 }
 
-impl Symbol for E {
+impl ToEnvelope for ModelEntry {
     fn envelope(&self) -> Envelope {
         let numbered = |id: Id, command| Envelope { id: id.command(), actor: "node".into(), command };
         match *self {
-            E::Open(id) => numbered(
+            ModelEntry::Open(id) => numbered(
                 id,
                 Command::OpenSession(OpenSession {
                     username: user(),
@@ -84,8 +84,8 @@ impl Symbol for E {
                     ahead: Amount::ZERO,
                 }),
             ),
-            E::Add(id, number) => numbered(id, Command::AddSlot(AddSlot { session: id.session(number) })),
-            E::Close(id, number) => numbered(
+            ModelEntry::Add(id, number) => numbered(id, Command::AddSlot(AddSlot { session: id.session(number) })),
+            ModelEntry::Close(id, number) => numbered(
                 id,
                 Command::CloseSession(CloseSession {
                     session: id.session(number),
@@ -94,14 +94,14 @@ impl Symbol for E {
                     bytes_downloaded: 0,
                 }),
             ),
-            E::Kill { node, epoch, number } => {
+            ModelEntry::Kill { node, epoch, number } => {
                 let session = SessionId { node: NodeId(node), epoch: Epoch(epoch), number };
                 unnumbered(Command::KillSession(KillSession { session }))
             }
-            E::Expire { node, epoch } => {
+            ModelEntry::Expire { node, epoch } => {
                 unnumbered(Command::Expire(Expire { node: NodeId(node), epoch: Epoch(epoch), last_renewal: 0 }))
             }
-            E::Register { node, replaces } => unnumbered(register(node, 1, replaces)),
+            ModelEntry::Register { node, replaces } => unnumbered(register(node, 1, replaces)),
         }
     }
 }
@@ -166,11 +166,11 @@ pub struct Budget {
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct S {
-    pub log: Vec<E>,
+pub struct ModelState {
+    pub log: Vec<ModelEntry>,
     pub nodes: [Node; NODES],
     pub connections: Vec<Connection>,
-    pub wires: Vec<E>,
+    pub in_flight: Vec<ModelEntry>,
     pub left: Budget,
 }
 
@@ -181,8 +181,8 @@ pub enum Step {
     AddChannel(usize),
     End(usize),
     ProposeClose(usize),
-    Hear(usize),
-    Arrive { wire: E, again: bool },
+    ReceiveReply(usize),
+    Arrive { wire: ModelEntry, again: bool },
     CatchUp(usize),
     LeaseDies(usize),
     Expire(usize),
@@ -191,23 +191,23 @@ pub enum Step {
 }
 
 /// The model and its parameters.
-pub struct Slots {
+pub struct SlotsModel {
     pub variant: Variant,
     pub budget: Budget,
     pub limit: u32,
     /// The node of each connection.
     pub connections: Vec<usize>,
-    pub logs: Logs<E>,
+    pub logs: LogCache<ModelEntry>,
 }
 
-impl Slots {
+impl SlotsModel {
     pub fn new(variant: Variant, budget: Budget, limit: u32, connections: &[usize]) -> Self {
-        let logs = Logs::behind(world::with_user(NODES as u64, limit, 0, Amount::ZERO));
-        Slots { variant, budget, limit, connections: connections.to_vec(), logs }
+        let logs = LogCache::after(world::with_user(NODES as u64, limit, 0, Amount::ZERO));
+        SlotsModel { variant, budget, limit, connections: connections.to_vec(), logs }
     }
 
     /// Counts the channels that may acknowledge at this moment.
-    fn acknowledging(&self, s: &S) -> u32 {
+    fn acknowledging(&self, s: &ModelState) -> u32 {
         let able = |connection: &&Connection| {
             let node = &s.nodes[connection.node];
             node.epoch != connection.epoch || !node.lease_dead
@@ -229,7 +229,7 @@ impl Slots {
             .sum()
     }
 
-    fn has_its_slots(&self, s: &S) -> bool {
+    fn has_its_slots(&self, s: &ModelState) -> bool {
         let state = &self.logs.at(&s.log).state;
         s.connections.iter().all(|connection| {
             let Phase::Open { number, channels, .. } = connection.phase else { return true };
@@ -240,26 +240,30 @@ impl Slots {
         })
     }
 
-    fn all_over(s: &S) -> bool {
+    fn all_over(s: &ModelState) -> bool {
         s.connections.iter().all(|connection| connection.phase == Phase::Over)
     }
 }
 
-impl Model for Slots {
-    goes_by_steps!();
+impl Model for SlotsModel {
+    impl_transitions!();
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let within = |model: &Slots, s: &S| model.acknowledging(s) <= model.limit;
-        let invariants = |model: &Slots, s: &S| invariant::check_all(&model.logs.at(&s.log).state).is_ok();
-        let no_leak =
-            |model: &Slots, s: &S| !Slots::all_over(s) || model.logs.at(&s.log).state.slots_in_use(&user()) == 0;
+        let within = |model: &SlotsModel, s: &ModelState| model.acknowledging(s) <= model.limit;
+        let invariants =
+            |model: &SlotsModel, s: &ModelState| invariant::check_all(&model.logs.at(&s.log).state).is_ok();
+        let no_leak = |model: &SlotsModel, s: &ModelState| {
+            !SlotsModel::all_over(s) || model.logs.at(&s.log).state.slots_in_use(&user()) == 0
+        };
         vec![
             Property::always("no more channels acknowledge than the limit", within),
-            Property::always("an open session has its slots", Slots::has_its_slots),
+            Property::always("an open session has its slots", SlotsModel::has_its_slots),
             Property::always("no slot is left when all is over", no_leak),
             Property::always("the state's invariants", invariants),
-            Property::sometimes("the limit is reached", |model: &Slots, s: &S| model.acknowledging(s) == model.limit),
-            Property::sometimes("all is over", |_, s: &S| Slots::all_over(s)),
+            Property::sometimes("the limit is reached", |model: &SlotsModel, s: &ModelState| {
+                model.acknowledging(s) == model.limit
+            }),
+            Property::sometimes("all is over", |_, s: &ModelState| SlotsModel::all_over(s)),
         ]
     }
 }

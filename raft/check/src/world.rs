@@ -3,8 +3,8 @@
 use flotilla_model::command::{AccountCommand, CreateUser, RootInspection};
 use flotilla_model::{AccountId, Amount, Command, Envelope, Root, StorageName, UserSpec, Username};
 
-use crate::logs::{Symbol, cluster, register, unnumbered};
-use crate::quota::E;
+use crate::logs::{ToEnvelope, cluster, register, unnumbered};
+use crate::quota::ModelEntry;
 
 pub const USER: &str = "demo";
 /// The log index that creates the user. It is also the user's incarnation and account id.
@@ -30,5 +30,7 @@ pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) 
 
 /// Returns the commands that open a session on each of the two nodes of [`with_user`].
 pub fn opened(ahead: i64) -> Vec<Envelope> {
-    [(1, FIRST_EPOCH), (2, FIRST_EPOCH + 1)].map(|(node, epoch)| E::Open { node, epoch, ahead }.envelope()).to_vec()
+    [(1, FIRST_EPOCH), (2, FIRST_EPOCH + 1)]
+        .map(|(node, epoch)| ModelEntry::Open { node, epoch, ahead }.envelope())
+        .to_vec()
 }

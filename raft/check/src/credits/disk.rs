@@ -71,13 +71,13 @@ impl Disk {
 
     /// Exchanges a staged file with the file at `name`, or moves it there if the name is free.
     pub fn exchange(&mut self, node: usize, name: u8, file: u64) -> Option<u64> {
-        let caught = self.capture(node, name);
+        let captured = self.capture(node, name);
         self.names.insert(name, file);
         self.change(file, |file| {
             file.names += 1;
             file.staged[node] -= 1;
         });
-        caught
+        captured
     }
 
     pub fn link_into_staging(&mut self, node: usize, name: u8) -> Option<u64> {

@@ -7,13 +7,13 @@ use flotilla_model::command::{AccountCommand, SettleDead};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, Epoch, FirstGrant, Limits, NodeId, State};
 
-use super::{Escrow, Phase, S, Step, Upload, Variant};
-use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
+use super::{EscrowModel, ModelState, Phase, Step, Upload, Variant};
+use crate::quota::{ACCOUNT, ModelEntry, Process, bytes, limits, row};
 
 /// The offset of the command numbers that only broken variants use.
-const ASIDE: u64 = 500;
+const VARIANT_NUMBER_OFFSET: u64 = 500;
 
-pub fn begin(model: &Escrow) -> S {
+pub fn begin(model: &EscrowModel) -> ModelState {
     let state = &model.logs.base().state;
     let mut processes: Vec<Process> = [1, 2].map(|node| Process::begin(state, node)).to_vec();
     let uploads = model.uploads.iter().map(|(node, size, step)| {
@@ -22,14 +22,14 @@ pub fn begin(model: &Escrow) -> S {
         Upload { process, number, size: *size, step: *step, written: 0, phase: Phase::Running }
     });
     let uploads = uploads.collect();
-    S { log: Vec::new(), processes, uploads, published: 0, left: model.budget }
+    ModelState { log: Vec::new(), processes, uploads, published: 0, left: model.budget }
 }
 
-fn view(model: &Escrow, s: &S, process: usize) -> Arc<State> {
+fn view(model: &EscrowModel, s: &ModelState, process: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.processes[process].applied]).state)
 }
 
-pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
+pub fn possible(model: &EscrowModel, s: &ModelState, steps: &mut Vec<Step>) {
     for (at, upload) in s.uploads.iter().enumerate() {
         let process = &s.processes[upload.process];
         if process.lease_dead {
@@ -37,7 +37,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
         }
         match upload.phase {
             Phase::Running if upload.written == upload.size => steps.push(Step::Publish(at)),
-            Phase::Asking if s.left.ends_of_waits > 0 && process.book.is_waiting(upload.number) => {
+            Phase::Requesting if s.left.timeouts > 0 && process.engine.is_waiting(upload.number) => {
                 steps.push(Step::EndWait(at))
             }
             Phase::Refused => steps.push(Step::Discard(at)),
@@ -45,7 +45,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
         }
         // An upload has one quota request at a time.
         let may_ask = upload.phase == Phase::Running;
-        let writes = matches!(upload.phase, Phase::Running | Phase::Asking);
+        let writes = matches!(upload.phase, Phase::Running | Phase::Requesting);
         let ends = ends(upload).filter(|end| writes && (may_ask || fits(model, s, at, *end)));
         steps.extend(ends.map(|end| Step::Write { upload: at, end }));
     }
@@ -57,7 +57,7 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
                 steps.push(Step::Arrive { process: at, flight, again: true });
             }
             if one.arrived.is_some() && !process.lease_dead {
-                steps.push(Step::Hear { process: at, flight });
+                steps.push(Step::ReceiveReply { process: at, flight });
             }
         }
         if process.lease_dead {
@@ -71,9 +71,9 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
             steps.push(Step::Settle(at));
         }
         if process.is_changed_by(Event::Reconcile(&view(model, s, at))) {
-            steps.push(Step::Look(at));
+            steps.push(Step::Reconcile(at));
         }
-        if has_news(model, s, process) {
+        if has_updates(model, s, process) {
             steps.push(Step::CatchUp(at));
         }
         if s.left.deaths > 0 {
@@ -83,20 +83,20 @@ pub fn possible(model: &Escrow, s: &S, steps: &mut Vec<Step>) {
 }
 
 /// Returns whether catching up would change the process's view of its account.
-fn has_news(model: &Escrow, s: &S, process: &Process) -> bool {
+fn has_updates(model: &EscrowModel, s: &ModelState, process: &Process) -> bool {
     let (here, there) = (&model.logs.at(&s.log[..process.applied]).state, &model.logs.at(&s.log).state);
     let deaths = |state: &State| state.dead_holders(row(state)).count();
     row(here) != row(there) || deaths(here) != deaths(there)
 }
 
-fn fits(model: &Escrow, s: &S, at: usize, end: i64) -> bool {
+fn fits(model: &EscrowModel, s: &ModelState, at: usize, end: i64) -> bool {
     let upload = &s.uploads[at];
     let limits = limits(&view(model, s, upload.process));
     charges(model, &mut s.processes[upload.process].clone(), upload.number, limits, bytes(end))
 }
 
-fn charges(model: &Escrow, process: &mut Process, number: u64, limits: Limits, total: Amount) -> bool {
-    let found = model.variant == Variant::UsesWhatAnAskFound && total.fits(process.book.held(number));
+fn charges(model: &EscrowModel, process: &mut Process, number: u64, limits: Limits, total: Amount) -> bool {
+    let found = model.variant == Variant::UsesReservedQuota && total.fits(process.engine.held(number));
     found || process.raise_to(number, limits, total)
 }
 
@@ -106,7 +106,7 @@ fn ends(upload: &Upload) -> impl Iterator<Item = i64> {
     (1..=size).filter(move |end| *end > written && (end % step == 0 || *end == size))
 }
 
-pub fn take(model: &Escrow, before: &S, step: Step) -> S {
+pub fn take(model: &EscrowModel, before: &ModelState, step: Step) -> ModelState {
     let mut s = before.clone();
     match step {
         Step::Write { upload, end } => write(model, &mut s, upload, end),
@@ -117,10 +117,10 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
             let state = view(model, &s, at);
             s.processes[at].settle(&state);
         }
-        Step::Look(at) => s.processes[at].on(Event::Reconcile(&view(model, before, at))),
+        Step::Reconcile(at) => s.processes[at].on(Event::Reconcile(&view(model, before, at))),
         Step::CatchUp(at) => s.processes[at].catch_up(&model.logs, &s.log),
         Step::Arrive { process, flight, again } => arrive(model, &mut s, process, flight, again),
-        Step::Hear { process, flight } => s.processes[process].hear(&model.logs, &s.log, flight),
+        Step::ReceiveReply { process, flight } => s.processes[process].receive_reply(&model.logs, &s.log, flight),
         Step::LeaseDies(at) => {
             s.left.deaths -= 1;
             s.processes[at].lease_dead = true;
@@ -128,7 +128,7 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
         Step::Expire(at) => expire(model, &mut s, at),
     }
     for (at, process) in s.processes.iter_mut().enumerate() {
-        let is_new = |entry: &E| before.processes[at].flights.iter().all(|flight| flight.entry != *entry);
+        let is_new = |entry: &ModelEntry| before.processes[at].flights.iter().all(|flight| flight.entry != *entry);
         for flight in (0..process.flights.len()).rev() {
             if model.variant != Variant::Product && is_new(&process.flights[flight].entry) {
                 tamper(model, process, flight);
@@ -143,16 +143,16 @@ pub fn take(model: &Escrow, before: &S, step: Step) -> S {
 }
 
 /// Applies a broken variant to a command that the quota engine has just sent.
-fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
+fn tamper(model: &EscrowModel, process: &mut Process, flight: usize) {
     match (model.variant, process.flights[flight].command().cloned()) {
         (Variant::NeverAnswers, Some(AccountCommand::Answer(_))) => _ = process.flights.remove(flight),
-        (Variant::KeepsWhatItReturns, Some(AccountCommand::Answer(answer))) => {
+        (Variant::SpendsReturnedQuota, Some(AccountCommand::Answer(answer))) => {
             for (limits, amount) in answer.settlement.returned {
                 process.on(Event::FirstGrant(FirstGrant { limits, amount }, answer.begun));
             }
         }
-        (Variant::SpendsWhatItAskedFor, Some(AccountCommand::Grant(grant))) => {
-            process.flights[flight].errand = ProposalKind::Notice;
+        (Variant::SpendsBeforeGrant, Some(AccountCommand::Grant(grant))) => {
+            process.flights[flight].kind = ProposalKind::Notice;
             let given =
                 AccountOutput::Granted { index: 0, limits: limits(&model.logs.base().state), amount: grant.need };
             process.on(Event::Replied(ProposalKind::Grant, Some(&Ok(CommandOutput::Account(given)))));
@@ -161,7 +161,7 @@ fn tamper(model: &Escrow, process: &mut Process, flight: usize) {
     }
 }
 
-fn write(model: &Escrow, s: &mut S, at: usize, end: i64) {
+fn write(model: &EscrowModel, s: &mut ModelState, at: usize, end: i64) {
     let state = view(model, s, s.uploads[at].process);
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];
@@ -172,11 +172,11 @@ fn write(model: &Escrow, s: &mut S, at: usize, end: i64) {
     if charged {
         return;
     }
-    process.ask(&state, upload.number, bytes(end));
-    upload.phase = Phase::Asking;
+    process.request_quota(&state, upload.number, bytes(end));
+    upload.phase = Phase::Requesting;
 }
 
-fn publish(model: &Escrow, s: &mut S, at: usize) {
+fn publish(model: &EscrowModel, s: &mut ModelState, at: usize) {
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];
     s.published += std::mem::take(&mut upload.written);
@@ -188,10 +188,10 @@ fn publish(model: &Escrow, s: &mut S, at: usize) {
 }
 
 /// Unlinks a refused upload's file, then returns its quota.
-fn discard(model: &Escrow, s: &mut S, at: usize) {
+fn discard(model: &EscrowModel, s: &mut ModelState, at: usize) {
     let upload = &mut s.uploads[at];
     let process = &mut s.processes[upload.process];
-    if model.variant == Variant::GivesBackBeforeUnlink && process.book.held(upload.number).is_positive() {
+    if model.variant == Variant::GivesBackBeforeUnlink && process.engine.held(upload.number).is_positive() {
         return process.on(Event::ReduceCharge { upload: upload.number, total: Amount::ZERO });
     }
     upload.written = 0;
@@ -201,21 +201,21 @@ fn discard(model: &Escrow, s: &mut S, at: usize) {
     }
 }
 
-fn end_wait(s: &mut S, at: usize) {
-    s.left.ends_of_waits -= 1;
+fn end_wait(s: &mut ModelState, at: usize) {
+    s.left.timeouts -= 1;
     let Upload { process, number, .. } = s.uploads[at];
     s.processes[process].on(Event::WaitExpired { upload: number, time_over: true, buffer_full: false });
 }
 
-fn arrive(model: &Escrow, s: &mut S, process: usize, flight: usize, again: bool) {
+fn arrive(model: &EscrowModel, s: &mut ModelState, process: usize, flight: usize, again: bool) {
     let one = &mut s.processes[process].flights[flight];
     let mut entry = one.entry.clone();
     if again {
         s.left.repeats -= 1;
-        if let E::Numbered { number, .. } = &mut entry
-            && model.variant == Variant::TakesTwice
+        if let ModelEntry::Numbered { number, .. } = &mut entry
+            && model.variant == Variant::AppliesTwice
         {
-            *number += ASIDE;
+            *number += VARIANT_NUMBER_OFFSET;
         }
     }
     s.log.push(entry);
@@ -224,9 +224,9 @@ fn arrive(model: &Escrow, s: &mut S, process: usize, flight: usize, again: bool)
     }
 }
 
-fn expire(model: &Escrow, s: &mut S, at: usize) {
+fn expire(model: &EscrowModel, s: &mut ModelState, at: usize) {
     let (node, epoch) = (s.processes[at].node, s.processes[at].epoch);
-    s.log.push(E::Expire { node, epoch });
+    s.log.push(ModelEntry::Expire { node, epoch });
     if model.variant == Variant::DeadGrantsAreFree {
         let state = Arc::clone(&model.logs.at(&s.log).state);
         let Some(holder) = row(&state).holders.get(&(NodeId(node), Epoch(epoch))) else { return };
@@ -239,6 +239,6 @@ fn expire(model: &Escrow, s: &mut S, at: usize) {
             credits: Vec::new(),
             mark: false,
         };
-        s.log.push(E::Plain(AccountCommand::SettleDead(free)));
+        s.log.push(ModelEntry::Plain(AccountCommand::SettleDead(free)));
     }
 }

@@ -8,12 +8,12 @@ use flotilla_model::{Epoch, State};
 use flotilla_raft::testing::{FrozenTracker, LeaseTracker, due_expiry};
 use tokio::sync::watch;
 
-use super::{E, FIRST, HOLDER, Lease, Rates, Replica, S, Step, Variant, Wire};
-use crate::logs::Point;
+use super::{FIRST_EPOCH, HOLDER, LeaseMessage, LeaseModel, ModelEntry, ModelState, Rates, Replica, Step, Variant};
+use crate::logs::AppliedLog;
 
-pub fn begin(model: &Lease, rates: Rates) -> S {
-    let empty = || Replica { applied: 0, book: FrozenTracker { next_number: 1, ..FrozenTracker::default() } };
-    let mut s = S {
+pub fn begin(model: &LeaseModel, rates: Rates) -> ModelState {
+    let empty = || Replica { applied: 0, tracker: FrozenTracker { next_number: 1, ..FrozenTracker::default() } };
+    let mut s = ModelState {
         now: 0,
         rates,
         term: 1,
@@ -23,7 +23,7 @@ pub fn begin(model: &Lease, rates: Rates) -> S {
         log: Vec::new(),
         committed: 0,
         replicas: [empty(), empty(), empty()],
-        wires: Vec::new(),
+        in_flight: Vec::new(),
         decided: None,
         left: model.budget,
         renewed: false,
@@ -31,31 +31,31 @@ pub fn begin(model: &Lease, rates: Rates) -> S {
         broken: None,
     };
     for replica in 0..3 {
-        let mut book = s.book(replica);
+        let mut tracker = s.tracker(replica);
         if replica == 0 {
-            book.registration_sent(Epoch(0));
+            tracker.registration_sent(Epoch(0));
         }
-        observe(&mut book, model.logs.base());
-        s.replicas[replica].book = book.freeze();
+        observe(&mut tracker, model.logs.base());
+        s.replicas[replica].tracker = tracker.freeze();
     }
     s
 }
 
-fn observe(book: &mut LeaseTracker, point: &Point) {
-    book.observe(&point.entry, &point.applied.replies, &point.state);
-    settle(book);
+fn observe(tracker: &mut LeaseTracker, point: &AppliedLog) {
+    tracker.observe(&point.entry, &point.applied.replies, &point.state);
+    settle(tracker);
 }
 
-fn settle(book: &mut LeaseTracker) {
+fn settle(tracker: &mut LeaseTracker) {
     let (lease, renewed) = (watch::Sender::new(None), watch::Sender::new(0));
-    book.settle(&lease, &renewed);
+    tracker.settle(&lease, &renewed);
 }
 
 /// Returns the expiry that the leader would propose now, if any.
-pub fn due(model: &Lease, s: &S) -> Option<E> {
+pub fn due(model: &LeaseModel, s: &ModelState) -> Option<ModelEntry> {
     let state = &model.logs.at(&s.log[..s.replicas[s.leader].applied]).state;
     let row = state.node(HOLDER).filter(|row| row.alive)?;
-    let note = s.book(s.leader).last_renewal(HOLDER);
+    let note = s.tracker(s.leader).last_renewal(HOLDER);
     let mut now = s.clocks(s.leader);
     // The variant acts as if it were that much later.
     let early = EXPIRY_NS - model.expiry_ns();
@@ -65,12 +65,12 @@ pub fn due(model: &Lease, s: &S) -> Option<E> {
     let expire = due_expiry(row, note, None, now)?;
     let unconditional = model.variant == Variant::ExpiresUnconditionally;
     let seen = if unconditional { u64::MAX } else { expire.last_renewal };
-    let expire = E::Expire { epoch: expire.epoch.0, seen };
+    let expire = ModelEntry::Expire { epoch: expire.epoch.0, seen };
     // The leader does not repeat an expiry that is still in flight.
     (!s.log[s.replicas[s.leader].applied..].contains(&expire)).then_some(expire)
 }
 
-pub fn take(model: &Lease, before: &S, step: Step) -> Option<S> {
+pub fn take(model: &LeaseModel, before: &ModelState, step: Step) -> Option<ModelState> {
     let mut s = before.clone();
     match step {
         Step::Time { us } => s.now = us,
@@ -88,51 +88,51 @@ pub fn take(model: &Lease, before: &S, step: Step) -> Option<S> {
     Some(s)
 }
 
-fn send(s: &mut S) -> Option<()> {
+fn send(s: &mut ModelState) -> Option<()> {
     s.left.renewals -= 1;
-    let mut book = s.book(0);
-    let epoch = s.replicas[0].book.lease?.epoch;
-    let number = book.next_renewal(epoch)?;
-    s.replicas[0].book = book.freeze();
-    put(&mut s.wires, Wire::Renewal { epoch: epoch.0, number });
+    let mut tracker = s.tracker(0);
+    let epoch = s.replicas[0].tracker.lease?.epoch;
+    let number = tracker.next_renewal(epoch)?;
+    s.replicas[0].tracker = tracker.freeze();
+    put(&mut s.in_flight, LeaseMessage::Renewal { epoch: epoch.0, number });
     Some(())
 }
 
-fn put(wires: &mut Vec<Wire>, wire: Wire) {
+fn put(wires: &mut Vec<LeaseMessage>, wire: LeaseMessage) {
     wires.push(wire);
     wires.sort();
     wires.dedup();
 }
 
-fn register(model: &Lease, s: &mut S) -> Option<()> {
+fn register(model: &LeaseModel, s: &mut ModelState) -> Option<()> {
     s.left.registrations -= 1;
     let state = &model.logs.at(&s.log[..s.replicas[0].applied]).state;
     let replaces = state.node(HOLDER)?.last_epoch;
-    let mut book = s.book(0);
-    book.registration_sent(replaces);
-    s.replicas[0].book = book.freeze();
-    put(&mut s.wires, Wire::Registration { replaces: replaces.0 });
+    let mut tracker = s.tracker(0);
+    tracker.registration_sent(replaces);
+    s.replicas[0].tracker = tracker.freeze();
+    put(&mut s.in_flight, LeaseMessage::Registration { replaces: replaces.0 });
     Some(())
 }
 
-fn arrive(model: &Lease, s: &mut S, wire: &Wire, again: bool) {
+fn arrive(model: &LeaseModel, s: &mut ModelState, wire: &LeaseMessage, again: bool) {
     if again {
         s.left.repeats -= 1;
     } else {
-        s.wires.retain(|other| other != wire);
+        s.in_flight.retain(|other| other != wire);
     }
     let rate = s.rates.boot[s.leader].min(s.rates.raw[s.leader]);
     let leader_ms = if s.left.counted { (s.now - s.since) * rate / 1_000_000 } else { 0 };
     s.log.push(match *wire {
-        Wire::Renewal { epoch, number } => E::Renew { term: s.term, leader_ms, epoch, number },
-        Wire::Registration { replaces } => E::Register { replaces },
+        LeaseMessage::Renewal { epoch, number } => ModelEntry::Renew { term: s.term, leader_ms, epoch, number },
+        LeaseMessage::Registration { replaces } => ModelEntry::Register { replaces },
     });
-    if let Wire::Renewal { epoch, number } = *wire
+    if let LeaseMessage::Renewal { epoch, number } = *wire
         && model.variant == Variant::CountsInMemory
     {
-        let book = &mut s.replicas[0].book;
-        let sent = book.sends.iter().find(|(sent, _)| *sent == number).map(|(_, sent)| *sent);
-        if let (Some(sent), Some(lease)) = (sent, book.lease.as_mut().filter(|lease| lease.epoch.0 == epoch)) {
+        let tracker = &mut s.replicas[0].tracker;
+        let sent = tracker.sends.iter().find(|(sent, _)| *sent == number).map(|(_, sent)| *sent);
+        if let (Some(sent), Some(lease)) = (sent, tracker.lease.as_mut().filter(|lease| lease.epoch.0 == epoch)) {
             lease.deadline = later(lease.deadline, ends(sent));
         }
     }
@@ -146,27 +146,27 @@ fn later(one: Clocks, other: Clocks) -> Clocks {
     Clocks { boot: one.boot.max(other.boot), raw: one.raw.max(other.raw) }
 }
 
-fn apply(model: &Lease, s: &mut S, replica: usize) {
+fn apply(model: &LeaseModel, s: &mut ModelState, replica: usize) {
     let applied = s.replicas[replica].applied + 1;
     s.replicas[replica].applied = applied;
     let point = model.logs.at(&s.log[..applied]);
-    let before = s.replicas[replica].book.clone();
-    let mut book = s.book(replica);
-    let held = book.lease();
-    observe(&mut book, &point);
-    s.replicas[replica].book = book.freeze();
+    let before = s.replicas[replica].tracker.clone();
+    let mut tracker = s.tracker(replica);
+    let held = tracker.lease();
+    observe(&mut tracker, &point);
+    s.replicas[replica].tracker = tracker.freeze();
     if replica == 0 {
-        if held.is_some_and(|held| book.lease().is_some_and(|now| now.epoch() != held.epoch()) && !held.is_dead()) {
+        if held.is_some_and(|held| tracker.lease().is_some_and(|now| now.epoch() != held.epoch()) && !held.is_dead()) {
             s.broken = Some("a lease that was replaced is alive");
         }
-        vary(model, s, &before, &s.log[applied - 1].clone(), &point.state);
-        judge(s, &before, &point.state);
+        apply_variant(model, s, &before, &s.log[applied - 1].clone(), &point.state);
+        check_lease_loss(s, &before, &point.state);
     }
 }
 
 /// Records a violation if the lease died although neither its deadline nor the log ended it.
-fn judge(s: &mut S, before: &FrozenTracker, state: &State) {
-    let (Some(was), Some(is)) = (before.lease, s.replicas[0].book.lease) else { return };
+fn check_lease_loss(s: &mut ModelState, before: &FrozenTracker, state: &State) {
+    let (Some(was), Some(is)) = (before.lease, s.replicas[0].tracker.lease) else { return };
     let ended = was.epoch == is.epoch && is.dead && !was.is_dead(s.clocks(0));
     if ended && state.epoch_alive(HOLDER, is.epoch) {
         s.broken = Some("its clocks were taken for stopped");
@@ -175,10 +175,10 @@ fn judge(s: &mut S, before: &FrozenTracker, state: &State) {
 }
 
 /// Applies the broken variants that change how the holder handles an entry.
-fn vary(model: &Lease, s: &mut S, before: &FrozenTracker, entry: &E, state: &State) {
+fn apply_variant(model: &LeaseModel, s: &mut ModelState, before: &FrozenTracker, entry: &ModelEntry, state: &State) {
     let now = s.clocks(0);
-    let Some(lease) = &mut s.replicas[0].book.lease else { return };
-    let renewed = matches!(*entry, E::Renew { epoch, number, .. } if lease.epoch.0 == epoch
+    let Some(lease) = &mut s.replicas[0].tracker.lease else { return };
+    let renewed = matches!(*entry, ModelEntry::Renew { epoch, number, .. } if lease.epoch.0 == epoch
         && state.epoch_alive(HOLDER, lease.epoch)
         && state.node(HOLDER).is_some_and(|row| row.renewal == number));
     match model.variant {
@@ -189,58 +189,63 @@ fn vary(model: &Lease, s: &mut S, before: &FrozenTracker, entry: &E, state: &Sta
         }
         Variant::FromApply if renewed && !lease.dead => lease.deadline = later(lease.deadline, ends(now)),
         Variant::LateRenewalRevives => {
-            let sent = before.sends.iter().find(|(sent, _)| matches!(entry, E::Renew { number, .. } if number == sent));
+            let sent = before
+                .sends
+                .iter()
+                .find(|(sent, _)| matches!(entry, ModelEntry::Renew { number, .. } if number == sent));
             if let Some((_, sent)) = sent
-                && matches!(*entry, E::Renew { epoch, .. } if lease.epoch.0 == epoch)
+                && matches!(*entry, ModelEntry::Renew { epoch, .. } if lease.epoch.0 == epoch)
             {
                 lease.deadline = later(lease.deadline, ends(*sent));
                 lease.dead = false;
             }
         }
-        Variant::RegistrationFromApply if matches!(entry, E::Register { .. }) && lease.epoch.0 > FIRST => {
+        Variant::RegistrationFromApply
+            if matches!(entry, ModelEntry::Register { .. }) && lease.epoch.0 > FIRST_EPOCH =>
+        {
             lease.deadline = later(lease.deadline, ends(now));
         }
         _ => {}
     }
 }
 
-fn snapshot(model: &Lease, s: &mut S, replica: usize) {
+fn snapshot(model: &LeaseModel, s: &mut ModelState, replica: usize) {
     s.left.snapshots -= 1;
     s.replicas[replica].applied = s.committed;
     let point = model.logs.at(&s.log[..s.committed]);
-    let before = s.replicas[replica].book.clone();
-    let mut book = s.book(replica);
-    book.observe_snapshot(&point.state);
-    settle(&mut book);
-    s.replicas[replica].book = book.freeze();
+    let before = s.replicas[replica].tracker.clone();
+    let mut tracker = s.tracker(replica);
+    tracker.observe_snapshot(&point.state);
+    settle(&mut tracker);
+    s.replicas[replica].tracker = tracker.freeze();
     if replica == 0 {
         if model.variant == Variant::SnapshotFromLastSend
-            && let (Some((_, sent)), Some(lease)) = (before.sends.last(), s.replicas[0].book.lease.as_mut())
+            && let (Some((_, sent)), Some(lease)) = (before.sends.last(), s.replicas[0].tracker.lease.as_mut())
             && !lease.dead
         {
             lease.deadline = later(lease.deadline, ends(*sent));
         }
         let renewed = s.renewed;
-        judge(s, &before, &point.state);
+        check_lease_loss(s, &before, &point.state);
         s.snapshot_renewed |= s.renewed && !renewed;
     }
 }
 
-fn restart(model: &Lease, s: &mut S, replica: usize) {
+fn restart(model: &LeaseModel, s: &mut ModelState, replica: usize) {
     s.left.restarts -= 1;
-    let clock = Arc::new(super::At(s.clocks(replica)));
-    let mut book = LeaseTracker::new(flotilla_model::NodeId(replica as u64 + 1), 2, clock);
-    book.observe_snapshot(&model.logs.at(&s.log[..s.replicas[replica].applied]).state);
-    settle(&mut book);
-    s.replicas[replica].book = book.freeze();
+    let clock = Arc::new(super::FixedClock(s.clocks(replica)));
+    let mut tracker = LeaseTracker::new(flotilla_model::NodeId(replica as u64 + 1), 2, clock);
+    tracker.observe_snapshot(&model.logs.at(&s.log[..s.replicas[replica].applied]).state);
+    settle(&mut tracker);
+    s.replicas[replica].tracker = tracker.freeze();
     if model.variant == Variant::RestartKnowsNothing {
-        for (_, note) in &mut s.replicas[replica].book.renewals {
+        for (_, note) in &mut s.replicas[replica].tracker.renewals {
             note.at = Clocks { boot: super::BOOT, raw: super::RAW };
         }
     }
 }
 
-fn elect(s: &mut S, replica: usize, keeps: usize) {
+fn elect(s: &mut ModelState, replica: usize, keeps: usize) {
     s.left.elections -= 1;
     s.term += 1;
     s.leader = replica;

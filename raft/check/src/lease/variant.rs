@@ -17,7 +17,7 @@ pub enum Variant {
     /// A leader waits only the TTL, without the margin or an allowance for clock rates (protocol rule 1.3).
     NoAllowance,
     /// A lease ends only when both of the holder's clocks are past the deadline (protocol rule 1.4).
-    AsksBothClocks,
+    RequiresBothClocks,
     /// A restarted replica dates every renewal at the start of the log (protocol rule 1.3).
     RestartKnowsNothing,
     /// Sessions check the newest lease of their process, not their own (protocol rule 1.5).
@@ -38,7 +38,7 @@ impl Variant {
         Variant::SnapshotFromLastSend,
         Variant::ExpiresUnconditionally,
         Variant::NoAllowance,
-        Variant::AsksBothClocks,
+        Variant::RequiresBothClocks,
         Variant::RestartKnowsNothing,
         Variant::OneDeadlinePerProcess,
         Variant::LateRenewalRevives,

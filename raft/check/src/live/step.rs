@@ -7,8 +7,11 @@ use flotilla_model::command::{AccountCommand, AccountSettlement, FenceReport, Sc
 use flotilla_model::reply::{AccountOutput, AccountRefusal};
 use flotilla_model::{Amount, CommandOutput, Epoch, LiveScan, NodeId, State, WalkTotals};
 
-use super::{FOUND, Fate, File, Known, Live, Operation, Phase, Place, S, Scanner, Step, Variant, Walk, What};
-use crate::quota::{ACCOUNT, E, Process, row};
+use super::{
+    ChargedSize, File, INITIAL_SIZE, LiveScanModel, ModelState, Operation, OperationKind, Phase, Place, ProcessStatus,
+    Scanner, Step, Variant, Walk,
+};
+use crate::quota::{ACCOUNT, ModelEntry, Process, row};
 use crate::world::FIRST_EPOCH;
 
 mod operation;
@@ -20,16 +23,16 @@ const SCANNER_EPOCH: Epoch = Epoch(FIRST_EPOCH + 1);
 /// The number of steps in a walk: staging, two folders, and staging again.
 const PARTS: usize = 4;
 
-pub fn begin(model: &Live) -> S {
+pub fn begin(model: &LiveScanModel) -> ModelState {
     let state = &model.logs.base().state;
-    let operation = |(node, what): &(usize, _)| Operation { node: *node, what: *what, phase: Phase::Idle };
-    S {
+    let operation = |(node, kind): &(usize, _)| Operation { node: *node, kind: *kind, phase: Phase::Idle };
+    ModelState {
         log: Vec::new(),
         processes: (1..=2).take(model.nodes()).map(|node| Process::begin(state, node)).collect(),
-        fate: Fate::Runs,
+        status: ProcessStatus::Runs,
         operations: model.operations.iter().map(operation).collect(),
-        files: [File { place: Place::Folder(1), size: FOUND }, File { place: Place::Nowhere, size: 0 }],
-        known: [Known { charged: FOUND, at: 0 }; 2],
+        files: [File { place: Place::Folder(1), size: INITIAL_SIZE }, File { place: Place::Nowhere, size: 0 }],
+        known: [ChargedSize { charged: INITIAL_SIZE, at: 0 }; 2],
         scanner: Scanner::Idle,
         plain: Vec::new(),
         fenced: false,
@@ -39,11 +42,11 @@ pub fn begin(model: &Live) -> S {
     }
 }
 
-fn end(model: &Live, s: &S) -> Arc<State> {
+fn end(model: &LiveScanModel, s: &ModelState) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log).state)
 }
 
-fn view(model: &Live, s: &S, process: usize) -> Arc<State> {
+fn view(model: &LiveScanModel, s: &ModelState, process: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.processes[process].applied]).state)
 }
 
@@ -52,18 +55,18 @@ fn scan_of(state: &State, begun: u64) -> Option<&LiveScan> {
     row(state).scan.as_ref().filter(|scan| scan.begun == begun).and_then(|scan| scan.live.as_ref())
 }
 
-pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
-    let runs = |process: usize| process == 1 || s.fate == Fate::Runs;
+pub fn possible(model: &LiveScanModel, s: &ModelState, steps: &mut Vec<Step>) {
+    let runs = |process: usize| process == 1 || s.status == ProcessStatus::Runs;
     for (at, one) in s.operations.iter().enumerate() {
         let goes = match one.phase {
             Phase::Idle => runs(one.node),
-            Phase::Over => false,
+            Phase::Finished => false,
             // The credit is released only when the last handle closes.
             Phase::Held { .. } if s.operations.iter().any(is_written) => false,
-            _ => runs(one.node) || s.fate == Fate::LeaseDead,
+            _ => runs(one.node) || s.status == ProcessStatus::LeaseDead,
         };
         if goes {
-            steps.push(Step::Go(at));
+            steps.push(Step::Advance(at));
         }
     }
     let state = end(model, s);
@@ -74,7 +77,7 @@ pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
                 continue;
             }
             if runs(at) {
-                steps.push(Step::Hear { process: at, flight });
+                steps.push(Step::ReceiveReply { process: at, flight });
             }
             if s.repeats > 0 {
                 steps.push(Step::Arrive { process: at, flight, again: true });
@@ -100,10 +103,13 @@ pub fn possible(model: &Live, s: &S, steps: &mut Vec<Step>) {
 
 /// Whether a write in place has the file open.
 fn is_written(one: &Operation) -> bool {
-    matches!((one.what, one.phase), (What::Grow(_) | What::Shrink(_), Phase::Begun(_) | Phase::Done(_)))
+    matches!(
+        (one.kind, one.phase),
+        (OperationKind::Grow(_) | OperationKind::Shrink(_), Phase::Begun(_) | Phase::Done(_))
+    )
 }
 
-fn scanner(model: &Live, s: &S, state: &State, steps: &mut Vec<Step>) {
+fn scanner(model: &LiveScanModel, s: &ModelState, state: &State, steps: &mut Vec<Step>) {
     let mut once_or_twice = |step: fn(bool) -> Step| {
         steps.push(step(false));
         if s.repeats > 0 {
@@ -130,29 +136,29 @@ fn may_begin(state: &State) -> bool {
     fenced && state.scan_obstacle(row, false).is_none_or(|obstacle| obstacle == AccountRefusal::InUse)
 }
 
-fn death(s: &S, state: &State, steps: &mut Vec<Step>) {
+fn death(s: &ModelState, state: &State, steps: &mut Vec<Step>) {
     let over = !state.epoch_alive(FIRST, EPOCH);
-    match s.fate {
-        Fate::Runs if s.deaths > 0 => steps.push(Step::LeaseDies),
-        Fate::LeaseDead if !over => steps.push(Step::Expire),
-        Fate::LeaseDead => {
+    match s.status {
+        ProcessStatus::Runs if s.deaths > 0 => steps.push(Step::LeaseDies),
+        ProcessStatus::LeaseDead if !over => steps.push(Step::Expire),
+        ProcessStatus::LeaseDead => {
             // An operation that has not made its system call may still fail its lease check.
-            let returned = |one: &&Operation| matches!(one.phase, Phase::Idle | Phase::Begun(_) | Phase::Over);
+            let returned = |one: &&Operation| matches!(one.phase, Phase::Idle | Phase::Begun(_) | Phase::Finished);
             if s.operations.iter().filter(|one| one.node == 0).all(|one| returned(&one)) {
                 steps.push(Step::SettleDead);
             }
         }
-        Fate::Runs | Fate::Settled => {}
+        ProcessStatus::Runs | ProcessStatus::Settled => {}
     }
     if over && !s.fenced {
         steps.push(Step::Fence);
     }
 }
 
-pub fn take(model: &Live, before: &S, step: Step) -> S {
+pub fn take(model: &LiveScanModel, before: &ModelState, step: Step) -> ModelState {
     let mut s = before.clone();
     match step {
-        Step::Go(at) => operation::go(model, &mut s, at),
+        Step::Advance(at) => operation::advance(model, &mut s, at),
         Step::Settle(at) => {
             let state = view(model, &s, at);
             s.processes[at].settle(&state);
@@ -171,7 +177,7 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
                 one.arrived = Some(s.log.len());
             }
         }
-        Step::Hear { process, flight } => s.processes[process].hear(&model.logs, &before.log, flight),
+        Step::ReceiveReply { process, flight } => s.processes[process].receive_reply(&model.logs, &before.log, flight),
         Step::Begin { again } => {
             s.scans -= 1;
             let begin = ScanBegin { account: ACCOUNT, node: SCANNER, epoch: SCANNER_EPOCH, force: false, live: true };
@@ -186,27 +192,27 @@ pub fn take(model: &Live, before: &S, step: Step) -> S {
             let entry = s.plain.remove(at);
             s.log.push(entry);
         }
-        Step::LeaseDies => (s.fate, s.deaths) = (Fate::LeaseDead, s.deaths - 1),
-        Step::Expire => s.log.push(E::Expire { node: FIRST.0, epoch: EPOCH.0 }),
+        Step::LeaseDies => (s.status, s.deaths) = (ProcessStatus::LeaseDead, s.deaths - 1),
+        Step::Expire => s.log.push(ModelEntry::Expire { node: FIRST.0, epoch: EPOCH.0 }),
         Step::Fence => {
             for file in s.files.iter_mut().filter(|file| file.place == Place::Staging(0)) {
                 *file = File { place: Place::Nowhere, size: 0 };
             }
             s.fenced = true;
             let fenced = FenceReport { account: ACCOUNT, node: FIRST, epoch: EPOCH };
-            s.log.push(E::Plain(AccountCommand::Fenced(fenced)));
+            s.log.push(ModelEntry::Plain(AccountCommand::Fenced(fenced)));
         }
         Step::SettleDead => settle_dead(model, &mut s),
     }
     for (process, before) in s.processes.iter_mut().zip(&before.processes) {
         tamper(model.variant, process, before);
     }
-    look_at_scan(model, &mut s);
+    poll_scan(model, &mut s);
     s
 }
 
 /// Stops waiting for a scan that has ended, or that awaits a dead epoch.
-fn look_at_scan(model: &Live, s: &mut S) {
+fn poll_scan(model: &LiveScanModel, s: &mut ModelState) {
     let (Scanner::Walks { begun, .. } | Scanner::Waits { begun }) = s.scanner else { return };
     let state = end(model, s);
     let goes_on = |live: &LiveScan| live.awaited.iter().all(|(node, epoch)| state.epoch_alive(*node, *epoch));
@@ -215,42 +221,46 @@ fn look_at_scan(model: &Live, s: &mut S) {
     }
 }
 
-fn plain(s: &mut S, command: AccountCommand, again: bool) {
-    s.log.push(E::Plain(command.clone()));
+fn plain(s: &mut ModelState, command: AccountCommand, again: bool) {
+    s.log.push(ModelEntry::Plain(command.clone()));
     if again {
         s.repeats -= 1;
-        s.plain.push(E::Plain(command));
+        s.plain.push(ModelEntry::Plain(command));
     }
 }
 
 /// Applies a broken variant to a settlement that the quota engine has just sent.
 fn tamper(variant: Variant, process: &mut Process, before: &Process) {
-    let is_new = |entry: &E| variant != Variant::Product && before.flights.iter().all(|old| old.entry != *entry);
+    let is_new =
+        |entry: &ModelEntry| variant != Variant::Product && before.flights.iter().all(|old| old.entry != *entry);
     let Some(flight) = process.flights.last_mut().filter(|flight| is_new(&flight.entry)) else { return };
     match (variant, flight.command()) {
-        (Variant::NoDoubtOfHeldRoom, Some(AccountCommand::Settle(settle))) => settle.accounts[0].mark = false,
-        (Variant::EmptyReport, Some(AccountCommand::ScanReport(said))) => {
-            let empty = AccountSettlement { account: ACCOUNT, since: said.settlement.since, ..Default::default() };
-            let accounts = vec![std::mem::replace(&mut said.settlement, empty)];
-            flight.errand = ProposalKind::Notice;
+        (Variant::NoMarkForLateSettlement, Some(AccountCommand::Settle(settle))) => settle.accounts[0].mark = false,
+        (Variant::EmptyReport, Some(AccountCommand::ScanReport(report))) => {
+            let empty = AccountSettlement { account: ACCOUNT, since: report.settlement.since, ..Default::default() };
+            let accounts = vec![std::mem::replace(&mut report.settlement, empty)];
+            flight.kind = ProposalKind::Notice;
             process.send(ProposalKind::Settlement, AccountCommand::Settle(Settle { accounts }));
         }
         (
             Variant::SilentMoving | Variant::SilentOldWriting | Variant::SilentHeld,
-            Some(AccountCommand::ScanReport(said)),
-        ) => said.settlement.disturbed = was_disturbed(before.book.clone()),
+            Some(AccountCommand::ScanReport(report)),
+        ) => report.settlement.disturbed = was_disturbed(before.engine.clone()),
         _ => {}
     }
 }
 
 /// Returns whether an ordinary settlement would report a disturbance. It covers only finished operations.
-fn was_disturbed(mut book: QuotaEngine) -> bool {
-    book.on(Event::Replied(ProposalKind::Settlement, Some(&Ok(CommandOutput::Nothing))));
-    book.on(Event::Mark);
-    book.on(Event::Settle(0)).iter().any(|action| matches!(action, Action::Settle(told) if told.disturbed))
+fn was_disturbed(mut engine: QuotaEngine) -> bool {
+    engine.on(Event::Replied(ProposalKind::Settlement, Some(&Ok(CommandOutput::Nothing))));
+    engine.on(Event::Mark);
+    engine
+        .on(Event::Settle(0))
+        .iter()
+        .any(|action| matches!(action, Action::Settle(settlement) if settlement.disturbed))
 }
 
-fn walk(model: &Live, s: &mut S) {
+fn walk(model: &LiveScanModel, s: &mut ModelState) {
     let Scanner::Walks { walk, .. } = &mut s.scanner else { return };
     let part = walk.part;
     walk.part += 1;
@@ -273,7 +283,7 @@ fn walk(model: &Live, s: &mut S) {
     }
 }
 
-fn walked(model: &Live, s: &mut S, again: bool) {
+fn walked(model: &LiveScanModel, s: &mut ModelState, again: bool) {
     let Scanner::Walks { begun, walk } = s.scanner else { return };
     let sum = |sizes: [i64; 2]| Amount::new(sizes.iter().sum(), sizes.iter().filter(|size| **size > 0).count() as i64);
     let walked = WalkTotals { found: sum(walk.seen), staged: sum(walk.staged) };
@@ -283,18 +293,18 @@ fn walked(model: &Live, s: &mut S, again: bool) {
 }
 
 /// Thaws the first node. It aborts its operations, unlinks its unpublished files and sends one final settlement.
-fn settle_dead(model: &Live, s: &mut S) {
+fn settle_dead(model: &LiveScanModel, s: &mut ModelState) {
     let state = end(model, s);
     for at in 0..s.operations.len() {
         if let Operation { node: 0, phase: Phase::Begun(mark), .. } = s.operations[at] {
             operation::never_called(s, &state, at, mark);
         }
     }
-    s.fate = Fate::Settled;
+    s.status = ProcessStatus::Settled;
     let (stale, last) = s.processes[0].thaw(&state);
     for entry in stale.into_iter().take(s.repeats.into()) {
         s.repeats -= 1;
         s.plain.push(entry);
     }
-    s.log.extend(last.map(AccountCommand::SettleDead).map(E::Plain));
+    s.log.extend(last.map(AccountCommand::SettleDead).map(ModelEntry::Plain));
 }

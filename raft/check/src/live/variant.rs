@@ -28,7 +28,7 @@ pub enum Variant {
     /// A removed open file counts as unlinked only once its credit is deferred, not from the unlink itself.
     NamelessOnceHeld,
     /// Quota that was charged before the report and settled after it does not mark the account.
-    NoDoubtOfHeldRoom,
+    NoMarkForLateSettlement,
 }
 
 impl Variant {
@@ -45,6 +45,6 @@ impl Variant {
         Variant::SilentHeld,
         Variant::StaleCredit,
         Variant::NamelessOnceHeld,
-        Variant::NoDoubtOfHeldRoom,
+        Variant::NoMarkForLateSettlement,
     ];
 }

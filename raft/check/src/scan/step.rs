@@ -7,8 +7,11 @@ use flotilla_model::command::{AccountCommand, CreditItem, FenceReport, ScanBegin
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, CreditedInode, Epoch, NodeId, State};
 
-use super::{FOUND, Fate, Guest, Job, REMOVED, ROOM, Removal, S, Scan, Scanner, Step, Variant};
-use crate::quota::{ACCOUNT, E, Process, bytes, limits, row};
+use super::{
+    FIRST_GRANT, Guest, INITIAL_SIZE, IdleScanModel, Job, ModelState, ProcessStatus, REMOVED, Removal, Scanner, Step,
+    Variant,
+};
+use crate::quota::{ACCOUNT, ModelEntry, Process, bytes, limits, row};
 use crate::world::FIRST_EPOCH;
 
 const FIRST: NodeId = NodeId(1);
@@ -18,11 +21,11 @@ const SECOND_EPOCH: Epoch = Epoch(FIRST_EPOCH + 1);
 const UPLOADED: i64 = 2;
 const GROWN: i64 = 1;
 
-pub fn begin(model: &Scan) -> S {
-    S {
+pub fn begin(model: &IdleScanModel) -> ModelState {
+    ModelState {
         log: Vec::new(),
         first: Process::begin(&model.logs.base().state, FIRST.0),
-        fate: Fate::Runs,
+        status: ProcessStatus::Runs,
         upload: if model.jobs.upload { Job::Idle } else { Job::Over },
         in_place: if model.jobs.in_place { Job::Idle } else { Job::Over },
         removal: if model.jobs.remove { Removal::Idle } else { Removal::Over },
@@ -31,22 +34,22 @@ pub fn begin(model: &Scan) -> S {
         scanner: Scanner::Idle,
         guest: if model.jobs.guest { Guest::Away } else { Guest::Gone },
         second: None,
-        named: FOUND,
+        named: INITIAL_SIZE,
         staged: 0,
         caught: 0,
         fenced: false,
-        told: false,
+        fence_proposed: false,
         removed_late: false,
         scans: model.jobs.scans,
         repeats: model.jobs.repeats,
     }
 }
 
-fn end(model: &Scan, s: &S) -> Arc<State> {
+fn end(model: &IdleScanModel, s: &ModelState) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log).state)
 }
 
-fn view(model: &Scan, s: &S) -> Arc<State> {
+fn view(model: &IdleScanModel, s: &ModelState) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.applied]).state)
 }
 
@@ -54,13 +57,13 @@ fn unfenced(state: &State) -> bool {
     state.dead_holders(row(state)).any(|(_, _, holder)| !holder.fenced)
 }
 
-pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
-    let runs = s.fate == Fate::Runs;
+pub fn possible(model: &IdleScanModel, s: &ModelState, steps: &mut Vec<Step>) {
+    let runs = s.status == ProcessStatus::Runs;
     let goes = |job: Job| match job {
         Job::Idle => runs && !s.first.has(ProposalKind::Grant),
         Job::Charged(_) => runs,
-        Job::Checked(_) => matches!(s.fate, Fate::Runs | Fate::LeaseDead),
-        Job::Asking | Job::Over => false,
+        Job::Checked(_) => matches!(s.status, ProcessStatus::Runs | ProcessStatus::LeaseDead),
+        Job::Requesting | Job::Over => false,
     };
     if goes(s.upload) {
         steps.push(Step::Upload);
@@ -69,7 +72,7 @@ pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
         steps.push(Step::InPlace);
     }
     // A captured file is always measured, even after a cut.
-    let measures = s.fate == Fate::LeaseDead && !matches!(s.removal, Removal::Idle | Removal::Over);
+    let measures = s.status == ProcessStatus::LeaseDead && !matches!(s.removal, Removal::Idle | Removal::Over);
     if (runs && s.removal != Removal::Over) || measures {
         steps.push(Step::Remove);
     }
@@ -79,14 +82,14 @@ pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     for (flight, one) in s.first.flights.iter().enumerate() {
         match one.arrived {
             None => steps.push(Step::Arrive { flight }),
-            Some(_) if runs => steps.push(Step::Hear { flight }),
+            Some(_) if runs => steps.push(Step::ReceiveReply { flight }),
             Some(_) => {}
         }
     }
     let over = !end(model, s).epoch_alive(FIRST, EPOCH);
-    match s.fate {
-        Fate::Runs => steps.push(Step::LeaseDies),
-        Fate::LeaseDead => {
+    match s.status {
+        ProcessStatus::Runs => steps.push(Step::LeaseDies),
+        ProcessStatus::LeaseDead => {
             if !over {
                 steps.push(Step::Expire);
             }
@@ -97,10 +100,10 @@ pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
                 steps.push(Step::SettleDead);
             }
         }
-        Fate::Killed if end(model, s).node(FIRST).is_some_and(|node| node.start == 1) => {
+        ProcessStatus::Killed if end(model, s).node(FIRST).is_some_and(|node| node.start == 1) => {
             steps.push(Step::RegisterLater)
         }
-        Fate::Killed | Fate::Settled => {}
+        ProcessStatus::Killed | ProcessStatus::Settled => {}
     }
     for at in 0..s.plain.len() {
         steps.push(Step::Plain { at, again: false });
@@ -111,13 +114,13 @@ pub fn possible(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     second(model, s, steps);
 }
 
-fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
+fn second(model: &IdleScanModel, s: &ModelState, steps: &mut Vec<Step>) {
     if s.applied < s.log.len() {
         steps.push(Step::CatchUp);
     }
     let state = view(model, s);
     let dead = unfenced(&state);
-    if dead && !s.told {
+    if dead && !s.fence_proposed {
         steps.push(Step::Fence);
     }
     let early = model.variant == Variant::WalksBeforeTheBegin;
@@ -134,7 +137,7 @@ fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
     match s.guest {
         Guest::Away => steps.push(Step::Guest),
         // An ended epoch is fenced before the next change.
-        Guest::Here(Job::Idle | Job::Charged(_)) if !dead || s.told => steps.push(Step::Guest),
+        Guest::Here(Job::Idle | Job::Charged(_)) if !dead || s.fence_proposed => steps.push(Step::Guest),
         Guest::Here(Job::Over) if !asking => {
             let process = s.second.as_ref();
             if process.is_some_and(|process| process.may_settle() || process.flights.is_empty()) {
@@ -144,15 +147,19 @@ fn second(model: &Scan, s: &S, steps: &mut Vec<Step>) {
         _ => {}
     }
     for (flight, one) in s.second.iter().flat_map(|process| process.flights.iter().enumerate()) {
-        steps.push(if one.arrived.is_none() { Step::GuestArrives { flight } } else { Step::GuestHears { flight } });
+        steps.push(if one.arrived.is_none() {
+            Step::GuestArrives { flight }
+        } else {
+            Step::GuestReceivesReply { flight }
+        });
     }
 }
 
-pub fn take(model: &Scan, before: &S, step: Step) -> S {
+pub fn take(model: &IdleScanModel, before: &ModelState, step: Step) -> ModelState {
     let mut s = before.clone();
     match step {
-        Step::Upload => s.upload = go(model, &mut s, before.upload, UPLOADED, 0),
-        Step::InPlace => s.in_place = go(model, &mut s, before.in_place, GROWN, 1),
+        Step::Upload => s.upload = advance(model, &mut s, before.upload, UPLOADED, 0),
+        Step::InPlace => s.in_place = advance(model, &mut s, before.in_place, GROWN, 1),
         Step::Remove => remove(model, &mut s),
         Step::Settle => {
             let state = Arc::clone(&model.logs.at(&s.log[..s.first.applied]).state);
@@ -162,12 +169,12 @@ pub fn take(model: &Scan, before: &S, step: Step) -> S {
             s.log.push(s.first.flights[flight].entry.clone());
             s.first.flights[flight].arrived = Some(s.log.len());
         }
-        Step::Hear { flight } => hear(model, &mut s, flight),
-        Step::LeaseDies => s.fate = Fate::LeaseDead,
+        Step::ReceiveReply { flight } => receive_reply(model, &mut s, flight),
+        Step::LeaseDies => s.status = ProcessStatus::LeaseDead,
         Step::Expire => expire(model, &mut s),
-        Step::Kill => s.fate = Fate::Killed,
+        Step::Kill => s.status = ProcessStatus::Killed,
         Step::SettleDead => settle_dead(model, &mut s),
-        Step::RegisterLater => s.log.push(E::Register { node: 1, start: 2, replaces: EPOCH.0 }),
+        Step::RegisterLater => s.log.push(ModelEntry::Register { node: 1, start: 2, replaces: EPOCH.0 }),
         Step::Plain { at, again } => plain(&mut s, at, again),
         Step::CatchUp => {
             s.applied = s.log.len();
@@ -176,20 +183,20 @@ pub fn take(model: &Scan, before: &S, step: Step) -> S {
             }
         }
         Step::Fence => {
-            if model.variant != Variant::FencesInWordOnly {
+            if model.variant != Variant::SkipsFence {
                 (s.staged, s.caught) = (0, 0);
                 s.fenced = model.variant != Variant::FenceLeavesTheFolder;
             }
-            s.told = true;
+            s.fence_proposed = true;
             let fenced = FenceReport { account: ACCOUNT, node: FIRST, epoch: EPOCH };
-            s.plain.push(E::Plain(AccountCommand::Fenced(fenced)));
+            s.plain.push(ModelEntry::Plain(AccountCommand::Fenced(fenced)));
         }
         Step::Begin => begin_scan(model, &mut s),
         Step::Walk => walk(&mut s),
         Step::Commit => {
             let Scanner::Walked { begun, found } = s.scanner else { unreachable!("it was walked") };
             let commit = ScanCommit { account: ACCOUNT, begun, found: Amount::new(found, 2) };
-            s.log.push(E::Plain(AccountCommand::ScanCommit(commit)));
+            s.log.push(ModelEntry::Plain(AccountCommand::ScanCommit(commit)));
             s.applied = s.log.len();
             s.scanner = Scanner::Idle;
         }
@@ -199,14 +206,14 @@ pub fn take(model: &Scan, before: &S, step: Step) -> S {
             s.log.push(process.flights[flight].entry.clone());
             process.flights[flight].arrived = Some(s.log.len());
         }
-        Step::GuestHears { flight } => guest_hears(model, &mut s, flight),
+        Step::GuestReceivesReply { flight } => guest_receives_reply(model, &mut s, flight),
     }
     take_decision(&mut s);
     s
 }
 
 /// One step of an upload or a write in place: charged, checked, called.
-fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
+fn advance(model: &IdleScanModel, s: &mut ModelState, job: Job, size: i64, which: usize) -> Job {
     match job {
         Job::Idle => {
             let state = Arc::clone(&model.logs.at(&s.log[..s.first.applied]).state);
@@ -214,8 +221,8 @@ fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
             if s.first.raise_to(number, limits(&state), bytes(size)) {
                 return charged(s, number, which);
             }
-            s.first.ask(&state, number, bytes(size));
-            Job::Asking
+            s.first.request_quota(&state, number, bytes(size));
+            Job::Requesting
         }
         Job::Charged(number) => Job::Checked(number),
         Job::Checked(number) => {
@@ -231,18 +238,18 @@ fn go(model: &Scan, s: &mut S, job: Job, size: i64, which: usize) -> Job {
             s.first.on(Event::End(number));
             Job::Over
         }
-        Job::Asking | Job::Over => job,
+        Job::Requesting | Job::Over => job,
     }
 }
 
-fn charged(s: &mut S, number: u64, which: usize) -> Job {
+fn charged(s: &mut ModelState, number: u64, which: usize) -> Job {
     if which == 0 {
         s.staged += UPLOADED;
     }
     Job::Charged(number)
 }
 
-fn remove(model: &Scan, s: &mut S) {
+fn remove(model: &IdleScanModel, s: &mut ModelState) {
     s.removal = match s.removal {
         Removal::Idle => {
             let index = model.logs.at(&s.log[..s.first.applied]).state.applied_index();
@@ -256,9 +263,9 @@ fn remove(model: &Scan, s: &mut S) {
         }
         Removal::Checked { token } => {
             (s.named, s.caught) = (s.named - REMOVED, s.caught + REMOVED);
-            Removal::Caught { token }
+            Removal::Captured { token }
         }
-        Removal::Caught { token } => {
+        Removal::Captured { token } => {
             let index = model.logs.at(&s.log[..s.first.applied]).state.applied_index();
             Removal::Measured { token, index }
         }
@@ -281,17 +288,17 @@ fn remove(model: &Scan, s: &mut S) {
     };
 }
 
-fn hear(model: &Scan, s: &mut S, flight: usize) {
-    s.first.hear(&model.logs, &s.log, flight);
+fn receive_reply(model: &IdleScanModel, s: &mut ModelState, flight: usize) {
+    s.first.receive_reply(&model.logs, &s.log, flight);
     match s.first.decided.pop() {
-        Some((number, true)) if s.upload == Job::Asking => s.upload = charged(s, number, 0),
+        Some((number, true)) if s.upload == Job::Requesting => s.upload = charged(s, number, 0),
         Some((number, true)) => s.in_place = charged(s, number, 1),
         _ => {}
     }
 }
 
-fn expire(model: &Scan, s: &mut S) {
-    s.log.push(E::Expire { node: FIRST.0, epoch: EPOCH.0 });
+fn expire(model: &IdleScanModel, s: &mut ModelState) {
+    s.log.push(ModelEntry::Expire { node: FIRST.0, epoch: EPOCH.0 });
     let state = end(model, s);
     if model.variant == Variant::DeadGrantsAreFree
         && let Some(holder) = row(&state).holders.get(&(FIRST, EPOCH))
@@ -299,26 +306,26 @@ fn expire(model: &Scan, s: &mut S) {
         let (since, total) = (holder.since, holder.settled_total);
         let free =
             SettleDead { account: ACCOUNT, node: FIRST, epoch: EPOCH, since, total, credits: Vec::new(), mark: false };
-        s.log.push(E::Plain(AccountCommand::SettleDead(free)));
+        s.log.push(ModelEntry::Plain(AccountCommand::SettleDead(free)));
     }
 }
 
 /// Thaws the first node. It aborts its jobs, unlinks its unpublished files and sends one final settlement.
-fn settle_dead(model: &Scan, s: &mut S) {
+fn settle_dead(model: &IdleScanModel, s: &mut ModelState) {
     let (stale, last) = s.first.thaw(&end(model, s));
     s.plain.extend(stale);
     (s.upload, s.in_place, s.removal) = (Job::Over, Job::Over, Removal::Over);
-    (s.staged, s.fate) = (0, Fate::Settled);
+    (s.staged, s.status) = (0, ProcessStatus::Settled);
     let Some(mut command) = last else { return };
     if model.variant == Variant::SettlesDeadTwice
         && let Some(holder) = row(&end(model, s)).holders.get(&(FIRST, EPOCH))
     {
         command.total += holder.settled_total;
     }
-    s.plain.push(E::Plain(AccountCommand::SettleDead(command)));
+    s.plain.push(ModelEntry::Plain(AccountCommand::SettleDead(command)));
 }
 
-fn plain(s: &mut S, at: usize, again: bool) {
+fn plain(s: &mut ModelState, at: usize, again: bool) {
     let entry = s.plain[at].clone();
     if again {
         s.repeats -= 1;
@@ -328,12 +335,12 @@ fn plain(s: &mut S, at: usize, again: bool) {
     s.log.push(entry);
 }
 
-fn begin_scan(model: &Scan, s: &mut S) {
+fn begin_scan(model: &IdleScanModel, s: &mut ModelState) {
     s.scans -= 1;
     let state = view(model, s);
     let force = row(&state).forced || model.variant == Variant::ForcesAlways;
     let begin = ScanBegin { account: ACCOUNT, node: SECOND, epoch: SECOND_EPOCH, force, live: false };
-    s.log.push(E::Plain(AccountCommand::ScanBegin(begin)));
+    s.log.push(ModelEntry::Plain(AccountCommand::ScanBegin(begin)));
     s.applied = s.log.len();
     let reply = model.logs.at(&s.log).reply().clone();
     let Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun })) = reply else {
@@ -346,7 +353,7 @@ fn begin_scan(model: &Scan, s: &mut S) {
     };
 }
 
-fn walk(s: &mut S) {
+fn walk(s: &mut ModelState) {
     s.scanner = match s.scanner {
         Scanner::Idle => Scanner::Tree { begun: 0, found: s.named },
         Scanner::Begun { begun } => Scanner::Tree { begun, found: s.named },
@@ -355,10 +362,10 @@ fn walk(s: &mut S) {
     };
 }
 
-fn guest(model: &Scan, s: &mut S) {
+fn guest(model: &IdleScanModel, s: &mut ModelState) {
     match s.guest {
         Guest::Away => {
-            s.log.push(E::Open { node: SECOND.0, epoch: SECOND_EPOCH.0, ahead: ROOM });
+            s.log.push(ModelEntry::Open { node: SECOND.0, epoch: SECOND_EPOCH.0, ahead: FIRST_GRANT });
             s.applied = s.log.len();
             let mut process = Process::begin(&end(model, s), SECOND.0);
             process.applied = s.log.len();
@@ -371,9 +378,9 @@ fn guest(model: &Scan, s: &mut S) {
             let number = process.begin_upload();
             let raised = process.raise_to(number, limits(&state), bytes(GROWN));
             if !raised {
-                process.ask(&state, number, bytes(GROWN));
+                process.request_quota(&state, number, bytes(GROWN));
             }
-            s.guest = Guest::Here(if raised { Job::Charged(number) } else { Job::Asking });
+            s.guest = Guest::Here(if raised { Job::Charged(number) } else { Job::Requesting });
         }
         Guest::Here(Job::Charged(number)) => {
             let process = s.second.as_mut().expect("a guest");
@@ -396,17 +403,17 @@ fn guest(model: &Scan, s: &mut S) {
     }
 }
 
-fn guest_hears(model: &Scan, s: &mut S, flight: usize) {
+fn guest_receives_reply(model: &IdleScanModel, s: &mut ModelState, flight: usize) {
     let process = s.second.as_mut().expect("a guest");
-    let is_close = matches!(process.flights[flight].entry, E::Close { .. });
-    process.hear(&model.logs, &s.log, flight);
+    let is_close = matches!(process.flights[flight].entry, ModelEntry::Close { .. });
+    process.receive_reply(&model.logs, &s.log, flight);
     if is_close {
         (s.guest, s.second) = (Guest::Gone, None);
     }
     s.applied = s.log.len();
 }
 
-fn take_decision(s: &mut S) {
+fn take_decision(s: &mut ModelState) {
     let Some(process) = &mut s.second else { return };
     let Some((number, is_given)) = process.decided.pop() else { return };
     s.guest = Guest::Here(if is_given { Job::Charged(number) } else { Job::Over });

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use flotilla_cluster::{Clock, Clocks, Lease};
 use flotilla_model::{CommandId, Epoch, NodeId, SessionId, State};
 
-use super::{Connection, E, Id, NODES, Node, Phase, S, Slots, Step, Variant};
+use super::{Connection, Id, ModelEntry, ModelState, NODES, Node, Phase, SlotsModel, Step, Variant};
 
 /// The offset of the command numbers that only broken variants use.
-const ASTRAY: u64 = 500;
+const VARIANT_NUMBER_OFFSET: u64 = 500;
 
-struct Still;
+struct ZeroClock;
 
-impl Clock for Still {
+impl Clock for ZeroClock {
     fn now(&self) -> Clocks {
         Clocks::default()
     }
 }
 
-pub fn begin(model: &Slots) -> S {
+pub fn begin(model: &SlotsModel) -> ModelState {
     let state = &model.logs.base().state;
     let node = |node: usize| Node {
         epoch: state.node(node_id(node)).map_or(0, |row| row.last_epoch.0),
@@ -28,11 +28,11 @@ pub fn begin(model: &Slots) -> S {
         applied: 0,
     };
     let connection = |node: &usize| Connection { node: *node, epoch: 0, phase: Phase::Idle };
-    S {
+    ModelState {
         log: Vec::new(),
         nodes: std::array::from_fn(node),
         connections: model.connections.iter().map(connection).collect(),
-        wires: Vec::new(),
+        in_flight: Vec::new(),
         left: model.budget,
     }
 }
@@ -41,19 +41,19 @@ fn node_id(node: usize) -> NodeId {
     NodeId(node as u64 + 1)
 }
 
-fn view(model: &Slots, s: &S, node: usize) -> Arc<State> {
+fn view(model: &SlotsModel, s: &ModelState, node: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.nodes[node].applied]).state)
 }
 
 /// Returns whether the session is cut or closed in its node's state.
-pub fn is_cut(model: &Slots, s: &S, connection: &Connection, number: u64) -> bool {
+pub fn is_cut(model: &SlotsModel, s: &ModelState, connection: &Connection, number: u64) -> bool {
     let state = view(model, s, connection.node);
     let id = SessionId { node: node_id(connection.node), epoch: Epoch(connection.epoch), number };
     state.session(id).is_none_or(|row| state.session_cut(row).is_some())
 }
 
 /// Returns whether the connection's epoch has ended in its node's state.
-fn epoch_is_over(model: &Slots, s: &S, connection: &Connection) -> bool {
+fn epoch_is_over(model: &SlotsModel, s: &ModelState, connection: &Connection) -> bool {
     !view(model, s, connection.node).epoch_alive(node_id(connection.node), Epoch(connection.epoch))
 }
 
@@ -67,30 +67,30 @@ fn awaited(phase: Phase) -> Option<u64> {
     }
 }
 
-fn id_of(e: &E) -> Option<Id> {
+fn id_of(e: &ModelEntry) -> Option<Id> {
     match e {
-        E::Open(id) | E::Add(id, _) | E::Close(id, _) => Some(*id),
+        ModelEntry::Open(id) | ModelEntry::Add(id, _) | ModelEntry::Close(id, _) => Some(*id),
         _ => None,
     }
 }
 
 /// Returns the node whose sessions an entry affects. Other nodes can ignore the entry.
-fn node_of(e: &E) -> u64 {
+fn node_of(e: &ModelEntry) -> u64 {
     match e {
-        E::Open(id) | E::Add(id, _) | E::Close(id, _) => id.node,
-        E::Kill { node, .. } | E::Expire { node, .. } | E::Register { node, .. } => *node,
+        ModelEntry::Open(id) | ModelEntry::Add(id, _) | ModelEntry::Close(id, _) => id.node,
+        ModelEntry::Kill { node, .. } | ModelEntry::Expire { node, .. } | ModelEntry::Register { node, .. } => *node,
     }
 }
 
 /// Returns the position of the latest applied entry that answers the connection's pending command.
-fn answer_at(s: &S, connection: &Connection) -> Option<usize> {
+fn answer_at(s: &ModelState, connection: &Connection) -> Option<usize> {
     let number = awaited(connection.phase)?;
     let node = connection.node as u64 + 1;
     let is_it = |id: Id| (id.node, id.epoch, id.number) == (node, connection.epoch, number);
     s.log[..s.nodes[connection.node].applied].iter().rposition(|e| id_of(e).is_some_and(is_it))
 }
 
-pub fn possible(model: &Slots, s: &S, steps: &mut Vec<Step>) {
+pub fn possible(model: &SlotsModel, s: &ModelState, steps: &mut Vec<Step>) {
     for (number, connection) in s.connections.iter().enumerate() {
         let node = &s.nodes[connection.node];
         match connection.phase {
@@ -110,10 +110,10 @@ pub fn possible(model: &Slots, s: &S, steps: &mut Vec<Step>) {
         }
         let began = !matches!(connection.phase, Phase::Idle | Phase::Over);
         if began && (answer_at(s, connection).is_some() || epoch_is_over(model, s, connection)) {
-            steps.push(Step::Hear(number));
+            steps.push(Step::ReceiveReply(number));
         }
     }
-    for wire in &s.wires {
+    for wire in &s.in_flight {
         steps.push(Step::Arrive { wire: *wire, again: false });
         if s.left.repeats > 0 {
             steps.push(Step::Arrive { wire: *wire, again: true });
@@ -132,15 +132,16 @@ pub fn possible(model: &Slots, s: &S, steps: &mut Vec<Step>) {
         if may_expire && state.epoch_alive(node_id(node), Epoch(one.epoch)) {
             steps.push(Step::Expire(node));
         }
-        let asked =
-            s.log[one.applied..].iter().any(|e| matches!(e, E::Register { node: n, .. } if *n == node as u64 + 1));
+        let asked = s.log[one.applied..]
+            .iter()
+            .any(|e| matches!(e, ModelEntry::Register { node: n, .. } if *n == node as u64 + 1));
         if one.lease_dead && !asked {
             steps.push(Step::Register(node));
         }
     }
 }
 
-pub fn take(model: &Slots, before: &S, step: Step) -> S {
+pub fn take(model: &SlotsModel, before: &ModelState, step: Step) -> ModelState {
     let mut s = before.clone();
     match step {
         Step::Login(at) => {
@@ -148,7 +149,7 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
             let id = next_id(model, &mut s, node);
             s.connections[at].epoch = id.epoch;
             s.connections[at].phase = Phase::Opening { number: id.number, client_gone: false };
-            put(&mut s.wires, E::Open(id));
+            put(&mut s.in_flight, ModelEntry::Open(id));
         }
         Step::ClientLeaves(at) => client_leaves(model, &mut s, at),
         Step::AddChannel(at) => {
@@ -156,8 +157,8 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
             let id = next_id(model, &mut s, before.connections[at].node);
             if let Phase::Open { number, adding, .. } = &mut s.connections[at].phase {
                 *adding = id.number;
-                let add = E::Add(id, *number);
-                put(&mut s.wires, add);
+                let add = ModelEntry::Add(id, *number);
+                put(&mut s.in_flight, add);
             }
         }
         Step::End(at) => {
@@ -169,10 +170,10 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
             if let Phase::Ending { number, .. } = s.connections[at].phase {
                 let id = next_id(model, &mut s, before.connections[at].node);
                 s.connections[at].phase = Phase::Closing { number, close: id.number };
-                put(&mut s.wires, E::Close(id, number));
+                put(&mut s.in_flight, ModelEntry::Close(id, number));
             }
         }
-        Step::Hear(at) => hear(model, &mut s, at),
+        Step::ReceiveReply(at) => receive_reply(model, &mut s, at),
         Step::Arrive { wire, again } => arrive(model, &mut s, wire, again),
         Step::CatchUp(node) => catch_up(model, &mut s, node),
         Step::LeaseDies(node) => {
@@ -182,11 +183,11 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
         Step::Expire(node) => {
             s.left.deaths = s.left.deaths.saturating_sub(u8::from(!s.nodes[node].lease_dead));
             let epoch = s.nodes[node].epoch;
-            s.log.push(E::Expire { node: node as u64 + 1, epoch });
+            s.log.push(ModelEntry::Expire { node: node as u64 + 1, epoch });
         }
         Step::Register(node) => {
             let replaces = view(model, &s, node).node(node_id(node)).map_or(0, |row| row.last_epoch.0);
-            s.log.push(E::Register { node: node as u64 + 1, replaces });
+            s.log.push(ModelEntry::Register { node: node as u64 + 1, replaces });
         }
         Step::Kill(at) => kill(model, &mut s, at),
     }
@@ -194,9 +195,9 @@ pub fn take(model: &Slots, before: &S, step: Step) -> S {
 }
 
 /// Returns the next command id, as the product's `Lease` computes it.
-fn next_id(model: &Slots, s: &mut S, node: usize) -> Id {
+fn next_id(model: &SlotsModel, s: &mut ModelState, node: usize) -> Id {
     let one = &mut s.nodes[node];
-    let lease = Lease::new(node_id(node), Epoch(one.epoch), Arc::new(Still), Clocks::default());
+    let lease = Lease::new(node_id(node), Epoch(one.epoch), Arc::new(ZeroClock), Clocks::default());
     (0..one.issued).for_each(|_| _ = lease.number());
     one.answered.iter().for_each(|number| lease.answered(*number));
     let CommandId::Node { number, answered_below, .. } = lease.number() else {
@@ -207,12 +208,12 @@ fn next_id(model: &Slots, s: &mut S, node: usize) -> Id {
     Id { node: node as u64 + 1, epoch: one.epoch, number, answered_below }
 }
 
-fn put(wires: &mut Vec<E>, wire: E) {
+fn put(wires: &mut Vec<ModelEntry>, wire: ModelEntry) {
     wires.push(wire);
     wires.sort();
 }
 
-fn answered(s: &mut S, connection: Connection, number: u64) {
+fn answered(s: &mut ModelState, connection: Connection, number: u64) {
     let node = &mut s.nodes[connection.node];
     if node.epoch == connection.epoch {
         node.answered.push(number);
@@ -220,7 +221,7 @@ fn answered(s: &mut S, connection: Connection, number: u64) {
     }
 }
 
-fn client_leaves(model: &Slots, s: &mut S, at: usize) {
+fn client_leaves(model: &SlotsModel, s: &mut ModelState, at: usize) {
     let connection = s.connections[at];
     let Phase::Opening { number, .. } = connection.phase else { return };
     if model.variant == Variant::GivesUpUnknownOpens {
@@ -231,7 +232,7 @@ fn client_leaves(model: &Slots, s: &mut S, at: usize) {
     }
 }
 
-fn hear(model: &Slots, s: &mut S, at: usize) {
+fn receive_reply(model: &SlotsModel, s: &mut ModelState, at: usize) {
     let connection = s.connections[at];
     if epoch_is_over(model, s, &connection) {
         s.connections[at].phase = Phase::Over;
@@ -244,7 +245,7 @@ fn hear(model: &Slots, s: &mut S, at: usize) {
     }
     s.connections[at].phase = match connection.phase {
         Phase::Opening { number, client_gone: false } if taken => Phase::Open { number, adding: 0, channels: 1 },
-        Phase::Opening { number, client_gone: true } if taken && model.variant != Variant::ForgetsWhoLeft => {
+        Phase::Opening { number, client_gone: true } if taken && model.variant != Variant::LeaksAbandonedSession => {
             Phase::Ending { number, adding: 0 }
         }
         Phase::Open { number, channels, .. } => Phase::Open { number, adding: 0, channels: channels + u8::from(taken) },
@@ -253,31 +254,31 @@ fn hear(model: &Slots, s: &mut S, at: usize) {
     };
 }
 
-fn arrive(model: &Slots, s: &mut S, wire: E, again: bool) {
+fn arrive(model: &SlotsModel, s: &mut ModelState, wire: ModelEntry, again: bool) {
     if again {
         s.left.repeats -= 1;
-    } else if let Some(at) = s.wires.iter().position(|other| *other == wire) {
-        s.wires.remove(at);
+    } else if let Some(at) = s.in_flight.iter().position(|other| *other == wire) {
+        s.in_flight.remove(at);
     }
     let state = Arc::clone(&model.logs.at(&s.log).state);
     let astray = |id: Id| match model.variant {
-        Variant::TakesTwice if s.log.contains(&wire) => Id { number: id.number + ASTRAY, ..id },
+        Variant::AppliesTwice if s.log.contains(&wire) => Id { number: id.number + VARIANT_NUMBER_OFFSET, ..id },
         Variant::TakesOldEpochs if !state.epoch_alive(NodeId(id.node), Epoch(id.epoch)) => {
             let epoch = state.node(NodeId(id.node)).map_or(0, |row| row.last_epoch.0);
-            Id { number: id.number + ASTRAY, epoch, ..id }
+            Id { number: id.number + VARIANT_NUMBER_OFFSET, epoch, ..id }
         }
         _ => id,
     };
     s.log.push(match wire {
-        E::Open(id) => E::Open(astray(id)),
-        E::Add(id, number) => E::Add(astray(id), number),
-        E::Close(id, number) => E::Close(astray(id), number),
+        ModelEntry::Open(id) => ModelEntry::Open(astray(id)),
+        ModelEntry::Add(id, number) => ModelEntry::Add(astray(id), number),
+        ModelEntry::Close(id, number) => ModelEntry::Close(astray(id), number),
         other => other,
     });
 }
 
 /// Applies the whole log on `node`. Cuts take effect, and a registration gives a new lease.
-fn catch_up(model: &Slots, s: &mut S, node: usize) {
+fn catch_up(model: &SlotsModel, s: &mut ModelState, node: usize) {
     s.nodes[node].applied = s.log.len();
     let state = view(model, s, node);
     let Some(row) = state.node(node_id(node)) else { return };
@@ -287,14 +288,14 @@ fn catch_up(model: &Slots, s: &mut S, node: usize) {
     }
 }
 
-fn kill(model: &Slots, s: &mut S, at: usize) {
+fn kill(model: &SlotsModel, s: &mut ModelState, at: usize) {
     s.left.kills -= 1;
     let connection = s.connections[at];
     let Phase::Open { number, .. } = connection.phase else { return };
     let (node, epoch) = (connection.node as u64 + 1, connection.epoch);
-    s.log.push(E::Kill { node, epoch, number });
+    s.log.push(ModelEntry::Kill { node, epoch, number });
     if model.variant == Variant::KillFreesTheSlot {
-        let id = Id { node, epoch, number: number + ASTRAY, answered_below: 1 };
-        s.log.push(E::Close(id, number));
+        let id = Id { node, epoch, number: number + VARIANT_NUMBER_OFFSET, answered_below: 1 };
+        s.log.push(ModelEntry::Close(id, number));
     }
 }

@@ -9,9 +9,9 @@ pub enum Variant {
     /// An open of unknown outcome is abandoned when its client leaves (protocol rule 2.4).
     GivesUpUnknownOpens,
     /// A session is not closed if its client left before the answer (protocol rule 2.4).
-    ForgetsWhoLeft,
+    LeaksAbandonedSession,
     /// A repeated command is applied again (protocol rule 2.4).
-    TakesTwice,
+    AppliesTwice,
     /// A node claims to have the answers to all lower numbers (protocol rule 2.4).
     ClaimsAllAnswers,
     /// The close is proposed while the session still serves (protocol rule 2.2).
@@ -28,8 +28,8 @@ impl Variant {
     pub const BROKEN: [Variant; 9] = [
         Variant::ServesBeforeTheAnswer,
         Variant::GivesUpUnknownOpens,
-        Variant::ForgetsWhoLeft,
-        Variant::TakesTwice,
+        Variant::LeaksAbandonedSession,
+        Variant::AppliesTwice,
         Variant::ClaimsAllAnswers,
         Variant::ClosesBeforeItsEnd,
         Variant::KillFreesTheSlot,

@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use flotilla_check::escrow::{Budget, Escrow, Variant};
-use flotilla_check::explore::{Bound, Found, explore};
+use flotilla_check::escrow::{Budget, EscrowModel, Variant};
+use flotilla_check::explore::{Bound, SearchReport, explore};
 
-const NONE: Budget = Budget { repeats: 0, ends_of_waits: 0, deaths: 0 };
+const NONE: Budget = Budget { repeats: 0, timeouts: 0, deaths: 0 };
 /// Two uploads of three bytes on two nodes, and a limit of four.
 const TWO: [(u64, i64, i64); 2] = [(1, 3, 3), (2, 3, 3)];
 /// Two uploads on one node. The second is written in parts, so it holds quota when it is refused.
@@ -24,9 +24,9 @@ fn search(
     limit: i64,
     uploads: &[(u64, i64, i64)],
     succeed: RangeInclusive<usize>,
-) -> Found {
-    let model = Escrow::new(variant, budget, limit, uploads, succeed);
-    let bound = if variant == Variant::Product { Bound::of_the_gate(400_000) } else { Bound::default() };
+) -> SearchReport {
+    let model = EscrowModel::new(variant, budget, limit, uploads, succeed);
+    let bound = if variant == Variant::Product { Bound::for_gate(400_000) } else { Bound::default() };
     explore(&format!("escrow: {name}"), model, bound)
 }
 
@@ -57,7 +57,7 @@ fn of_three_of_which_any_two_fit_two_succeed() {
 
 #[test]
 fn waits_that_end_and_nodes_that_die() {
-    let budget = Budget { ends_of_waits: 1, ..NONE };
+    let budget = Budget { timeouts: 1, ..NONE };
     search("a wait that ends", Variant::Product, budget, 4, &TWO, 1..=1).assert_holds();
     let budget = Budget { deaths: 1, ..NONE };
     search("a node that dies", Variant::Product, budget, 4, &TWO, 1..=1).assert_holds();
@@ -67,14 +67,14 @@ fn waits_that_end_and_nodes_that_die() {
 fn every_variant_is_caught() {
     for variant in Variant::BROKEN {
         let budget = match variant {
-            Variant::TakesTwice => Budget { repeats: 1, ..NONE },
+            Variant::AppliesTwice => Budget { repeats: 1, ..NONE },
             Variant::DeadGrantsAreFree => Budget { deaths: 1, ..NONE },
             _ => NONE,
         };
         // The refused upload must already have written something.
         let (limit, uploads) = match variant {
             Variant::GivesBackBeforeUnlink | Variant::KeepsFailedRoom => (4, &ONE_IN_PARTS[..]),
-            Variant::UsesWhatAnAskFound => (2, &PIPELINED[..]),
+            Variant::UsesReservedQuota => (2, &PIPELINED[..]),
             _ => (4, &TWO[..]),
         };
         search(&format!("{variant:?}"), variant, budget, limit, uploads, 1..=1).assert_caught();

@@ -1,7 +1,7 @@
 //! The lease model and its variants.
 
-use flotilla_check::explore::{Bound, Found, explore};
-use flotilla_check::lease::{Budget, Lease, Rates, Variant};
+use flotilla_check::explore::{Bound, SearchReport, explore};
+use flotilla_check::lease::{Budget, LeaseModel, Rates, Variant};
 
 /// Clock rates within rho of true time. The allowance exists for a slow holder under fast leaders.
 const RATES: [Rates; 2] = [Rates::of([990, 1010, 1010]), Rates::of([1010, 990, 1000])];
@@ -18,9 +18,9 @@ const NONE: Budget = Budget {
     until_us: 10_000_000,
 };
 
-fn search(name: &str, variant: Variant, budget: Budget, rates: &[Rates]) -> Found {
-    let bound = if variant == Variant::Product { Bound::of_the_gate(1_500_000) } else { Bound::default() };
-    explore(&format!("lease: {name}"), Lease::new(variant, budget, rates), bound)
+fn search(name: &str, variant: Variant, budget: Budget, rates: &[Rates]) -> SearchReport {
+    let bound = if variant == Variant::Product { Bound::for_gate(1_500_000) } else { Bound::default() };
+    explore(&format!("lease: {name}"), LeaseModel::new(variant, budget, rates), bound)
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn budget_of(variant: Variant) -> Budget {
 #[test]
 fn every_variant_is_caught() {
     for variant in Variant::BROKEN {
-        let rates = if variant == Variant::AsksBothClocks { ASLEEP } else { RATES[0] };
+        let rates = if variant == Variant::RequiresBothClocks { ASLEEP } else { RATES[0] };
         search(&format!("{variant:?}"), variant, budget_of(variant), &[rates]).assert_caught();
     }
 }

@@ -1,16 +1,16 @@
 //! The model of object stores and its variants.
 
-use flotilla_check::explore::{Bound, Found, explore};
+use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::objects::Job::{self, Put, Remove, Rename};
-use flotilla_check::objects::Objects;
+use flotilla_check::objects::ObjectsModel;
 use flotilla_check::objects::Variant::{self, *};
 
 const JOBS: [[Job; 3]; 4] =
     [[Put, Remove, Remove], [Put, Put, Remove], [Put, Remove, Rename], [Rename, Rename, Remove]];
 
-fn search(variant: Variant, has_conditions: bool) -> impl Iterator<Item = Found> {
+fn search(variant: Variant, has_conditions: bool) -> impl Iterator<Item = SearchReport> {
     JOBS.into_iter().map(move |jobs| {
-        explore(&format!("objects: {jobs:?}"), Objects { variant, has_conditions, jobs }, Bound::default())
+        explore(&format!("objects: {jobs:?}"), ObjectsModel { variant, has_conditions, jobs }, Bound::default())
     })
 }
 

@@ -1,12 +1,12 @@
 //! The model of interrupted replacements and its variants.
 
-use flotilla_check::explore::{Bound, Found, explore};
-use flotilla_check::replace::Replace;
+use flotilla_check::explore::{Bound, SearchReport, explore};
+use flotilla_check::replace::ReplaceModel;
 use flotilla_check::replace::Variant::{self, *};
 
-fn search(variant: Variant) -> impl Iterator<Item = Found> {
+fn search(variant: Variant) -> impl Iterator<Item = SearchReport> {
     (1..=4).map(move |old_size| {
-        explore(&format!("replace {old_size} blocks"), Replace { variant, old_size }, Bound::default())
+        explore(&format!("replace {old_size} blocks"), ReplaceModel { variant, old_size }, Bound::default())
     })
 }
 

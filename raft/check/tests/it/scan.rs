@@ -1,14 +1,14 @@
 //! The scan model and its variants.
 
-use flotilla_check::explore::{Bound, Found, explore};
-use flotilla_check::scan::{Jobs, Scan, Variant};
+use flotilla_check::explore::{Bound, SearchReport, explore};
+use flotilla_check::scan::{IdleScanModel, Jobs, Variant};
 
 const NONE: Jobs =
     Jobs { upload: false, in_place: false, remove: false, guest: false, forced: false, scans: 1, repeats: 0 };
 
-fn search(name: &str, variant: Variant, jobs: Jobs) -> Found {
-    let bound = if variant == Variant::Product { Bound::of_the_gate(700_000) } else { Bound::default() };
-    explore(&format!("scan: {name}"), Scan::new(variant, jobs), bound)
+fn search(name: &str, variant: Variant, jobs: Jobs) -> SearchReport {
+    let bound = if variant == Variant::Product { Bound::for_gate(700_000) } else { Bound::default() };
+    explore(&format!("scan: {name}"), IdleScanModel::new(variant, jobs), bound)
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn every_variant_is_caught() {
     for variant in Variant::BROKEN {
         let jobs = match variant {
             Variant::FenceLeavesTheFolder => Jobs { remove: true, forced: true, ..NONE },
-            Variant::FencesInWordOnly => Jobs { upload: true, forced: true, ..NONE },
+            Variant::SkipsFence => Jobs { upload: true, forced: true, ..NONE },
             Variant::DeadGrantsAreFree | Variant::SettlesDeadTwice => Jobs { upload: true, ..NONE },
             Variant::ForcesAlways => Jobs { in_place: true, ..NONE },
             Variant::WalksBeforeTheBegin => Jobs { in_place: true, guest: true, ..NONE },

@@ -1,13 +1,13 @@
 //! The slots model and its variants.
 
-use flotilla_check::explore::{Bound, Found, explore};
-use flotilla_check::slots::{Budget, Slots, Variant};
+use flotilla_check::explore::{Bound, SearchReport, explore};
+use flotilla_check::slots::{Budget, SlotsModel, Variant};
 
 const NONE: Budget = Budget { repeats: 0, deaths: 0, kills: 0, adds: 0 };
 
-fn search(name: &str, variant: Variant, budget: Budget, limit: u32, connections: &[usize]) -> Found {
-    let bound = if variant == Variant::Product { Bound::of_the_gate(1_500_000) } else { Bound::default() };
-    explore(&format!("slots: {name}"), Slots::new(variant, budget, limit, connections), bound)
+fn search(name: &str, variant: Variant, budget: Budget, limit: u32, connections: &[usize]) -> SearchReport {
+    let bound = if variant == Variant::Product { Bound::for_gate(1_500_000) } else { Bound::default() };
+    explore(&format!("slots: {name}"), SlotsModel::new(variant, budget, limit, connections), bound)
 }
 
 #[test]

@@ -4,61 +4,63 @@ use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Amount, CreditedInode, State};
 
-use super::super::{File, Live, Mark, Operation, Phase, Place, S, UPLOADED, Variant, What};
+use super::super::{
+    File, LiveScanModel, ModelState, Operation, OperationKind, OperationRef, Phase, Place, UPLOADED, Variant,
+};
 use super::view;
 use crate::quota::limits;
 
 const GONE: File = File { place: Place::Nowhere, size: 0 };
 
-pub fn go(model: &Live, s: &mut S, at: usize) {
-    let Operation { node, what, phase } = s.operations[at];
+pub fn advance(model: &LiveScanModel, s: &mut ModelState, at: usize) {
+    let Operation { node, kind, phase } = s.operations[at];
     s.operations[at].phase = match phase {
-        Phase::Idle => begin(model, s, node, what),
-        Phase::Begun(mark) => call(s, node, what, mark),
-        Phase::Done(mark) => done(model, s, node, what, mark),
-        Phase::Measuring { token, index } => measure(s, node, what, (token, index)),
-        Phase::Unlinked { token, index, size } => credit(model, s, node, what, (token, index, size)),
+        Phase::Idle => begin(model, s, node, kind),
+        Phase::Begun(mark) => call(s, node, kind, mark),
+        Phase::Done(mark) => done(model, s, node, kind, mark),
+        Phase::Measuring { token, index } => measure(s, node, kind, (token, index)),
+        Phase::Unlinked { token, index, size } => credit(model, s, node, kind, (token, index, size)),
         Phase::Held { token } => {
             s.files[0] = GONE;
             let known = s.known[node];
             let at = if model.variant == Variant::StaleCredit { u64::MAX } else { known.at };
             s.processes[node].on(Event::ReleaseCredit { token, charged: known.charged as u64, known_at: at });
             s.processes[node].measured(token, None);
-            Phase::Over
+            Phase::Finished
         }
-        Phase::Over => Phase::Over,
+        Phase::Finished => Phase::Finished,
     };
 }
 
-fn begin(model: &Live, s: &mut S, node: usize, what: What) -> Phase {
-    let mut mark = Mark::default();
-    if what != What::Upload && s.files[0].place == Place::Nowhere {
-        return Phase::Over;
+fn begin(model: &LiveScanModel, s: &mut ModelState, node: usize, kind: OperationKind) -> Phase {
+    let mut mark = OperationRef::default();
+    if kind != OperationKind::Upload && s.files[0].place == Place::Nowhere {
+        return Phase::Finished;
     }
-    match what {
-        What::Upload => {
+    match kind {
+        OperationKind::Upload => {
             mark.number = Some(charge(model, s, node, Amount::new(UPLOADED, 1)));
             s.files[1] = File { place: Place::Staging(node), size: UPLOADED };
         }
-        What::Rename if model.variant != Variant::SilentRename => s.processes[node].on(Event::BeginMove),
-        What::Rename => {}
-        What::Remove | What::RemoveOpen => {
+        OperationKind::Rename if model.variant != Variant::SilentRename => s.processes[node].on(Event::BeginMove),
+        OperationKind::Rename => {}
+        OperationKind::Remove | OperationKind::RemoveOpen => {
             let index = view(model, s, node).applied_index();
             mark.number = Some(s.processes[node].measuring(index));
         }
-        What::Grow(to) | What::Shrink(to) => mark = write(model, s, node, to),
+        OperationKind::Grow(to) | OperationKind::Shrink(to) => mark = write(model, s, node, to),
     }
     Phase::Begun(mark)
 }
 
 /// Begins a write in place and charges its growth. The charged size is read again after a scan. Mirrors
 /// `Session::charge_growth`.
-fn write(model: &Live, s: &mut S, node: usize, to: i64) -> Mark {
-    let last = s.processes[node].book.last_scan();
+fn write(model: &LiveScanModel, s: &mut ModelState, node: usize, to: i64) -> OperationRef {
+    let last = s.processes[node].engine.last_scan();
     if model.variant != Variant::SilentOldWrite {
         s.processes[node].on(Event::BeginWrite);
     }
-    let mut mark = Mark { scan: last, ..Mark::default() };
+    let mut mark = OperationRef { scan: last, ..OperationRef::default() };
     if s.known[node].at < last && model.variant != Variant::KeepsCharged {
         (s.known[node].charged, s.known[node].at) = (s.files[0].size, last);
     }
@@ -74,7 +76,7 @@ fn write(model: &Live, s: &mut S, node: usize, to: i64) -> Mark {
     mark
 }
 
-fn charge(model: &Live, s: &mut S, node: usize, amount: Amount) -> u64 {
+fn charge(model: &LiveScanModel, s: &mut ModelState, node: usize, amount: Amount) -> u64 {
     let limits = limits(&view(model, s, node));
     let process = &mut s.processes[node];
     let number = process.begin_upload();
@@ -83,36 +85,38 @@ fn charge(model: &Live, s: &mut S, node: usize, amount: Amount) -> u64 {
 }
 
 /// Performs the system call. No file can enter or leave a fenced staging folder.
-fn call(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
+fn call(s: &mut ModelState, node: usize, kind: OperationKind, mark: OperationRef) -> Phase {
     let is_fenced = node == 0 && s.fenced;
-    match what {
-        What::Upload | What::Remove | What::RemoveOpen if is_fenced => return give_up(s, node, what, mark),
-        What::Upload => s.files[1].place = Place::Folder(0),
-        What::Rename => s.files[0].place = Place::Folder(0),
-        What::Remove | What::RemoveOpen => s.files[0].place = Place::Staging(node),
+    match kind {
+        OperationKind::Upload | OperationKind::Remove | OperationKind::RemoveOpen if is_fenced => {
+            return give_up(s, node, kind, mark);
+        }
+        OperationKind::Upload => s.files[1].place = Place::Folder(0),
+        OperationKind::Rename => s.files[0].place = Place::Folder(0),
+        OperationKind::Remove | OperationKind::RemoveOpen => s.files[0].place = Place::Staging(node),
         // The file is removed and has no open handle.
-        What::Grow(_) | What::Shrink(_) if s.files[0].place == Place::Nowhere => {}
-        What::Grow(to) => s.files[0].size = s.files[0].size.max(to),
-        What::Shrink(to) => s.files[0].size = to,
+        OperationKind::Grow(_) | OperationKind::Shrink(_) if s.files[0].place == Place::Nowhere => {}
+        OperationKind::Grow(to) => s.files[0].size = s.files[0].size.max(to),
+        OperationKind::Shrink(to) => s.files[0].size = to,
     }
     Phase::Done(mark)
 }
 
-fn done(model: &Live, s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
+fn done(model: &LiveScanModel, s: &mut ModelState, node: usize, kind: OperationKind, mark: OperationRef) -> Phase {
     let state = view(model, s, node);
     let variant = model.variant;
     let process = &mut s.processes[node];
-    match what {
-        What::Rename if variant == Variant::SilentRename => {}
-        What::Rename => process.on(Event::EndMove { shrinks: false, state: &state }),
-        What::Remove | What::RemoveOpen => {
+    match kind {
+        OperationKind::Rename if variant == Variant::SilentRename => {}
+        OperationKind::Rename => process.on(Event::EndMove { shrinks: false, state: &state }),
+        OperationKind::Remove | OperationKind::RemoveOpen => {
             let token = mark.number.expect("it is being measured");
             if variant != Variant::NamelessOnceHeld {
                 process.on(Event::Unlink(token));
             }
             return Phase::Measuring { token, index: state.applied_index() };
         }
-        What::Upload | What::Grow(_) | What::Shrink(_) => {
+        OperationKind::Upload | OperationKind::Grow(_) | OperationKind::Shrink(_) => {
             if let Some(number) = mark.number {
                 process.store(number);
             }
@@ -121,31 +125,37 @@ fn done(model: &Live, s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
             } else if mark.shrinks {
                 process.on(Event::EndMove { shrinks: true, state: &state });
             }
-            if what != What::Upload && variant != Variant::SilentOldWrite {
+            if kind != OperationKind::Upload && variant != Variant::SilentOldWrite {
                 process.on(Event::EndWrite(mark.scan));
             }
         }
     }
-    Phase::Over
+    Phase::Finished
 }
 
-fn measure(s: &mut S, node: usize, what: What, (token, index): (u64, u64)) -> Phase {
+fn measure(s: &mut ModelState, node: usize, kind: OperationKind, (token, index): (u64, u64)) -> Phase {
     if s.files[0].place != Place::Staging(node) {
         // A fence removed the file before it could be measured.
         s.processes[node].measured(token, None);
         s.processes[node].on(Event::Mark);
-        return Phase::Over;
+        return Phase::Finished;
     }
     let size = s.files[0].size;
-    s.files[0] = if what == What::RemoveOpen { File { place: Place::Nameless, size } } else { GONE };
+    s.files[0] = if kind == OperationKind::RemoveOpen { File { place: Place::Nameless, size } } else { GONE };
     Phase::Unlinked { token, index, size }
 }
 
-fn credit(model: &Live, s: &mut S, node: usize, what: What, (token, index, size): (u64, u64, i64)) -> Phase {
+fn credit(
+    model: &LiveScanModel,
+    s: &mut ModelState,
+    node: usize,
+    kind: OperationKind,
+    (token, index, size): (u64, u64, i64),
+) -> Phase {
     let inode = CreditedInode { inode: 7, birth_ns: 1 };
     let item = CreditItem { amount: Amount::new(size, 1), inode, measured: index };
     let process = &mut s.processes[node];
-    if what == What::RemoveOpen {
+    if kind == OperationKind::RemoveOpen {
         if model.variant == Variant::NamelessOnceHeld {
             process.on(Event::Unlink(token));
         }
@@ -153,30 +163,30 @@ fn credit(model: &Live, s: &mut S, node: usize, what: What, (token, index, size)
         return Phase::Held { token };
     }
     process.measured(token, Some(item));
-    Phase::Over
+    Phase::Finished
 }
 
 /// Ends an operation whose system call failed or was never made.
-fn give_up(s: &mut S, node: usize, what: What, mark: Mark) -> Phase {
+fn give_up(s: &mut ModelState, node: usize, kind: OperationKind, mark: OperationRef) -> Phase {
     let process = &mut s.processes[node];
-    match (what, mark.number) {
-        (What::Remove | What::RemoveOpen, Some(token)) => process.measured(token, None),
+    match (kind, mark.number) {
+        (OperationKind::Remove | OperationKind::RemoveOpen, Some(token)) => process.measured(token, None),
         (_, Some(number)) => process.on(Event::End(number)),
         (_, None) => {}
     }
-    Phase::Over
+    Phase::Finished
 }
 
 /// Aborts an operation whose lease check fails because the process thawed after its lease ended.
-pub fn never_called(s: &mut S, state: &State, at: usize, mark: Mark) {
-    let Operation { node, what, .. } = s.operations[at];
-    if what == What::Rename || mark.shrinks {
+pub fn never_called(s: &mut ModelState, state: &State, at: usize, mark: OperationRef) {
+    let Operation { node, kind, .. } = s.operations[at];
+    if kind == OperationKind::Rename || mark.shrinks {
         s.processes[node].on(Event::EndMove { shrinks: mark.shrinks, state });
     }
-    match what {
-        What::Upload => s.files[1] = GONE,
-        What::Grow(_) | What::Shrink(_) => s.processes[node].on(Event::EndWrite(mark.scan)),
-        What::Rename | What::Remove | What::RemoveOpen => {}
+    match kind {
+        OperationKind::Upload => s.files[1] = GONE,
+        OperationKind::Grow(_) | OperationKind::Shrink(_) => s.processes[node].on(Event::EndWrite(mark.scan)),
+        OperationKind::Rename | OperationKind::Remove | OperationKind::RemoveOpen => {}
     }
-    s.operations[at].phase = give_up(s, node, what, mark);
+    s.operations[at].phase = give_up(s, node, kind, mark);
 }
