@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use flotilla_auth::password::check_hash;
-use flotilla_auth::stored::{self, Kind, Text};
+use flotilla_auth::stored::{self, HashKind, PasswordForm};
 use serde::{Deserialize, Serialize};
 
 use crate::fields::plain;
@@ -123,8 +123,8 @@ impl Summary {
             None => ("none", 0.0),
             Some(Password::Clear(_)) => ("clear text", UPGRADE_SECONDS),
             Some(Password::Hash(hash)) => {
-                let (Text::Known(kind), Ok(cost)) = (stored::read(hash), check_hash(hash)) else { return };
-                (kind.name(), cost.time.as_secs_f64() + if kind == Kind::Argon2id { 0.0 } else { UPGRADE_SECONDS })
+                let (PasswordForm::Known(kind), Ok(cost)) = (stored::read(hash), check_hash(hash)) else { return };
+                (kind.name(), cost.time.as_secs_f64() + if kind == HashKind::Argon2id { 0.0 } else { UPGRADE_SECONDS })
             }
         };
         let counted = self.passwords.entry(kind.to_owned()).or_default();

@@ -112,7 +112,7 @@ fn released(answer: LoginReport) -> Option<Vec<()>> {
 /// Returns whether a refused login is visible to the caller. An admin with a role sees only logins of that role's
 /// existing users.
 fn sees_login(caller: &Caller, state: &State, login: &RefusedLogin) -> bool {
-    let user = || name::user_meant(state, &login.username);
+    let user = || name::find_login_user(state, &login.username);
     caller.role.is_none() || user().is_some_and(|user| caller.sees(user))
 }
 

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use base64::Engine;
-use flotilla_auth::stored::{Text, canonical, read};
+use flotilla_auth::stored::{PasswordForm, canonical, read};
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::UpdateUser;
 use flotilla_model::{AdminSpec, Command, Name, Refusal, UserPatch, Username};
@@ -86,7 +86,7 @@ async fn the_text_of_a_hash_is_no_password_by_any_way() {
             let taken = server.by_each_way(&text).await;
             // Both are there already.
             assert!(!taken[0] && !taken[3], "{hash}");
-            let verified = matches!(read(hash), Text::Known(kind) if kind.is_verified());
+            let verified = matches!(read(hash), PasswordForm::Known(kind) if kind.is_verified());
             assert_eq!(taken.iter().filter(|taken| **taken).count(), if verified { 6 } else { 0 }, "{hash}: {taken:?}");
             if !verified {
                 assert_eq!(server.stored(), before, "{hash}");
@@ -183,7 +183,7 @@ async fn apply_takes_hashes_of_known_kinds_and_nothing_else() {
         server.cluster.local.apply(Command::UpdateUser(UpdateUser { username, expected_revision: None, patch })).reply
     };
     for (password, hash) in hashes() {
-        let known = matches!(flotilla_auth::stored::read(hash), flotilla_auth::stored::Text::Known(_));
+        let known = matches!(flotilla_auth::stored::read(hash), flotilla_auth::stored::PasswordForm::Known(_));
         let unverifiable = hash.starts_with("$gy$") || hash.starts_with("{sha1}");
         assert_eq!(put(hash).is_ok(), known && !unverifiable, "{hash}");
         assert!(matches!(put(password), Err(Refusal::Invalid(_))), "{password}");

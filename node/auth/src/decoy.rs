@@ -15,9 +15,9 @@ use crate::name;
 use crate::password::check_hash;
 
 /// The maximum number of records in a sample. They are evenly spread.
-const SAMPLE: usize = 1024;
+const MAX_SAMPLE_SIZE: usize = 1024;
 /// How long a sample is reused, unless the number of records changes.
-const KEPT: Duration = Duration::from_secs(10);
+const SAMPLE_TTL: Duration = Duration::from_secs(10);
 
 /// A cached sample of the password hashes of one kind of record.
 #[derive(Default)]
@@ -40,9 +40,9 @@ impl Decoys {
         hashes: impl ExactSizeIterator<Item = &'a Option<String>>,
     ) -> Option<Arc<str>> {
         let mut kept = self.0.lock();
-        kept.take_if(|sample| sample.records != hashes.len() || sample.taken.elapsed() > KEPT);
+        kept.take_if(|sample| sample.records != hashes.len() || sample.taken.elapsed() > SAMPLE_TTL);
         let sample = kept.get_or_insert_with(|| Sample::of(hashes));
-        sample.hashes.get((usize::from(lot(state, typed)) * sample.hashes.len()) >> u16::BITS).cloned()
+        sample.hashes.get((usize::from(keyed_digest(state, typed)) * sample.hashes.len()) >> u16::BITS).cloned()
     }
 }
 
@@ -50,7 +50,7 @@ impl Sample {
     fn of<'a>(all: impl ExactSizeIterator<Item = &'a Option<String>>) -> Sample {
         let records = all.len();
         let mut hashes: Vec<Arc<str>> =
-            all.step_by(records / SAMPLE + 1).flatten().map(|hash| hash.as_str().into()).collect();
+            all.step_by(records / MAX_SAMPLE_SIZE + 1).flatten().map(|hash| hash.as_str().into()).collect();
         hashes.sort_by_cached_key(|hash| check_hash(hash).ok());
         Sample { taken: Instant::now(), records, hashes }
     }
@@ -58,7 +58,7 @@ impl Sample {
 
 /// Returns a keyed digest of the name. The key is a sealed secret, which is the same on all nodes and unknown to
 /// clients.
-fn lot(state: &State, typed: &str) -> u16 {
+fn keyed_digest(state: &State, typed: &str) -> u16 {
     let key = state.secrets().next().map_or(&[][..], |secret| &secret.sealed);
     let digest = Sha256::new_with_prefix(key).chain_update(name::folded(typed)).finalize();
     u16::from_le_bytes([digest[0], digest[1]])

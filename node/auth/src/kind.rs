@@ -16,7 +16,7 @@ use base64ct::{Base64ShaCrypt, Base64Unpadded, Encoding};
 use subtle::ConstantTimeEq;
 
 use crate::password::{Cost, HashError};
-use crate::stored::{self, Kind, Text};
+use crate::stored::{self, HashKind, PasswordForm};
 
 /// The longest hash that the Raft log accepts.
 const MAX_HASH_BYTES: usize = 512;
@@ -26,35 +26,35 @@ type Check = Box<dyn FnOnce(&[u8]) -> bool>;
 /// A well-formed hash whose cost is within bounds.
 pub(crate) struct Hash {
     pub cost: Cost,
-    pub opens_with: Check,
+    pub verify: Check,
 }
 
 impl Hash {
-    fn new(time_ns: u64, memory_bytes: u64, opens_with: impl FnOnce(&[u8]) -> bool + 'static) -> Hash {
-        Hash { cost: Cost { time: Duration::from_nanos(time_ns), memory_bytes }, opens_with: Box::new(opens_with) }
+    fn new(time_ns: u64, memory_bytes: u64, verify: impl FnOnce(&[u8]) -> bool + 'static) -> Hash {
+        Hash { cost: Cost { time: Duration::from_nanos(time_ns), memory_bytes }, verify: Box::new(verify) }
     }
 }
 
 /// The result of parsing a hash. `None` means malformed. An error names the cost limit that the hash exceeds.
-type Parsed = Option<Result<Hash, &'static str>>;
+type ParseResult = Option<Result<Hash, &'static str>>;
 
 pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
-    let Text::Known(kind) = stored::read(text) else {
-        return Err(stored::begins_as(text).map_or(HashError::Unknown, HashError::Damaged));
+    let PasswordForm::Known(kind) = stored::read(text) else {
+        return Err(stored::kind_by_prefix(text).map_or(HashError::Unknown, HashError::Damaged));
     };
     let text = &*stored::canonical(text);
     let parsed = match kind {
-        Kind::DesCrypt | Kind::GostYescrypt => return Err(HashError::NotVerified(kind)),
+        HashKind::DesCrypt | HashKind::GostYescrypt => return Err(HashError::NotVerified(kind)),
         _ if text.len() > MAX_HASH_BYTES => None,
-        Kind::Argon2id | Kind::Argon2 => argon2::parse(text),
-        Kind::Bcrypt => bcrypt::parse(text),
-        Kind::Md5Crypt => md5_crypt::parse(text),
-        Kind::ShaCrypt => sha_crypt::parse(text),
-        Kind::Yescrypt => yescrypt::parse(text),
-        Kind::Scrypt => scrypt::parse(text),
-        Kind::Pbkdf2 => pbkdf2::parse(text),
-        Kind::Digest if text.starts_with('$') => phpass::parse(text),
-        Kind::Digest => digest::parse(text),
+        HashKind::Argon2id | HashKind::Argon2 => argon2::parse(text),
+        HashKind::Bcrypt => bcrypt::parse(text),
+        HashKind::Md5Crypt => md5_crypt::parse(text),
+        HashKind::ShaCrypt => sha_crypt::parse(text),
+        HashKind::Yescrypt => yescrypt::parse(text),
+        HashKind::Scrypt => scrypt::parse(text),
+        HashKind::Pbkdf2 => pbkdf2::parse(text),
+        HashKind::Digest if text.starts_with('$') => phpass::parse(text),
+        HashKind::Digest => digest::parse(text),
     };
     parsed.ok_or(HashError::Damaged(kind))?.map_err(HashError::TooCostly)
 }
@@ -80,6 +80,6 @@ fn crypt_number(digits: &str) -> Option<u32> {
     digits.chars().rev().try_fold(0, |number, digit| Some(number << 6 | value(digit)? as u32))
 }
 
-fn same(computed: &[u8], expected: &[u8]) -> bool {
+fn constant_time_eq(computed: &[u8], expected: &[u8]) -> bool {
     computed.ct_eq(expected).into()
 }

@@ -7,7 +7,7 @@ use argon2::{Block, Params};
 use parking_lot::Mutex;
 
 /// The number of pooled arrays. A small machine computes this many hashes concurrently.
-const KEPT: usize = 4;
+const MAX_POOLED: usize = 4;
 
 static BLOCKS: Mutex<Vec<Vec<Block>>> = Mutex::new(Vec::new());
 
@@ -21,7 +21,7 @@ pub(crate) fn with_blocks<R>(params: &Params, compute: impl FnOnce(&mut [Block])
     let result = compute(&mut blocks[..count]);
     if blocks.len() <= Params::default().block_count() {
         let mut kept = lock();
-        if kept.len() < KEPT {
+        if kept.len() < MAX_POOLED {
             kept.push(blocks);
         }
     }

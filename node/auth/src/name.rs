@@ -25,13 +25,13 @@ pub fn folded(typed: &str) -> String {
 
 /// Finds the user for a login name, first as typed and then in lowercase. Servers backed by MySQL compare names
 /// case-insensitively.
-pub fn user_meant<'a>(state: &'a State, typed: &str) -> Option<&'a Arc<User>> {
+pub fn find_login_user<'a>(state: &'a State, typed: &str) -> Option<&'a Arc<User>> {
     state.user(&username(typed).ok()?).or_else(|| state.user(&username(&folded(typed)).ok()?))
 }
 
 /// Returns the users whose names differ from this one only by case. The search extends only prefixes that exist, so it
 /// reads few rows.
-pub fn twins<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
+pub fn case_variants<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
     let mut beginnings = vec![String::new()];
     for letter in folded(username.as_str()).chars() {
         let mut cases = vec![letter.to_string(), letter.to_uppercase().collect()];

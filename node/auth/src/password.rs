@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::kind::{self, argon2};
-use crate::stored::Kind;
+use crate::stored::HashKind;
 
 /// The maximum password length. A longer password cannot be set, and never matches at a login.
 pub const MAX_PASSWORD_BYTES: usize = 1024;
@@ -19,9 +19,9 @@ pub enum HashError {
     #[error("no hash of a known kind")]
     Unknown,
     #[error("hashes of the kind {} are not verified: the user needs a new password", .0.name())]
-    NotVerified(Kind),
+    NotVerified(HashKind),
     #[error("the {} hash is damaged, cut off, or in a form that is not known", .0.name())]
-    Damaged(Kind),
+    Damaged(HashKind),
     #[error("the hash asks for more than {0}")]
     TooCostly(&'static str),
     #[error("the password could not be hashed")]
@@ -61,5 +61,5 @@ pub fn check_hash(stored: &str) -> Result<Cost, HashError> {
 /// Returns whether the password matches the hash. The hash's parameters set the cost, and the comparison takes constant
 /// time.
 pub fn verify_password(stored: &str, password: &[u8]) -> Result<bool, HashError> {
-    kind::parse(stored).map(|hash| (hash.opens_with)(password))
+    kind::parse(stored).map(|hash| (hash.verify)(password))
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 /// The algorithm of a password hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum HashKind {
     Argon2id,
     Argon2,
     Bcrypt,
@@ -22,90 +22,90 @@ pub enum Kind {
     Digest,
 }
 
-impl Kind {
+impl HashKind {
     /// Returns the algorithm's common name.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Argon2id => "argon2id",
-            Kind::Argon2 => "argon2i or argon2d",
-            Kind::Bcrypt => "bcrypt",
-            Kind::DesCrypt => "DES crypt",
-            Kind::Md5Crypt => "md5-crypt",
-            Kind::ShaCrypt => "sha-crypt",
-            Kind::Yescrypt => "yescrypt",
-            Kind::GostYescrypt => "gost-yescrypt",
-            Kind::Scrypt => "scrypt",
-            Kind::Pbkdf2 => "PBKDF2",
-            Kind::Digest => "MD5 or SHA",
+            HashKind::Argon2id => "argon2id",
+            HashKind::Argon2 => "argon2i or argon2d",
+            HashKind::Bcrypt => "bcrypt",
+            HashKind::DesCrypt => "DES crypt",
+            HashKind::Md5Crypt => "md5-crypt",
+            HashKind::ShaCrypt => "sha-crypt",
+            HashKind::Yescrypt => "yescrypt",
+            HashKind::GostYescrypt => "gost-yescrypt",
+            HashKind::Scrypt => "scrypt",
+            HashKind::Pbkdf2 => "PBKDF2",
+            HashKind::Digest => "MD5 or SHA",
         }
     }
 
     /// Returns whether `verify_password` supports this kind. An unsupported hash would lock its user out.
     pub fn is_verified(self) -> bool {
-        !matches!(self, Kind::DesCrypt | Kind::GostYescrypt)
+        !matches!(self, HashKind::DesCrypt | HashKind::GostYescrypt)
     }
 }
 
 /// The classification of a password field's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Text {
+pub enum PasswordForm {
     /// A hash of a known kind.
-    Known(Kind),
+    Known(HashKind),
     /// Shaped like a hash, but of no known kind.
-    LikeAHash,
+    UnknownHash,
     /// Shaped like a hex digest or an old `crypt` hash. Generated passwords can have these shapes too.
-    Either,
+    Ambiguous,
     /// A placeholder that account files use to disable password logins.
     Lock,
     Clear,
 }
 
 /// The prefixes of the known kinds. Schemes in braces are case-insensitive.
-const HEADS: [(&str, Kind); 34] = [
-    ("$argon2id$", Kind::Argon2id),
-    ("$argon2i$", Kind::Argon2),
-    ("$argon2d$", Kind::Argon2),
-    ("$2$", Kind::Bcrypt),
-    ("$2a$", Kind::Bcrypt),
-    ("$2b$", Kind::Bcrypt),
-    ("$2x$", Kind::Bcrypt),
-    ("$2y$", Kind::Bcrypt),
-    ("$1$", Kind::Md5Crypt),
-    ("$apr1$", Kind::Md5Crypt),
-    ("$5$", Kind::ShaCrypt),
-    ("$6$", Kind::ShaCrypt),
-    ("$y$", Kind::Yescrypt),
-    ("$gy$", Kind::GostYescrypt),
-    ("$7$", Kind::Scrypt),
-    ("$scrypt$", Kind::Scrypt),
-    ("$pbkdf2$", Kind::Pbkdf2),
-    ("$pbkdf2-", Kind::Pbkdf2),
-    ("$P$", Kind::Digest),
-    ("$H$", Kind::Digest),
+const PREFIXES: [(&str, HashKind); 34] = [
+    ("$argon2id$", HashKind::Argon2id),
+    ("$argon2i$", HashKind::Argon2),
+    ("$argon2d$", HashKind::Argon2),
+    ("$2$", HashKind::Bcrypt),
+    ("$2a$", HashKind::Bcrypt),
+    ("$2b$", HashKind::Bcrypt),
+    ("$2x$", HashKind::Bcrypt),
+    ("$2y$", HashKind::Bcrypt),
+    ("$1$", HashKind::Md5Crypt),
+    ("$apr1$", HashKind::Md5Crypt),
+    ("$5$", HashKind::ShaCrypt),
+    ("$6$", HashKind::ShaCrypt),
+    ("$y$", HashKind::Yescrypt),
+    ("$gy$", HashKind::GostYescrypt),
+    ("$7$", HashKind::Scrypt),
+    ("$scrypt$", HashKind::Scrypt),
+    ("$pbkdf2$", HashKind::Pbkdf2),
+    ("$pbkdf2-", HashKind::Pbkdf2),
+    ("$P$", HashKind::Digest),
+    ("$H$", HashKind::Digest),
     // Django's.
-    ("argon2$argon2id$", Kind::Argon2id),
-    ("argon2$", Kind::Argon2),
-    ("bcrypt$", Kind::Bcrypt),
-    ("bcrypt_sha256$", Kind::Bcrypt),
-    ("pbkdf2_sha1$", Kind::Pbkdf2),
-    ("pbkdf2_sha256$", Kind::Pbkdf2),
-    ("scrypt$", Kind::Scrypt),
-    ("md5$", Kind::Digest),
-    ("sha1$", Kind::Digest),
+    ("argon2$argon2id$", HashKind::Argon2id),
+    ("argon2$", HashKind::Argon2),
+    ("bcrypt$", HashKind::Bcrypt),
+    ("bcrypt_sha256$", HashKind::Bcrypt),
+    ("pbkdf2_sha1$", HashKind::Pbkdf2),
+    ("pbkdf2_sha256$", HashKind::Pbkdf2),
+    ("scrypt$", HashKind::Scrypt),
+    ("md5$", HashKind::Digest),
+    ("sha1$", HashKind::Digest),
     // LDAP's, and SFTPGo's in hexadecimal digits.
-    ("{MD5", Kind::Digest),
-    ("{SMD5", Kind::Digest),
-    ("{SHA", Kind::Digest),
-    ("{SSHA", Kind::Digest),
-    ("{PBKDF2", Kind::Pbkdf2),
+    ("{MD5", HashKind::Digest),
+    ("{SMD5", HashKind::Digest),
+    ("{SHA", HashKind::Digest),
+    ("{SSHA", HashKind::Digest),
+    ("{PBKDF2", HashKind::Pbkdf2),
 ];
 
 /// The length of the shortest encoded digest of a known kind, which is md5-crypt's.
-const LEAST_DIGEST: usize = 22;
+const MIN_DIGEST_LEN: usize = 22;
 /// The minimum length of a hash of unknown kind, with salt and digest.
-const LEAST_HASH: usize = 28;
+const MIN_HASH_LEN: usize = 28;
 /// The minimum length of a hash of a known kind that a short database column has truncated.
-const LEAST_STUMP: usize = 16;
+const MIN_TRUNCATED_LEN: usize = 16;
 /// The algorithm names that Werkzeug and custom schemes put before a colon.
 const NAMES: [&str; 9] = ["argon2", "bcrypt", "md5", "pbkdf2", "scrypt", "sha1", "sha256", "sha384", "sha512"];
 
@@ -115,14 +115,14 @@ pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
-pub fn read(text: &str) -> Text {
+pub fn read(text: &str) -> PasswordForm {
     let text = trimmed(text);
     match known(text) {
-        Some(kind) => Text::Known(kind),
-        None if is_lock(text) => Text::Lock,
-        None if is_like_a_hash(text) || contains_hash(text) => Text::LikeAHash,
-        None if is_either(text) => Text::Either,
-        None => Text::Clear,
+        Some(kind) => PasswordForm::Known(kind),
+        None if is_lock(text) => PasswordForm::Lock,
+        None if is_like_a_hash(text) || contains_hash(text) => PasswordForm::UnknownHash,
+        None if is_ambiguous(text) => PasswordForm::Ambiguous,
+        None => PasswordForm::Clear,
     }
 }
 
@@ -133,14 +133,15 @@ pub fn contains_hash(text: &str) -> bool {
     let is_mysql = |rest: &str| rest.get(..40).is_some_and(is_hex);
     text.split('*').skip(1).any(is_mysql)
         || text.split(|c| !is_of_hash(c)).map(|run| run.trim_end_matches([',', '$', '}'])).any(|run| {
-            run.contains(['$', '{']) && (0..run.len().saturating_sub(LEAST_STUMP)).any(|at| known(&run[at..]).is_some())
+            run.contains(['$', '{'])
+                && (0..run.len().saturating_sub(MIN_TRUNCATED_LEN)).any(|at| known(&run[at..]).is_some())
         })
 }
 
 /// Returns a known hash in its stored form, without LDAP's or Django's wrapper prefix and with its scheme in uppercase.
 pub fn canonical(hash: &str) -> Cow<'_, str> {
     let hash = trimmed(hash);
-    let within = |head| after(head, hash).filter(|rest| rest.starts_with('$'));
+    let within = |head| strip_scheme(head, hash).filter(|rest| rest.starts_with('$'));
     let hash = ["{CRYPT}", "argon2", "bcrypt$"].into_iter().find_map(within).unwrap_or(hash);
     match hash.split_once('}').filter(|_| hash.starts_with('{')) {
         Some((scheme, rest)) => format!("{}}}{rest}", scheme.to_ascii_uppercase()).into(),
@@ -149,34 +150,34 @@ pub fn canonical(hash: &str) -> Cow<'_, str> {
 }
 
 /// Returns the kind that the text's prefix indicates, even if the rest is malformed.
-pub fn begins_as(text: &str) -> Option<Kind> {
-    HEADS.iter().find(|(head, _)| after(head, text).is_some()).map(|(_, kind)| *kind)
+pub fn kind_by_prefix(text: &str) -> Option<HashKind> {
+    PREFIXES.iter().find(|(head, _)| strip_scheme(head, text).is_some()).map(|(_, kind)| *kind)
 }
 
 /// Returns whether SFTPGo can verify this hash. SFTPGo treats most other hashes as plaintext passwords.
 pub fn is_known_to_sftpgo(hash: &str) -> bool {
     let crypts = ["$argon2id$", "$2a$", "$1$", "$apr1$", "$5$", "$6$", "$y$", "$pbkdf2-"];
     let in_small_hex = |digest: &str| is_hex(digest) && !digest.bytes().any(|digit| digit.is_ascii_uppercase());
-    crypts.iter().any(|head| hash.starts_with(head)) && !crate::kind::pbkdf2::is_of_passlib(hash)
+    crypts.iter().any(|head| hash.starts_with(head)) && !crate::kind::pbkdf2::is_passlib_format(hash)
         || ["{MD5}", "{SHA256}", "{SHA512}"].iter().any(|head| hash.strip_prefix(head).is_some_and(in_small_hex))
 }
 
-fn known(text: &str) -> Option<Kind> {
+fn known(text: &str) -> Option<HashKind> {
     if text.strip_prefix('*').is_some_and(|rest| rest.len() == 40 && is_hex(rest)) {
-        return Some(Kind::Digest);
+        return Some(HashKind::Digest);
     }
-    if let Some(rest) = after("{CRYPT}", text) {
+    if let Some(rest) = strip_scheme("{CRYPT}", text) {
         let is_des = rest.len() == 13 && rest.bytes().all(is_crypt);
-        return known(rest).or(is_des.then_some(Kind::DesCrypt));
+        return known(rest).or(is_des.then_some(HashKind::DesCrypt));
     }
-    let kind = begins_as(text)?;
+    let kind = kind_by_prefix(text)?;
     let digest = text.rsplit(['$', '}']).next().unwrap_or_default();
     // No real password has argon2id's prefix, so a malformed hash is reported as damaged.
-    let whole = kind == Kind::Argon2id || (digest.len() >= LEAST_DIGEST && digest.bytes().all(is_digest));
+    let whole = kind == HashKind::Argon2id || (digest.len() >= MIN_DIGEST_LEN && digest.bytes().all(is_digest));
     whole.then_some(kind)
 }
 
-fn after<'a>(head: &str, text: &'a str) -> Option<&'a str> {
+fn strip_scheme<'a>(head: &str, text: &'a str) -> Option<&'a str> {
     let (start, rest) = text.split_at_checked(head.len())?;
     let is_same = if head.starts_with('{') { start.eq_ignore_ascii_case(head) } else { start == head };
     is_same.then_some(rest)
@@ -204,8 +205,8 @@ fn is_like_a_hash(text: &str) -> bool {
     let of_postgres =
         text.starts_with("SCRAM-SHA-") || text.strip_prefix("md5").is_some_and(|rest| rest.len() == 32 && is_hex(rest));
     let only_such = text.bytes().all(|byte| is_digest(byte) || b",$:{}*@".contains(&byte));
-    let least = if begins_as(text).is_some() { LEAST_STUMP } else { LEAST_HASH };
-    text.len() >= least && only_such && (named || of_postgres || has_fields_of_a_hash(text))
+    let min = if kind_by_prefix(text).is_some() { MIN_TRUNCATED_LEN } else { MIN_HASH_LEN };
+    text.len() >= min && only_such && (named || of_postgres || has_fields_of_a_hash(text))
 }
 
 /// Recognizes formats such as `pbkdf2:sha256:1000$SALT$DIGEST` and `DIGEST:SALT`.
@@ -216,7 +217,7 @@ fn has_fields_of_a_hash(text: &str) -> bool {
     is_named || text.contains([':', '$']) && text.split([':', '$']).any(is_digest)
 }
 
-fn is_either(text: &str) -> bool {
+fn is_ambiguous(text: &str) -> bool {
     match text.len() {
         16 | 32 | 40 | 56 | 64 | 96 | 128 => is_hex(text),
         13 => text.bytes().all(is_crypt),

@@ -10,7 +10,7 @@ pub use flotilla_model::is_hidden;
 
 /// An error from decoding text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotText {
+pub enum TextError {
     #[error("it is in UTF-32: save it as UTF-8")]
     Utf32,
     #[error("it begins as {0} but is not valid {0}: save it as UTF-8")]
@@ -21,29 +21,29 @@ pub enum NotText {
 
 /// Decodes UTF-8 or UTF-16 and strips the byte-order mark. UTF-16 without a mark is detected by its first character,
 /// which is ASCII in all our inputs.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let (encoding, text) = encoding_of(bytes)?;
     let decoded = encoding.decode_without_bom_handling_and_without_replacement(text);
     decoded.ok_or_else(|| match encoding == UTF_8 {
-        true => NotText::Unmarked(line_of_damage(text)),
-        false => NotText::Damaged(encoding.name()),
+        true => TextError::Unmarked(first_invalid_line(text)),
+        false => TextError::Damaged(encoding.name()),
     })
 }
 
 /// Like [`decode`], but falls back to Windows-1252. Use it for ASCII formats whose comments may be in a legacy code
 /// page.
-pub fn decode_commented(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode_commented(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     match decode(bytes) {
-        Err(NotText::Unmarked(_)) => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
+        Err(TextError::Unmarked(_)) => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
         decoded => decoded,
     }
 }
 
 /// Reads a file of at most 1 MiB and decodes it with [`decode_commented`].
 pub fn read_small(file: &Path) -> io::Result<String> {
-    const MOST: usize = 1 << 20;
+    const MAX_BYTES: usize = 1 << 20;
     let mut bytes = Vec::new();
-    if std::fs::File::open(file)?.take(MOST as u64 + 1).read_to_end(&mut bytes)? > MOST {
+    if std::fs::File::open(file)?.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)? > MAX_BYTES {
         return Err(io::Error::other("it is longer than 1 MiB"));
     }
     decode_commented(&bytes).map(Cow::into_owned).map_err(io::Error::other)
@@ -55,9 +55,9 @@ pub fn lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Detects the encoding from the first bytes, and returns it with the bytes after any byte-order mark.
-pub fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> {
+pub fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), TextError> {
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
-        return Err(NotText::Utf32);
+        return Err(TextError::Utf32);
     }
     if let Some((encoding, mark)) = Encoding::for_bom(bytes) {
         return Ok((encoding, &bytes[mark..]));
@@ -70,7 +70,7 @@ pub fn encoding_of(bytes: &[u8]) -> Result<(&'static Encoding, &[u8]), NotText> 
     Ok((encoding, bytes))
 }
 
-fn line_of_damage(bytes: &[u8]) -> usize {
+fn first_invalid_line(bytes: &[u8]) -> usize {
     let whole = std::str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len);
     bytes[..whole].iter().filter(|byte| **byte == b'\n').count() + 1
 }

@@ -15,9 +15,9 @@ use crate::kind::bcrypt;
 use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
 
-/// The memory threshold for large hashes. Only [`LARGE_AT_ONCE`] of them run concurrently, whatever the worker count.
+/// The memory threshold for large hashes. Only [`MAX_CONCURRENT_LARGE`] of them run concurrently, whatever the worker count.
 const LARGE_BYTES: u64 = 32 << 20;
-const LARGE_AT_ONCE: usize = 2;
+const MAX_CONCURRENT_LARGE: usize = 2;
 
 /// The limits of a [`Verifier`].
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl Verifier {
         let dummy = hash_password(&nobody).expect("sixteen bytes can be hashed");
         Verifier {
             workers: Arc::new(Semaphore::new(config.workers.max(1))),
-            large: Arc::new(Semaphore::new(LARGE_AT_ONCE)),
+            large: Arc::new(Semaphore::new(MAX_CONCURRENT_LARGE)),
             waiting: AtomicUsize::new(0),
             dummy: dummy.into(),
             secret: rand::random(),
@@ -87,14 +87,14 @@ impl Verifier {
         if is_known() {
             return Verdict::Right;
         }
-        let (hash, is_large) = self.usable(stored);
-        let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
+        let (hash, is_large) = self.hash_or_dummy(stored);
+        let Some(permit) = self.acquire(self.config.queue, is_large).await else { return Verdict::Busy };
         // Check the cache again. A client's concurrent connections share one password, so those that waited need no
         // hash.
         if is_known() {
             return Verdict::Right;
         }
-        match turn.run(opens(hash, password)).await {
+        match permit.run(verify_job(hash, password)).await {
             None => Verdict::Busy,
             Some(right) if right && possible => {
                 self.remember(key);
@@ -107,9 +107,9 @@ impl Verifier {
     /// Refuses a login at the cost of a real verification, by computing `decoy` or a dummy hash. Use it for users that
     /// do not exist, may not log in or have no password.
     pub async fn refuse(&self, decoy: Option<&str>, password: &Secret) -> Verdict {
-        let (hash, is_large) = self.usable(decoy.unwrap_or(&self.dummy));
-        let Some(turn) = self.turn(self.config.queue, is_large).await else { return Verdict::Busy };
-        turn.run(opens(hash, password)).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
+        let (hash, is_large) = self.hash_or_dummy(decoy.unwrap_or(&self.dummy));
+        let Some(permit) = self.acquire(self.config.queue, is_large).await else { return Verdict::Busy };
+        permit.run(verify_job(hash, password)).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
     }
 
     /// Returns the command that replaces a hash with argon2id, after `password` has matched it.
@@ -123,14 +123,14 @@ impl Verifier {
             return None;
         }
         let password = password.clone();
-        let turn = self.turn(self.config.queue / 2, false).await?;
-        let now = turn.run(move || hash_password(password.expose())).await?.ok()?;
+        let permit = self.acquire(self.config.queue / 2, false).await?;
+        let now = permit.run(move || hash_password(password.expose())).await?.ok()?;
         Some(UpgradePassword::new(of, stored, now))
     }
 
     /// Returns the hash to compute and whether it is large. An invalid hash is replaced by the dummy, so it costs as
     /// much as a wrong password.
-    fn usable(&self, stored: &str) -> (Arc<str>, bool) {
+    fn hash_or_dummy(&self, stored: &str) -> (Arc<str>, bool) {
         match check_hash(stored) {
             Ok(cost) => (stored.into(), cost.memory_bytes > LARGE_BYTES),
             Err(_) => (Arc::clone(&self.dummy), false),
@@ -138,11 +138,11 @@ impl Verifier {
     }
 
     /// Waits for a worker. Returns `None` if `queue` others are already waiting.
-    async fn turn(&self, queue: usize, is_large: bool) -> Option<Turn<'_>> {
-        let place = Place::take(&self.waiting, queue + self.config.workers)?;
+    async fn acquire(&self, queue: usize, is_large: bool) -> Option<HashPermit<'_>> {
+        let place = QueueEntry::take(&self.waiting, queue + self.config.workers)?;
         let memory = if is_large { Some(Arc::clone(&self.large).acquire_owned().await.ok()?) } else { None };
         let worker = Arc::clone(&self.workers).acquire_owned().await.ok()?;
-        Some(Turn { _place: place, permits: Arc::new((worker, memory)) })
+        Some(HashPermit { _place: place, permits: Arc::new((worker, memory)) })
     }
 
     /// Computes HMAC-SHA-256 (RFC 2104) of the unambiguously encoded fields, under a secret of this process.
@@ -173,19 +173,19 @@ impl Verifier {
 }
 
 /// Returns a closure that checks the password against the hash.
-fn opens(hash: Arc<str>, password: &Secret) -> impl FnOnce() -> bool + use<> {
+fn verify_job(hash: Arc<str>, password: &Secret) -> impl FnOnce() -> bool + use<> {
     let presented = Secret::new(&password.expose()[..password.expose().len().min(MAX_PASSWORD_BYTES)]);
     move || verify_password(&hash, presented.expose()) == Ok(true)
 }
 
 /// A permit to compute one hash.
-struct Turn<'a> {
-    _place: Place<'a>,
+struct HashPermit<'a> {
+    _place: QueueEntry<'a>,
     /// The worker permit and, for a large hash, the memory permit.
     permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
 }
 
-impl Turn<'_> {
+impl HashPermit<'_> {
     /// Runs `compute` on a blocking thread. The permits are held until it ends, even if the login is cancelled.
     async fn run<T: Send + 'static>(&self, compute: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let permits = Arc::clone(&self.permits);
@@ -198,19 +198,19 @@ impl Turn<'_> {
 }
 
 /// A place in the bounded queue.
-struct Place<'a>(&'a AtomicUsize);
+struct QueueEntry<'a>(&'a AtomicUsize);
 
-impl<'a> Place<'a> {
-    fn take(waiting: &'a AtomicUsize, most: usize) -> Option<Self> {
-        if waiting.fetch_add(1, Ordering::AcqRel) >= most {
+impl<'a> QueueEntry<'a> {
+    fn take(waiting: &'a AtomicUsize, limit: usize) -> Option<Self> {
+        if waiting.fetch_add(1, Ordering::AcqRel) >= limit {
             waiting.fetch_sub(1, Ordering::AcqRel);
             return None;
         }
-        Some(Place(waiting))
+        Some(QueueEntry(waiting))
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::AcqRel);
     }

@@ -62,6 +62,6 @@ pub(super) fn entries(path: &Path, mapping: &Mapping) -> Result<impl Iterator<It
 
 pub(super) fn utf8(number: u64, line: Vec<u8>) -> Result<String> {
     String::from_utf8(line).map_err(|_| {
-        anyhow::anyhow!("{}, or say its encoding: --encoding windows-1252", text::NotText::Unmarked(number as usize))
+        anyhow::anyhow!("{}, or say its encoding: --encoding windows-1252", text::TextError::Unmarked(number as usize))
     })
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use flotilla_auth::stored::{self, Text};
+use flotilla_auth::stored::{self, PasswordForm};
 
 use super::file;
 use crate::intake::Intake;
@@ -53,7 +53,7 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
             cells[1] = hash;
             cells.extend(dates);
         }
-        if is_no_hash(cells[1]) && stored::read(cells[1]) != Text::Lock {
+        if is_no_hash(cells[1]) && stored::read(cells[1]) != PasswordForm::Lock {
             cells[1] = "";
         }
         cells[4] = cells[4].trim_end_matches(',');
@@ -65,7 +65,7 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
 /// Returns whether no password can match this value. These files never hold clear text, and a leading `!` or `*` locks
 /// a hash.
 fn is_no_hash(text: &str) -> bool {
-    text.starts_with(['!', '*']) || stored::read(text) == Text::Clear && stored::begins_as(text).is_none()
+    text.starts_with(['!', '*']) || stored::read(text) == PasswordForm::Clear && stored::kind_by_prefix(text).is_none()
 }
 
 fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) -> Option<Outcome> {

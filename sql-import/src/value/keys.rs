@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use flotilla_auth::key::file::{self, NoKeys};
+use flotilla_auth::key::file::{self, KeyFileError};
 use flotilla_auth::{PublicKey, text};
 
 /// The maximum number of notes about one user's keys.
@@ -47,10 +47,10 @@ pub(crate) fn sorted_entries(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 /// Returns the valid keys, and adds notes for the others. The keys are sorted, because a table returns them in any
 /// order, and a different order must not count as a change.
 pub(crate) fn usable(texts: &[String], notes: &mut Vec<String>) -> Vec<String> {
-    let checked = |line: String| PublicKey::parse_line(&line).map(|_| line).map_err(NoKeys::from);
+    let checked = |line: String| PublicKey::parse_line(&line).map(|_| line).map_err(KeyFileError::from);
     let all = texts.iter().flat_map(|text| match file::read(text) {
         Ok(lines) => lines.into_iter().map(checked).collect(),
-        Err(NoKeys::Empty) => Vec::new(),
+        Err(KeyFileError::Empty) => Vec::new(),
         Err(error) => vec![Err(error)],
     });
     let mut keys = Vec::new();

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flotilla_auth::HashError;
 use flotilla_auth::password::{MAX_PASSWORD_BYTES, check_hash};
-use flotilla_auth::stored::{self, Text};
+use flotilla_auth::stored::{self, PasswordForm};
 
 use crate::mapping::PasswordFormat;
 use crate::row::Password;
@@ -31,23 +31,23 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
     let bare = stored::trimmed(text);
     let password = match stored::read(text) {
         _ if bare.is_empty() => return Ok(None),
-        Text::Lock => return Ok(None),
-        Text::Known(_) => hash(bare)?,
+        PasswordForm::Lock => return Ok(None),
+        PasswordForm::Known(_) => hash(bare)?,
         _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
         _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
-        _ if stored::begins_as(bare).is_some() => hash(bare)?,
-        Text::LikeAHash => bail!("a hash of a kind that is not known{}", named(bare)),
+        _ if stored::kind_by_prefix(bare).is_some() => hash(bare)?,
+        PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", named(bare)),
         _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats)) => digest?,
-        Text::Either => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
-        Text::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
-        Text::Clear => bail!("no hash; if it is the password itself, say --password-format clear"),
+        PasswordForm::Ambiguous => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
+        PasswordForm::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
+        PasswordForm::Clear => bail!("no hash; if it is the password itself, say --password-format clear"),
     };
     Ok(Some(password))
 }
 
 /// Returns whether a hash was locked by adding text around it, so that its password no longer matches.
 pub(crate) fn is_locked(text: &str) -> bool {
-    !matches!(stored::read(text), Text::Known(_)) && stored::contains_hash(text)
+    !matches!(stored::read(text), PasswordForm::Known(_)) && stored::contains_hash(text)
 }
 
 fn hash(text: &str) -> Result<Password> {

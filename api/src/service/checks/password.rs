@@ -1,7 +1,7 @@
 //! Decides whether a submitted password is hashed, stored as an existing hash, or refused.
 
 use flotilla_auth::password::check_hash;
-use flotilla_auth::stored::{self, Text};
+use flotilla_auth::stored::{self, PasswordForm};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -35,16 +35,18 @@ pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, Api
     let refused = |why: std::fmt::Arguments<'_>| Err(ApiError::field("password", why));
     match (kind, stored::read(&text)) {
         (PasswordKind::Clear, _) => Ok(Password::ToHash(text)),
-        (_, Text::Known(_)) => match check_hash(&text) {
+        (_, PasswordForm::Known(_)) => match check_hash(&text) {
             Ok(_) => Ok(Password::Hashed(stored::canonical(&text).into_owned())),
             Err(error) => refused(format_args!("{error}; {ANYHOW}")),
         },
-        (_, Text::LikeAHash) => refused(format_args!("looks like a hash, but its format is unknown; {ANYHOW}")),
+        (_, PasswordForm::UnknownHash) => {
+            refused(format_args!("looks like a hash, but its format is unknown; {ANYHOW}"))
+        }
         (PasswordKind::Hash, _) => refused(format_args!("not a known hash format, but password_kind is \"hash\"")),
-        (PasswordKind::Auto, Text::Lock) => refused(format_args!(
+        (PasswordKind::Auto, PasswordForm::Lock) => refused(format_args!(
             "this value marks a locked account: leave the field out, or disable the record; {ANYHOW}"
         )),
-        (PasswordKind::Auto, Text::Either | Text::Clear) => Ok(Password::ToHash(text)),
+        (PasswordKind::Auto, PasswordForm::Ambiguous | PasswordForm::Clear) => Ok(Password::ToHash(text)),
     }
 }
 
@@ -68,10 +70,10 @@ pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiE
 /// reviewed.
 pub(crate) fn is_lock(text: Option<&str>, kind: PasswordKind) -> Result<bool, ApiError> {
     match text.filter(|_| kind == PasswordKind::Auto).map(stored::read) {
-        Some(Text::Either) => {
+        Some(PasswordForm::Ambiguous) => {
             let why = format_args!("it may be a password or the digest of one; {ANYHOW}");
             Err(ApiError::field("password", why))
         }
-        told => Ok(told == Some(Text::Lock)),
+        told => Ok(told == Some(PasswordForm::Lock)),
     }
 }

@@ -58,7 +58,7 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
 /// Returns a conflict if a new name differs from an existing one only by case. An unedited user from the same source is
 /// no conflict, because it was renamed there.
 pub(super) fn twin_in_the_way(state: &State, source: &Name, username: &Username) -> Option<String> {
-    let mut twins = name::twins(state, username).into_iter();
+    let mut twins = name::case_variants(state, username).into_iter();
     let twin = twins.find(|twin| state.import_state(source, &twin.username) != ImportState::InStep)?;
     Some(format!("user {} is here, and the names differ only by case", twin.username))
 }

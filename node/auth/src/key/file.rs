@@ -9,7 +9,7 @@ use crate::text;
 
 /// An error from reading a public key file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoKeys {
+pub enum KeyFileError {
     #[error("it holds no key")]
     Empty,
     #[error("this is a private key; the public one is in the file with .pub")]
@@ -27,19 +27,19 @@ const END: &str = "---- END SSH2 PUBLIC KEY ----";
 
 /// Returns each key as an `authorized_keys` line, skipping comments and blank lines. Only RFC 4716 keys are validated,
 /// because they must be parsed for the conversion.
-pub fn read(text: &str) -> Result<Vec<String>, NoKeys> {
+pub fn read(text: &str) -> Result<Vec<String>, KeyFileError> {
     let mut lines = text::lines(text).map(trimmed).filter(|line| !line.is_empty());
     let mut keys = Vec::new();
     while let Some(line) = lines.next() {
         match line {
-            BEGIN => keys.push(block(&mut lines)?),
-            _ if is_private(line) => return Err(NoKeys::Private),
-            _ if line.starts_with("-----BEGIN") => return Err(NoKeys::Pem),
+            BEGIN => keys.push(parse_rfc4716(&mut lines)?),
+            _ if is_private(line) => return Err(KeyFileError::Private),
+            _ if line.starts_with("-----BEGIN") => return Err(KeyFileError::Pem),
             _ if line.starts_with('#') => {}
             _ => keys.push(line.to_owned()),
         }
     }
-    if keys.is_empty() { Err(NoKeys::Empty) } else { Ok(keys) }
+    if keys.is_empty() { Err(KeyFileError::Empty) } else { Ok(keys) }
 }
 
 /// Returns whether a line begins a private key, in any of the usual formats.
@@ -49,10 +49,10 @@ fn is_private(line: &str) -> bool {
 
 /// Converts the RFC 4716 block after [`BEGIN`] to an `authorized_keys` line. The block holds headers and the key in
 /// base64. A trailing backslash continues a header on the next line.
-fn block<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String, NoKeys> {
+fn parse_rfc4716<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String, KeyFileError> {
     let (mut encoded, mut comment) = (String::new(), String::new());
     loop {
-        let line = lines.next().ok_or(NoKeys::Unfinished)?;
+        let line = lines.next().ok_or(KeyFileError::Unfinished)?;
         if line == END {
             break;
         }
@@ -62,7 +62,7 @@ fn block<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String, NoKeys
         };
         let mut value = value.trim().to_owned();
         while let Some(begun) = value.strip_suffix('\\') {
-            value = format!("{begun}{}", lines.next().ok_or(NoKeys::Unfinished)?);
+            value = format!("{begun}{}", lines.next().ok_or(KeyFileError::Unfinished)?);
         }
         if tag.eq_ignore_ascii_case("comment") {
             comment = value.trim_matches('"').to_owned();

@@ -3,12 +3,12 @@
 use argon2::password_hash::phc::{Output, ParamsString, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Params, Version};
 
-use super::{Hash, Parsed, same};
+use super::{Hash, ParseResult, constant_time_eq};
 use crate::memory::with_blocks;
 
 const NS_PER_BLOCK: u64 = 500;
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let hash = PasswordHash::new(text).ok()?;
     let params = Params::try_from(&hash).ok()?;
     let algorithm = Algorithm::new(hash.algorithm.as_str()).ok()?;
@@ -21,7 +21,7 @@ pub(super) fn parse(text: &str) -> Parsed {
     Some(Ok(Hash::new(memory_kib * passes * NS_PER_BLOCK, memory_kib << 10, move |password| {
         let mut computed = vec![0; expected.len()];
         compute(&Argon2::new(algorithm, version, params), password, &salt, &mut computed)
-            && same(&computed, expected.as_bytes())
+            && constant_time_eq(&computed, expected.as_bytes())
     })))
 }
 

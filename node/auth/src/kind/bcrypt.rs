@@ -2,13 +2,13 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{Hash, Parsed};
+use super::{Hash, ParseResult};
 
 const NS_PER_ROUND: u64 = 65_000;
 /// The number of password bytes that bcrypt reads.
 const READ_BYTES: usize = 72;
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let of_digest = text.strip_prefix("bcrypt_sha256$");
     let (hash, is_of_digest) = (of_digest.unwrap_or(text).to_owned(), of_digest.is_some());
     match hash.parse::<bcrypt::HashParts>().ok()?.get_cost() {

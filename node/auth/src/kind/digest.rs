@@ -4,7 +4,7 @@
 use aws_lc_rs::digest::{self, Algorithm};
 
 use super::md5_crypt::md5;
-use super::{Hash, Parsed, base64, fields, same};
+use super::{Hash, ParseResult, base64, constant_time_eq, fields};
 
 const TIME_NS: u64 = 1_000;
 
@@ -42,34 +42,34 @@ impl Function {
     }
 }
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let hash = match text.split_at_checked(1)? {
-        ("*", digest) => of_mysql(digest),
-        ("{", rest) => rest.split_once('}').and_then(|(scheme, encoded)| of_ldap(scheme, encoded)),
-        _ => of_django(text),
+        ("*", digest) => parse_mysql(digest),
+        ("{", rest) => rest.split_once('}').and_then(|(scheme, encoded)| parse_ldap(scheme, encoded)),
+        _ => parse_django(text),
     };
     hash.map(Ok)
 }
 
-fn of_mysql(digest: &str) -> Option<Hash> {
+fn parse_mysql(digest: &str) -> Option<Hash> {
     let (sha1, expected) = (Function::named("SHA1")?, hex::decode(digest).ok()?);
-    Some(Hash::new(TIME_NS, 0, move |password| same(&sha1.of(&[&sha1.of(&[password])]), &expected)))
+    Some(Hash::new(TIME_NS, 0, move |password| constant_time_eq(&sha1.of(&[&sha1.of(&[password])]), &expected)))
 }
 
 /// Parses an LDAP hash. In a salted scheme, marked by a leading `ModelState`, the salt follows the digest.
-fn of_ldap(scheme: &str, encoded: &str) -> Option<Hash> {
+fn parse_ldap(scheme: &str, encoded: &str) -> Option<Hash> {
     let salted = scheme.strip_prefix('S').and_then(Function::named);
     let function = salted.or_else(|| Function::named(scheme))?;
     let length = function.length();
     let fits = |bytes: &Vec<u8>| if salted.is_some() { bytes.len() > length } else { bytes.len() == length };
     let mut expected = hex::decode(encoded).ok().or_else(|| base64(encoded)).filter(fits)?;
     let salt = expected.split_off(length);
-    Some(Hash::new(TIME_NS, 0, move |password| same(&function.of(&[password, &salt]), &expected)))
+    Some(Hash::new(TIME_NS, 0, move |password| constant_time_eq(&function.of(&[password, &salt]), &expected)))
 }
 
-fn of_django(text: &str) -> Option<Hash> {
+fn parse_django(text: &str) -> Option<Hash> {
     let [name, salt, digest] = fields(text)[..] else { return None };
     let (function, salt) = (Function::named(name)?, salt.to_owned());
     let expected = hex::decode(digest).ok().filter(|digest| digest.len() == function.length())?;
-    Some(Hash::new(TIME_NS, 0, move |password| same(&function.of(&[salt.as_bytes(), password]), &expected)))
+    Some(Hash::new(TIME_NS, 0, move |password| constant_time_eq(&function.of(&[salt.as_bytes(), password]), &expected)))
 }

@@ -3,19 +3,19 @@
 
 use md5::{Digest, Md5};
 
-use super::{Hash, Parsed, crypt64, fields, same};
+use super::{Hash, ParseResult, constant_time_eq, crypt64, fields};
 
 const TIME_NS: u64 = 200_000;
 /// The order in which the digest's bytes are encoded.
-const WRITTEN: [usize; 16] = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11];
+const OUTPUT_ORDER: [usize; 16] = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11];
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let [head, salt, digest] = fields(text)[..] else { return None };
     let expected = crypt64(digest).filter(|digest| digest.len() == 16 && salt.len() <= 8)?;
     let (head, salt) = (format!("${head}$"), salt.to_owned());
     Some(Ok(Hash::new(TIME_NS, 0, move |password| {
         let digest = compute(head.as_bytes(), salt.as_bytes(), password);
-        same(&WRITTEN.map(|at| digest[at]), &expected)
+        constant_time_eq(&OUTPUT_ORDER.map(|at| digest[at]), &expected)
     })))
 }
 

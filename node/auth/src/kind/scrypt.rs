@@ -1,10 +1,10 @@
 //! scrypt (RFC 7914) as `crypt` (`$7$`), passlib (`$scrypt$`) and Django write it.
 
-use super::{Hash, Parsed, base64, crypt_number, crypt64, fields, same};
+use super::{Hash, ParseResult, base64, constant_time_eq, crypt_number, crypt64, fields};
 
 const NS_PER_BYTE: u64 = 3;
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     match fields(text)[..] {
         ["7", setting, digest] => {
             let [log_n, r, p] = [0..1, 1..6, 6..11].map(|digits| crypt_number(setting.get(digits)?));
@@ -22,7 +22,7 @@ pub(super) fn parse(text: &str) -> Parsed {
     }
 }
 
-fn bounded([log_n, r, p]: [u32; 3], salt: Vec<u8>, expected: Vec<u8>) -> Parsed {
+fn bounded([log_n, r, p]: [u32; 3], salt: Vec<u8>, expected: Vec<u8>) -> ParseResult {
     if ![32, 64].contains(&expected.len()) {
         return None;
     }
@@ -32,7 +32,7 @@ fn bounded([log_n, r, p]: [u32; 3], salt: Vec<u8>, expected: Vec<u8>) -> Parsed 
     let params = scrypt::Params::new(log_n as u8, r, p).ok()?;
     Some(Ok(Hash::new(memory * u64::from(p) * NS_PER_BYTE, memory, move |password| {
         let mut computed = vec![0; expected.len()];
-        scrypt::scrypt(password, &salt, &params, &mut computed).is_ok() && same(&computed, &expected)
+        scrypt::scrypt(password, &salt, &params, &mut computed).is_ok() && constant_time_eq(&computed, &expected)
     })))
 }
 

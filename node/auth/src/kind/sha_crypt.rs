@@ -2,14 +2,14 @@
 
 use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
 
-use super::{Hash, Parsed, crypt64, fields};
+use super::{Hash, ParseResult, crypt64, fields};
 
 const NS_PER_ROUND: u64 = 500;
-const USUAL_ROUNDS: u64 = 5_000;
+const DEFAULT_ROUNDS: u64 = 5_000;
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let (head, rounds, digest) = match fields(text)[..] {
-        [head, _salt, digest] => (head, USUAL_ROUNDS, digest),
+        [head, _salt, digest] => (head, DEFAULT_ROUNDS, digest),
         [head, rounds, _salt, digest] => (head, rounds.strip_prefix("rounds=")?.parse().ok()?, digest),
         _ => return None,
     };

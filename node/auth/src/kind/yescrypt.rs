@@ -2,11 +2,11 @@
 
 use yescrypt::{Mode, Params};
 
-use super::{Hash, Parsed, crypt64, fields, same, scrypt};
+use super::{Hash, ParseResult, constant_time_eq, crypt64, fields, scrypt};
 
 const NS_PER_BYTE: u64 = 2;
 
-pub(super) fn parse(text: &str) -> Parsed {
+pub(super) fn parse(text: &str) -> ParseResult {
     let ["y", params, salt, digest] = fields(text)[..] else { return None };
     let params: Params = Some(params).filter(|params| params.is_ascii())?.parse().ok()?;
     let (salt, expected) = (crypt64(salt)?, crypt64(digest).filter(|digest| digest.len() == 32)?);
@@ -17,6 +17,6 @@ pub(super) fn parse(text: &str) -> Parsed {
     };
     Some(Ok(Hash::new(memory * NS_PER_BYTE, memory, move |password| {
         let mut computed = [0; 32];
-        yescrypt::yescrypt(password, &salt, &params, &mut computed).is_ok() && same(&computed, &expected)
+        yescrypt::yescrypt(password, &salt, &params, &mut computed).is_ok() && constant_time_eq(&computed, &expected)
     })))
 }

@@ -4,7 +4,7 @@
 //! mkpasswd, passlib, bcrypt, argon2-cffi and Django.
 
 use flotilla_auth::password::check_hash;
-use flotilla_auth::stored::{Kind, Text, canonical, read};
+use flotilla_auth::stored::{HashKind, PasswordForm, canonical, read};
 use flotilla_auth::{HashError, verify_password};
 
 const HASHES: &str = include_str!("hashes.tsv");
@@ -23,21 +23,22 @@ fn each_hash_is_told_by_its_kind_and_its_password_is_none() {
     assert_eq!(hashes().len(), 49);
     for [kind, password, hash] in hashes() {
         let told = match read(hash) {
-            Text::Known(kind) => kind.name(),
-            Text::LikeAHash => "unknown",
+            PasswordForm::Known(kind) => kind.name(),
+            PasswordForm::UnknownHash => "unknown",
             other => panic!("{hash}: {other:?}"),
         };
         assert_eq!(told, kind, "{hash}");
         assert_eq!(read(&format!("\u{feff}{hash}\r\n")), read(hash), "as a file holds it: {hash}");
-        assert_eq!(read(&format!("!{hash}")), Text::Lock, "{hash}");
-        assert_eq!(read(password), Text::Clear);
+        assert_eq!(read(&format!("!{hash}")), PasswordForm::Lock, "{hash}");
+        assert_eq!(read(password), PasswordForm::Clear);
     }
 }
 
 #[test]
 fn what_is_verified_lets_the_password_in_and_not_the_hash() {
-    let verified =
-        hashes().into_iter().filter(|[_, _, hash]| matches!(read(hash), Text::Known(kind) if kind.is_verified()));
+    let verified = hashes()
+        .into_iter()
+        .filter(|[_, _, hash]| matches!(read(hash), PasswordForm::Known(kind) if kind.is_verified()));
     let mut seen = 0;
     for [_, password, hash] in verified {
         assert_eq!(verify_password(&canonical(hash), password.as_bytes()), Ok(true), "{hash}");
@@ -100,15 +101,15 @@ fn passwords_that_remind_of_hashes_are_passwords() {
         "пароль-из-многих-букв-и-цифр-42",
     ];
     for password in clear {
-        assert_eq!(read(password), Text::Clear, "{password}");
+        assert_eq!(read(password), PasswordForm::Clear, "{password}");
     }
     for either in ["0123456789abcdef", "5f4dcc3b5aa765d61d8327deb882cf99", "Mypassword123", "_J9..rasmBYk8r9AiWNc"] {
-        assert_eq!(read(either), Text::Either, "{either}");
+        assert_eq!(read(either), PasswordForm::Ambiguous, "{either}");
     }
     for lock in ["!", "!!", "*", "x", "!*", "*LK*", "*NP*", "*LOCKED*", "!Yb3kfO1sXz0aQp8vLw2rTn5mUe7cHd4gJi6oKs9t"] {
-        assert_eq!(read(lock), Text::Lock, "{lock}");
+        assert_eq!(read(lock), PasswordForm::Lock, "{lock}");
     }
-    assert_eq!(read("$argon2id$v=19$m=19456,t=2"), Text::Known(Kind::Argon2id), "cut off, and said to be");
+    assert_eq!(read("$argon2id$v=19$m=19456,t=2"), PasswordForm::Known(HashKind::Argon2id), "cut off, and said to be");
 }
 
 #[test]
@@ -123,6 +124,6 @@ fn hashes_of_other_grammars_and_cut_ones_are_no_passwords() {
         "$2a$10$9clPmOyeII1CTgw",
     ];
     for hash in unknown {
-        assert_eq!(read(hash), Text::LikeAHash, "{hash}");
+        assert_eq!(read(hash), PasswordForm::UnknownHash, "{hash}");
     }
 }

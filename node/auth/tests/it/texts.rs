@@ -1,7 +1,7 @@
 //! Tests of text encodings and key file formats.
 
-use flotilla_auth::key::file::{NoKeys, read};
-use flotilla_auth::text::{NotText, decode, decode_commented};
+use flotilla_auth::key::file::{KeyFileError, read};
+use flotilla_auth::text::{TextError, decode, decode_commented};
 
 const TEXT: &str = "größe = \"1 €\"\nzwei\n";
 
@@ -28,12 +28,12 @@ fn utf_8_and_utf_16_are_read_with_and_without_a_mark() {
 
 #[test]
 fn what_is_neither_is_named() {
-    assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(NotText::Utf32));
-    assert_eq!(decode(b"a\nJ\xfcrgen"), Err(NotText::Unmarked(2)));
-    assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Damaged("UTF-16LE")));
-    assert_eq!(decode(b"\xff\xfe\x00\xd8a\0"), Err(NotText::Damaged("UTF-16LE")), "half a pair");
+    assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(TextError::Utf32));
+    assert_eq!(decode(b"a\nJ\xfcrgen"), Err(TextError::Unmarked(2)));
+    assert_eq!(decode(b"\xff\xfea\0b"), Err(TextError::Damaged("UTF-16LE")));
+    assert_eq!(decode(b"\xff\xfe\x00\xd8a\0"), Err(TextError::Damaged("UTF-16LE")), "half a pair");
     assert_eq!(decode_commented(b"J\xfcrgen").as_deref(), Ok("Jürgen"));
-    assert_eq!(decode_commented(b"\xff\xfea\0b"), Err(NotText::Damaged("UTF-16LE")));
+    assert_eq!(decode_commented(b"\xff\xfea\0b"), Err(TextError::Damaged("UTF-16LE")));
 }
 
 const ONE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK2OYVpIxoLECvCAHJNwTJ2qluH/68RivyRZIcCfbdIa demo@example";
@@ -68,16 +68,16 @@ D8kWZk/3X1M=
 fn keys_in_rfc_4716_form_become_lines() {
     assert_eq!(read(RFC_4716), Ok(vec![ONE.to_owned(), TWO.to_owned()]));
     let cut = RFC_4716.rsplit_once("----").unwrap().0.rsplit_once("----").unwrap().0;
-    assert_eq!(read(cut), Err(NoKeys::Unfinished));
-    assert!(matches!(read(&RFC_4716.replace("AAAAC3", "AAAAC4")), Err(NoKeys::Invalid(_))));
+    assert_eq!(read(cut), Err(KeyFileError::Unfinished));
+    assert!(matches!(read(&RFC_4716.replace("AAAAC3", "AAAAC4")), Err(KeyFileError::Invalid(_))));
 }
 
 #[test]
 fn what_is_no_public_key_is_named() {
-    assert_eq!(read("# nothing\n\n"), Err(NoKeys::Empty));
-    assert_eq!(read("-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl\n"), Err(NoKeys::Private));
+    assert_eq!(read("# nothing\n\n"), Err(KeyFileError::Empty));
+    assert_eq!(read("-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl\n"), Err(KeyFileError::Private));
     let named = format!("{ONE} not my PRIVATE KEY");
     assert_eq!(read(&named), Ok(vec![named.clone()]));
-    assert_eq!(read("PuTTY-User-Key-File-3: ssh-ed25519\n"), Err(NoKeys::Private));
-    assert_eq!(read("-----BEGIN PUBLIC KEY-----\nMCow\n"), Err(NoKeys::Pem));
+    assert_eq!(read("PuTTY-User-Key-File-3: ssh-ed25519\n"), Err(KeyFileError::Private));
+    assert_eq!(read("-----BEGIN PUBLIC KEY-----\nMCow\n"), Err(KeyFileError::Pem));
 }

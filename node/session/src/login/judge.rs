@@ -65,7 +65,7 @@ impl Login<'_> {
     }
 
     pub fn record(&self) -> Option<Arc<User>> {
-        name::user_meant(&self.core.services.cluster.state(), self.username).cloned()
+        name::find_login_user(&self.core.services.cluster.state(), self.username).cloned()
     }
 
     /// Verifies the credential against the local state. Also returns the incarnation and credential revision that it

@@ -46,5 +46,5 @@ impl Core {
 }
 
 fn is_user(core: &Core, username: &str) -> bool {
-    name::user_meant(&core.services.cluster.state(), username).is_some()
+    name::find_login_user(&core.services.cluster.state(), username).is_some()
 }
