@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use flotilla_model::rights::{PathMatch, Permissions, entry_from, rights_in};
 use flotilla_model::{Permission, User};
-use flotilla_vfs::{FileKind, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
+use flotilla_vfs::{FileKind, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 use parking_lot::Mutex;
 
 use crate::files::Failure;
@@ -200,22 +200,24 @@ impl Rights {
         self.reached.lock().clone()
     }
 
-    fn judge(&self, folder: &VPath, name: &[u8], how: Use) -> Result<(), Failure> {
+    fn judge(&self, folder: &VPath, name: &[u8], how: NameUse) -> Result<(), Failure> {
         match (how, &self.needed) {
-            (Use::Replace(FileKind::Symlink), _) => demand(&self.user, folder, &[Permission::Upload]),
-            (Use::Replace(_), _) => demand(&self.user, folder, &[Permission::Overwrite]),
-            (Use::Operate, Needed::All(needed)) => {
+            (NameUse::Replace(FileKind::Symlink), _) => demand(&self.user, folder, &[Permission::Upload]),
+            (NameUse::Replace(_), _) => demand(&self.user, folder, &[Permission::Overwrite]),
+            (NameUse::Operate, Needed::All(needed)) => {
                 demand(&self.user, folder, needed)?;
                 demand_no_stand_in(&self.user, &folder.join(name), needed)
             }
-            (Use::Operate, Needed::Any(any)) => demand_any(&self.user, folder, any),
-            (Use::Operate, Needed::Move { .. }) => demand_any(&self.user, folder, TO_MOVE),
-            (Use::Move(kind), Needed::Move { from, to }) => {
+            (NameUse::Operate, Needed::Any(any)) => demand_any(&self.user, folder, any),
+            (NameUse::Operate, Needed::Move { .. }) => demand_any(&self.user, folder, TO_MOVE),
+            (NameUse::Move(kind), Needed::Move { from, to }) => {
                 let named = [from, to].into_iter().try_for_each(|path| demand_move(&self.user, path, kind));
                 named.and_then(|()| demand_move(&self.user, &folder.join(name), kind))
             }
             // Only a rename may move a file.
-            (Use::Move(kind), Needed::All(_) | Needed::Any(_)) => Err(Failure::NotAllowed(right_to_move(kind).name())),
+            (NameUse::Move(kind), Needed::All(_) | Needed::Any(_)) => {
+                Err(Failure::NotAllowed(right_to_move(kind).name()))
+            }
         }
     }
 }
@@ -229,7 +231,7 @@ impl Guard for Rights {
         self.gate.check_lease()
     }
 
-    fn may_use(&self, name: &[u8], how: Use, real: RealPath<'_>) -> VfsResult<()> {
+    fn may_use(&self, name: &[u8], how: NameUse, real: RealPath<'_>) -> VfsResult<()> {
         let mut folder = VPath::root();
         if differ_by_folder(&self.user) {
             folder = VPath::from_storage(real()?);

@@ -173,7 +173,7 @@ impl Storages {
     /// Returns `None` if no file descriptor was free for the check. The previous result then stays in effect.
     async fn look_at(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
         let mut state = place.load_full();
-        if let Some(storage) = state.storage.anew() {
+        if let Some(storage) = state.storage.reopen() {
             let refused = state.refused.load().as_ref().clone();
             let next = StorageState::new(storage, state.name.clone(), refused);
             // A concurrent check may already have reopened it.

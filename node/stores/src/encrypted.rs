@@ -32,10 +32,10 @@ impl Encrypted {
     pub fn open(
         passphrase: Option<Passphrase>,
         memory: &Arc<Memory>,
-        open: impl FnOnce(Counted) -> Arc<dyn Storage>,
+        open: impl FnOnce(CountedSize) -> Arc<dyn Storage>,
     ) -> Arc<dyn Storage> {
-        let Some(passphrase) = passphrase else { return open(Counted::default()) };
-        Arc::new(Encrypted { inner: open(Counted(format::content_size)), passphrase, memory: Arc::clone(memory) })
+        let Some(passphrase) = passphrase else { return open(CountedSize::default()) };
+        Arc::new(Encrypted { inner: open(CountedSize(format::content_size)), passphrase, memory: Arc::clone(memory) })
     }
 }
 
@@ -49,16 +49,16 @@ impl Storage for Encrypted {
         self.inner.capability()
     }
 
-    fn anew(&self) -> Option<Arc<dyn Storage>> {
-        Some(Arc::new(Encrypted { inner: self.inner.anew()?, ..self.clone() }))
+    fn reopen(&self) -> Option<Arc<dyn Storage>> {
+        Some(Arc::new(Encrypted { inner: self.inner.reopen()?, ..self.clone() }))
     }
 
-    fn late(&self) -> Duration {
-        self.inner.late()
+    fn max_lag(&self) -> Duration {
+        self.inner.max_lag()
     }
 
-    async fn place_of(&self, path: &str) -> PathBuf {
-        self.inner.place_of(path).await
+    async fn location_of(&self, path: &str) -> PathBuf {
+        self.inner.location_of(path).await
     }
 
     /// Reads the marker and verifies its passphrase proof. Nodes with different passphrases could not read each other's
@@ -101,7 +101,7 @@ impl Storage for Encrypted {
         self.inner.fence(path, account, epoch, guard).await
     }
 
-    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         self.inner.sweep(path, account, is_over, guard).await
     }
 

@@ -75,11 +75,11 @@ impl Storage for ObjectStorage {
         &Capability::NONE
     }
 
-    fn late(&self) -> Duration {
+    fn max_lag(&self) -> Duration {
         self.shared.options.late.unwrap_or(self.shared.store.nature().late)
     }
 
-    async fn place_of(&self, path: &str) -> PathBuf {
+    async fn location_of(&self, path: &str) -> PathBuf {
         PathBuf::from_iter([&self.shared.store.place(), &self.shared.options.prefix, path])
     }
 
@@ -138,7 +138,7 @@ impl Storage for ObjectStorage {
         self.home(path, account)?.fence(epoch, guard).await
     }
 
-    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         Ok(self.home(path, account)?.staged_keys(guard).await?.into_keys().filter(|epoch| is_over(*epoch)).collect())
     }
 
@@ -148,7 +148,7 @@ impl Storage for ObjectStorage {
 
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
         let home = self.home(path, account)?;
-        if let Err(error) = home.remove_leftovers(self.late(), guard).await {
+        if let Err(error) = home.remove_leftovers(self.max_lag(), guard).await {
             tracing::debug!(account, %error, "leftovers in a store stay");
         }
         home.count(guard).await

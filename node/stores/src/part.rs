@@ -27,7 +27,7 @@ impl Part {
 
     /// Allocates the part's full capacity.
     pub fn reserve(&mut self) {
-        self.data.widen_to(self.capacity);
+        self.data.grow_to(self.capacity);
     }
 
     pub fn write(&mut self, at: usize, data: &[u8]) -> VfsResult<()> {

@@ -36,7 +36,7 @@ impl Fixture {
             part_size: PART_SIZE as u64,
             late: None,
             rename_folders: false,
-            counted: Counted::default(),
+            counted: CountedSize::default(),
             is_encrypted: false,
             serves_ciphertext: false,
         };
@@ -46,26 +46,26 @@ impl Fixture {
     }
 
     /// Writes an upload without publishing it.
-    async fn stage(&self, path: &str, data: &[u8]) -> Arc<dyn Staged> {
+    async fn stage(&self, path: &str, data: &[u8]) -> Arc<dyn StagedUpload> {
         let upload = self.root.stage(path.as_bytes(), 0o644, EPOCH, &self.guard).await.unwrap();
         upload.write(0, data.to_vec().into(), &self.guard).await.unwrap();
         upload
     }
 
     /// Begins a new version of a stored file.
-    async fn stage_version(&self, path: &str) -> Arc<dyn Staged> {
+    async fn stage_version(&self, path: &str) -> Arc<dyn StagedUpload> {
         let base = self.root.stat(path.as_bytes(), true, &self.guard).await.unwrap();
-        self.root.stage_as(path.as_bytes(), Begin::Version(&base), EPOCH, &self.guard).await.unwrap()
+        self.root.stage_as(path.as_bytes(), UploadStart::Version(&base), EPOCH, &self.guard).await.unwrap()
     }
 
     /// Begins the copy with which a rename starts.
-    async fn stage_rename(&self, from: &str, to: &str) -> Arc<dyn Staged> {
+    async fn stage_rename(&self, from: &str, to: &str) -> Arc<dyn StagedUpload> {
         let source = self.root.stat(from.as_bytes(), true, &self.guard).await.unwrap();
-        let begin = Begin::Move { from: from.as_bytes(), of: &source, replaces: false };
+        let begin = UploadStart::Move { from: from.as_bytes(), of: &source, replaces: false };
         self.root.stage_as(to.as_bytes(), begin, EPOCH, &self.guard).await.unwrap()
     }
 
-    async fn publish(&self, upload: &Arc<dyn Staged>) -> VfsResult<Credit> {
+    async fn publish(&self, upload: &Arc<dyn StagedUpload>) -> VfsResult<Credit> {
         Ok(Credit::for_file(upload.publish(Durability::Close, &self.guard).await?).await)
     }
 
@@ -89,7 +89,7 @@ enum Credit {
 }
 
 impl Credit {
-    async fn for_file(removed: Option<Box<dyn Caught>>) -> Self {
+    async fn for_file(removed: Option<Box<dyn CapturedFile>>) -> Self {
         let Some(removed) = removed else { return Credit::None };
         let claim = removed.measure_and_unlink(&NoGuard::shared()).await.unwrap();
         claim.map_or(Credit::Unknown, |claim| Credit::Bytes(claim.bytes))

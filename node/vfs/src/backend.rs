@@ -59,12 +59,12 @@ pub struct OpenHow {
 
 /// The kinds of upload that [`Root::stage_as`] can begin. The upload fails if the file that it refers to has changed.
 #[derive(Clone, Copy)]
-pub enum Begin<'a> {
+pub enum UploadStart<'a> {
     /// Starts empty and replaces nothing.
     Exclusive,
     /// Starts with the content of the file at its name, and replaces only that file.
     Version(&'a FileStat),
-    /// Starts with the content of another file, which [`Staged::remove_source`] removes afterwards.
+    /// Starts with the content of another file, which [`StagedUpload::remove_source`] removes afterwards.
     Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
 }
 
@@ -83,11 +83,11 @@ impl Marker {
 
 /// Maps a file's stored size to the size that a scan counts. With encryption, that is the plaintext size.
 #[derive(Clone, Copy, Debug)]
-pub struct Counted(pub fn(u64) -> u64);
+pub struct CountedSize(pub fn(u64) -> u64);
 
-impl Default for Counted {
+impl Default for CountedSize {
     fn default() -> Self {
-        Counted(|stored| stored)
+        CountedSize(|stored| stored)
     }
 }
 
@@ -98,17 +98,17 @@ pub trait Storage: Send + Sync + 'static {
     fn capability(&self) -> &Capability;
     /// Reopens the storage if it failed to open, or if another folder or mount is now at its path. Called after a
     /// refusal. Roots and files that are already open are not affected.
-    fn anew(&self) -> Option<Arc<dyn Storage>> {
+    fn reopen(&self) -> Option<Arc<dyn Storage>> {
         None
     }
     /// Returns how long an unanswered request may still take effect, or a listing may lag. A scan waits this long
     /// before its walk.
-    fn late(&self) -> std::time::Duration {
+    fn max_lag(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
     /// Returns a root's location without the server's address, which has many spellings. Roots that may be the same get
     /// the same location. The result may contain a secret.
-    async fn place_of(&self, path: &str) -> std::path::PathBuf {
+    async fn location_of(&self, path: &str) -> std::path::PathBuf {
         std::path::Path::new(self.name()).join(path)
     }
     /// Returns an account's interrupted uploads, or `None` if this storage does not retain any.
@@ -149,7 +149,7 @@ pub trait Storage: Send + Sync + 'static {
     ///
     /// Returns the ended epochs whose folders are not empty, for the caller to fence. A power cut may have restored
     /// unlinked files there.
-    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>>;
+    async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>>;
     /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Counts the usage of a root and the account's staging folders. Runs `syncfs`, then walks with bounded memory.
@@ -168,23 +168,23 @@ pub trait Parts: Send + Sync {
     /// Opens a part for reading.
     async fn open(&self, file: &str, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
     /// Captures a part, like [`Root::remove`].
-    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn Caught>>;
+    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>>;
     async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>>;
     /// Removes a part without a credit. Succeeds if it is already gone.
     async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()>;
 }
 
 /// A predicate for whether an epoch has ended, so that it stages no more files.
-pub type IsOver = Box<dyn Fn(u64) -> bool + Send>;
+pub type EpochEndedFn = Box<dyn Fn(u64) -> bool + Send>;
 
 /// An open root folder, which sessions may share. Path resolution never leaves it.
 #[async_trait]
 pub trait Root: Send + Sync + 'static {
     /// Returns the operations of an object store, or `None` if this root renames files in one step.
-    fn objects(&self) -> Option<&dyn crate::Objects> {
+    fn objects(&self) -> Option<&dyn crate::ObjectOps> {
         None
     }
-    /// Returns whether stored files are changed through [`Begin::Version`] instead of in place (protocol rule 13.6).
+    /// Returns whether stored files are changed through [`UploadStart::Version`] instead of in place (protocol rule 13.6).
     fn has_versions(&self) -> bool {
         self.objects().is_some()
     }
@@ -212,14 +212,26 @@ pub trait Root: Send + Sync + 'static {
     ///
     /// Follows a symlink at `path` for at most 8 hops. Fails early if the target is a directory or its parent is
     /// missing. Publishing copies the mode, owner and ACL of the replaced file.
-    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>>;
-    /// Like [`Self::stage`], for a root that has versions. Kinds other than [`Begin::Version`] require
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>>;
+    /// Like [`Self::stage`], for a root that has versions. Kinds other than [`UploadStart::Version`] require
     /// [`Self::objects`].
-    async fn stage_as(&self, _path: &[u8], _: Begin<'_>, _epoch: u64, _: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+    async fn stage_as(
+        &self,
+        _path: &[u8],
+        _: UploadStart<'_>,
+        _epoch: u64,
+        _: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
         Err(VfsError::Unsupported("versions of a file"))
     }
     /// Like [`Self::stage`], but continues one of the account's [`Parts`].
-    async fn resume(&self, _path: &[u8], _file: &str, _epoch: u64, _guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+    async fn resume(
+        &self,
+        _path: &[u8],
+        _file: &str,
+        _epoch: u64,
+        _guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
         Err(VfsError::Unsupported("resuming an upload"))
     }
     /// Captures a file or symlink by moving it into the epoch's staging folder. An error after the move is
@@ -233,9 +245,9 @@ pub trait Root: Send + Sync + 'static {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<Box<dyn Caught>>;
+    ) -> VfsResult<Box<dyn CapturedFile>>;
     /// Renames an entry, or fails with [`VfsError::Exists`] if the target exists. The guard is called with
-    /// [`Use::Move`].
+    /// [`NameUse::Move`].
     async fn rename(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("renaming in one step"))
     }
@@ -248,7 +260,7 @@ pub trait Root: Send + Sync + 'static {
         _epoch: u64,
         _durability: Durability,
         _guard: &GuardRef,
-    ) -> VfsResult<Option<Box<dyn Caught>>> {
+    ) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         Err(VfsError::Unsupported("renaming in one step"))
     }
     async fn hard_link(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
@@ -292,14 +304,14 @@ pub trait File: Send + Sync + 'static {
 /// An upload that is not visible yet. Call [`Self::publish`] or [`Self::discard`], because dropping it leaves the
 /// staged file until the fence.
 #[async_trait]
-pub trait Staged: File {
+pub trait StagedUpload: File {
     /// Returns the target's parent inode and its path below the root, after symlinks. A session finds its own uploads
     /// by these.
     fn target(&self) -> (InodeName, Vec<u8>);
     /// Returns the file's name in staging. It keeps this name if it becomes one of the [`Parts`].
     fn name(&self) -> &str;
     /// Stats the entry that is currently at the target, if any.
-    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
+    async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
     /// Changes the target of an unpublished upload, when its own session renames it.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
     /// Announces a hook's review. Call it before the first write, because a store needs the key before the first part.
@@ -310,23 +322,23 @@ pub trait Staged: File {
         Err(VfsError::Unsupported("judging an upload before it is published"))
     }
     /// Ends the review and returns the hook's effect. Call [`Self::publish`] or [`Self::discard`] next.
-    async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<Reviewed> {
-        Ok(Reviewed::default())
+    async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        Ok(ReviewOutcome::default())
     }
     /// Publishes the upload and returns the replaced file, if any, as a capture (protocol rules 8.3 and 8.6).
     /// Afterwards the handle works in place.
-    async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>>;
+    async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>>;
     /// Returns whether the file has reached its name. If so, its charge stays even though [`Self::publish`] failed.
     ///
     /// For example, CLOSE fails if the folder cannot be synced. The file is still there, or another session has
     /// captured and credited it.
     fn is_published(&self) -> bool;
-    /// Removes the source of a published [`Begin::Move`].
-    async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    /// Removes the source of a published [`UploadStart::Move`].
+    async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         Ok(None)
     }
     /// Returns the attributes that were set too late to be published with the file.
-    async fn unstored(&self) -> Option<SetStat> {
+    async fn unstored_attributes(&self) -> Option<SetStat> {
         None
     }
     /// Unlinks the staged file. Succeeds if it is already gone. Takes no guard, because cleanup is always safe.
@@ -335,7 +347,7 @@ pub trait Staged: File {
 
 /// A hook's effect on the upload that it has reviewed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reviewed {
+pub struct ReviewOutcome {
     /// The hook has moved, removed or replaced the file, so nothing is left to publish.
     pub is_taken: bool,
     /// The hook has created files, which are now in the target's folder.
@@ -344,7 +356,7 @@ pub struct Reviewed {
 
 /// A removed or replaced file that waits in staging to be measured.
 #[async_trait]
-pub trait Caught: Send + Sync {
+pub trait CapturedFile: Send + Sync {
     /// Returns whether a scan can still find the file. In an object store it is gone at once.
     fn is_stored(&self) -> bool {
         true
@@ -360,7 +372,7 @@ pub trait Caught: Send + Sync {
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>>;
 }
 
-impl std::fmt::Debug for dyn Caught {
+impl std::fmt::Debug for dyn CapturedFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Caught")
     }

@@ -28,7 +28,7 @@ impl Buffer {
     }
 
     /// Grows the buffer to at least `capacity`, preserving its content.
-    pub fn widen_to(&mut self, capacity: usize) {
+    pub fn grow_to(&mut self, capacity: usize) {
         if self.capacity() < capacity {
             let begun = std::mem::replace(self, Buffer::with_capacity(capacity));
             self.extend_from_slice(&begun);
@@ -93,8 +93,8 @@ impl Pool {
         data.clear();
         self.spare_bytes += data.capacity();
         self.spare.push_back(data);
-        let most = if self.lent == 0 { 0 } else { SPARE_BYTES };
-        while let Some(oldest) = self.spare.pop_front_if(|_| self.spare_bytes > most) {
+        let max = if self.lent == 0 { 0 } else { SPARE_BYTES };
+        while let Some(oldest) = self.spare.pop_front_if(|_| self.spare_bytes > max) {
             self.spare_bytes -= oldest.capacity();
         }
     }

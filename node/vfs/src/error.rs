@@ -2,7 +2,7 @@
 
 use rustix::io::Errno;
 
-use crate::{Caught, Stopped};
+use crate::{CapturedFile, Stopped};
 
 /// An error from a storage operation. Front ends map it to their own status codes.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,7 @@ pub enum VfsError {
     Made(Box<VfsError>),
     /// A file was captured, but a later step failed. The caller must still measure it, or it is never credited.
     #[error("taken away, and then: {after}")]
-    Taken { caught: Box<dyn Caught>, after: Box<VfsError> },
+    Taken { caught: Box<dyn CapturedFile>, after: Box<VfsError> },
     /// The epoch's staging folder was fenced, so the upload can no longer be published.
     #[error("upload was fenced: its node's lease ended")]
     Fenced,

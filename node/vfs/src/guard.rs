@@ -30,7 +30,7 @@ pub trait Guard: Send + Sync + 'static {
 
     /// Authorizes the use of a name in a folder. The folder is already open, so a concurrent symlink change cannot
     /// bypass the check. `real` returns the folder's path below the root, with symlinks resolved.
-    fn may_use(&self, _name: &[u8], _how: Use, _real: RealPath<'_>) -> VfsResult<()> {
+    fn may_use(&self, _name: &[u8], _how: NameUse, _real: RealPath<'_>) -> VfsResult<()> {
         Ok(())
     }
 }
@@ -40,7 +40,7 @@ pub type RealPath<'a> = &'a mut dyn FnMut() -> VfsResult<Vec<u8>>;
 
 /// The way in which an operation uses a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Use {
+pub enum NameUse {
     /// The name is the operation's subject.
     Operate,
     /// The name is the source or target of a move. Both are checked, with the kind of the source.

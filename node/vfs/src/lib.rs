@@ -18,4 +18,4 @@ pub use guard::*;
 pub use local::CREDITS_BEFORE_SYNC;
 pub use local::{LocalOptions, LocalStorage};
 pub use metadata::*;
-pub use objects::Objects;
+pub use objects::ObjectOps;

@@ -12,23 +12,24 @@ use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
 use crate::{
-    Capability, Counted, GuardRef, IsOver, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse, VfsError,
-    VfsResult,
+    Capability, CountedSize, EpochEndedFn, GuardRef, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse,
+    VfsError, VfsResult,
 };
 
 mod append;
 mod attributes;
+mod blocking_pool;
 mod capture;
-mod certain;
 mod descriptor;
 mod durable;
 mod exchange;
 mod fence;
 mod file;
+mod fs_kind;
 mod hard_link;
 mod hidden;
-mod keeper;
-mod lane;
+mod inline_io;
+mod internal_dir;
 mod listing;
 mod make_dir;
 mod marker;
@@ -36,12 +37,10 @@ mod mount_options;
 mod open;
 mod open_root;
 mod opening;
-mod ours;
 mod owner;
 mod parts;
 mod place;
 mod probe;
-mod prompt;
 mod publish;
 mod real_path;
 mod remove;
@@ -49,6 +48,7 @@ mod remove_dir;
 mod rename;
 mod rename_over;
 mod resolve;
+mod retransmit;
 mod review;
 mod root;
 mod scan;
@@ -62,21 +62,21 @@ mod symlink;
 mod system;
 mod walk;
 
-use system::{Identity, blocking, fact, identity, stat_of};
+use system::{Identity, blocking, identity, stat_of, vfs_error};
 
 /// Options for opening a [`LocalStorage`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LocalOptions {
     /// File system features to disable, for testing the fallbacks.
-    pub without: Without,
+    pub without: DisabledFeatures,
     /// The umask for new files and folders. `None` means 022, combined for folders with the process's umask.
     pub umask: Option<u32>,
-    pub counted: Counted,
+    pub counted: CountedSize,
 }
 
 /// Capabilities that are treated as missing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Without {
+pub struct DisabledFeatures {
     pub exchange: bool,
     pub no_replace: bool,
     pub hard_links: bool,
@@ -87,14 +87,14 @@ pub struct Without {
 pub static CREDITS_BEFORE_SYNC: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
 
 /// The maximum number of concurrent marker reads, and so of the threads that they block on a hung storage.
-const LOOKS: usize = 8;
+const MAX_MARKER_READS: usize = 8;
 
 /// A [`Storage`] in a folder.
 pub struct LocalStorage {
     name: String,
     path: PathBuf,
     options: LocalOptions,
-    opening: opening::Opening,
+    opening: opening::OpenTask,
 }
 
 /// The state shared by a storage, its roots and their files.
@@ -109,17 +109,17 @@ struct Shared {
     /// Whether a file can be moved by linking and then unlinking it.
     moves_by_link: bool,
     umask: Option<u32>,
-    counted: Counted,
+    counted: CountedSize,
     /// The `.flotilla` folder, once a marker has been found in it.
-    ours: Mutex<Option<Arc<OwnedFd>>>,
+    internal_dir: Mutex<Option<Arc<OwnedFd>>>,
     staging: staging::Registry,
-    unsynced: durable::Unsynced,
-    keeper: keeper::Keeper,
-    prompt: Arc<prompt::Prompt>,
+    unsynced: durable::UnsyncedFolders,
+    fs_kind: fs_kind::FsKind,
+    io: Arc<inline_io::InlineIo>,
     /// Permits for marker reads. These bypass the storage's work queue, so that a busy storage does not appear hung.
-    looks: Arc<Semaphore>,
+    marker_reads: Arc<Semaphore>,
     /// Whether another folder or mount was found at the storage's path.
-    lost_its_place: AtomicBool,
+    is_replaced: AtomicBool,
 }
 
 impl LocalStorage {
@@ -127,16 +127,16 @@ impl LocalStorage {
     /// unavailable.
     pub async fn open(name: &str, path: impl AsRef<Path>, options: LocalOptions) -> VfsResult<Arc<dyn Storage>> {
         let storage = LocalStorage::begin(name, path, options);
-        storage.opening.is_plausible(name).await?;
+        storage.opening.wait_briefly(name).await?;
         Ok(storage)
     }
 
     /// Starts opening the storage in the background. Requires a tokio runtime.
     ///
-    /// Operations wait for the result, and fail as [`Self::open`] would. [`Storage::anew`] then tries again.
+    /// Operations wait for the result, and fail as [`Self::open`] would. [`Storage::reopen`] then tries again.
     pub fn begin(name: &str, path: impl AsRef<Path>, options: LocalOptions) -> Arc<LocalStorage> {
         let path = path.as_ref().to_owned();
-        let opening = opening::Opening::begin(name, path.clone(), options);
+        let opening = opening::OpenTask::begin(name, path.clone(), options);
         Arc::new(LocalStorage { name: name.to_owned(), path, options, opening })
     }
 
@@ -146,8 +146,8 @@ impl LocalStorage {
         work: impl FnOnce(&Arc<Shared>) -> VfsResult<T> + Send + 'static,
     ) -> VfsResult<T> {
         let shared = self.opening.wait().await?;
-        let prompt = shared.prompt.clone();
-        prompt.wait_for(move || work(&shared)).await
+        let io = shared.io.clone();
+        io.run_blocking(move || work(&shared)).await
     }
 }
 
@@ -162,25 +162,27 @@ impl Shared {
         probe::require_openat2(&folder)?;
         require_proc()?;
         let stat = stat_of(&NoGuard::shared(), &folder)?;
-        let keeper = keeper::Keeper::of(&folder);
+        let fs_kind = fs_kind::FsKind::of(&folder);
         let (mut capability, can_link) =
-            ours::with_probe_folder(keeper, &folder, |ours| probe::probe(ours)).map_err(|error| match error {
-                VfsError::Denied => refused(&path, &why_denied(&folder)),
-                error => refused(&path, &format!("it cannot be probed: {error}")),
-            })?;
+            internal_dir::with_probe_folder(fs_kind, &folder, |internal_dir| probe::probe(internal_dir)).map_err(
+                |error| match error {
+                    VfsError::Denied => refused(&path, &why_denied(&folder)),
+                    error => refused(&path, &format!("it cannot be probed: {error}")),
+                },
+            )?;
         capability.exchange &= !options.without.exchange;
         capability.no_replace &= !options.without.no_replace;
         capability.hard_links &= !options.without.hard_links;
-        if keeper.is_remote() {
+        if fs_kind.is_remote() {
             mount_options::advise(&name, stat.stx_mnt_id);
         }
         tracing::info!(storage = name, path = %path.display(), ?capability, "storage probed");
         Ok(Self {
             name,
             path,
-            prompt: Arc::new(prompt::Prompt::of(keeper)),
-            keeper,
-            looks: Arc::new(Semaphore::new(LOOKS)),
+            io: Arc::new(inline_io::InlineIo::of(fs_kind)),
+            fs_kind,
+            marker_reads: Arc::new(Semaphore::new(MAX_MARKER_READS)),
             folder: Arc::new(folder),
             folder_identity: identity(&stat),
             mount: stat.stx_mnt_id,
@@ -188,10 +190,10 @@ impl Shared {
             umask: options.umask,
             counted: options.counted,
             moves_by_link: can_link && !options.without.hard_links,
-            ours: Mutex::new(None),
+            internal_dir: Mutex::new(None),
             staging: staging::Registry::default(),
-            unsynced: durable::Unsynced::default(),
-            lost_its_place: AtomicBool::new(false),
+            unsynced: durable::UnsyncedFolders::default(),
+            is_replaced: AtomicBool::new(false),
         })
     }
 }
@@ -202,8 +204,8 @@ fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
         Errno::NOENT => refused(path, "there is no such folder"),
         Errno::NOTDIR => refused(path, "it is not a folder"),
         Errno::ACCESS | Errno::PERM => refused(path, "this process may not open it"),
-        Errno::MFILE | Errno::NFILE => fact(errno),
-        other => refused(path, &fact(other).to_string()),
+        Errno::MFILE | Errno::NFILE => vfs_error(errno),
+        other => refused(path, &vfs_error(other).to_string()),
     })
 }
 
@@ -216,14 +218,15 @@ fn why_denied(folder: &OwnedFd) -> String {
     }
     let own = rustix::process::geteuid().as_raw();
     // The first node to use the storage created this folder, with access for its own uid only.
-    let ours = rustix::fs::statat(folder, ours::OURS, AtFlags::SYMLINK_NOFOLLOW).map(|stat| stat.st_uid);
+    let internal_dir =
+        rustix::fs::statat(folder, internal_dir::INTERNAL_DIR, AtFlags::SYMLINK_NOFOLLOW).map(|stat| stat.st_uid);
     let whole = rustix::fs::fstat(folder).map(|stat| stat.st_uid);
     let closed = format!("this node runs as uid {own} and cannot write there");
-    match (ours, whole) {
+    match (internal_dir, whole) {
         (Ok(uid), _) if uid != own => {
             format!(
                 "{closed}: its {} belongs to uid {uid}. The service's user needs the same uid on all machines",
-                ours::OURS
+                internal_dir::INTERNAL_DIR
             )
         }
         (Err(Errno::NOENT), Ok(0)) => {
@@ -259,20 +262,20 @@ impl Storage for LocalStorage {
         self.opening.opened().map_or(&Capability::NONE, |shared| &shared.capability)
     }
 
-    fn anew(&self) -> Option<Arc<dyn Storage>> {
-        let is_elsewhere = |shared: &Arc<Shared>| shared.lost_its_place.load(Ordering::Acquire);
+    fn reopen(&self) -> Option<Arc<dyn Storage>> {
+        let is_elsewhere = |shared: &Arc<Shared>| shared.is_replaced.load(Ordering::Acquire);
         let is_over = self.opening.has_failed() || self.opening.opened().is_some_and(is_elsewhere);
         is_over.then(|| LocalStorage::begin(&self.name, &self.path, self.options) as Arc<dyn Storage>)
     }
 
-    async fn place_of(&self, path: &str) -> PathBuf {
+    async fn location_of(&self, path: &str) -> PathBuf {
         let place = self.path.join(path);
         tokio::fs::canonicalize(&place).await.unwrap_or(place)
     }
 
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
         let shared = self.opening.wait().await?;
-        let place = shared.looks.clone().acquire_owned().await;
+        let place = shared.marker_reads.clone().acquire_owned().await;
         blocking(move || {
             let _place = place;
             marker::read(&shared)
@@ -305,7 +308,7 @@ impl Storage for LocalStorage {
         self.run(move |shared| fence::fence(shared, account, epoch, &guard)).await
     }
 
-    async fn sweep(&self, _path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(&self, _path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         let guard = guard.clone();
         self.run(move |shared| fence::sweep(shared, account, &is_over, &guard)).await
     }

@@ -5,15 +5,15 @@ use async_trait::async_trait;
 use crate::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
 
 #[async_trait]
-pub trait Objects: Send + Sync {
+pub trait ObjectOps: Send + Sync {
     /// Returns the inode that `stat` would report for a folder, without sending a request.
-    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName>;
+    fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName>;
     /// Lists all names in a folder with one request. Returns `None` if there are too many.
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
     /// Returns whether a new version would store any of these attributes, apart from the size.
-    fn keeps(&self, wanted: &SetStat) -> bool;
+    fn stores_attributes(&self, wanted: &SetStat) -> bool;
     /// Authorizes a rename and returns the source's metadata.
-    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
+    async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
     /// Returns whether a folder may also be linked elsewhere. Removing its files would remove them there too.
     fn links_folders(&self) -> bool;
     /// Removes a folder's link and leaves its contents. Requires [`Self::links_folders`].

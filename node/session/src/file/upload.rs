@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use flotilla_model::UploadTarget;
 use flotilla_model::command::NoteStep;
-use flotilla_vfs::{File, FileStat, InodeName, SetStat, Staged, VfsResult};
+use flotilla_vfs::{File, FileStat, InodeName, SetStat, StagedUpload, VfsResult};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
@@ -43,7 +43,7 @@ enum Phase {
 }
 
 pub(crate) struct Upload {
-    staged: ReadOnly<dyn Staged>,
+    staged: ReadOnly<dyn StagedUpload>,
     room: UploadRoom,
     written: Mutex<Written>,
     /// The state of the upload's note. It stays locked while a change is submitted to the log.
@@ -83,7 +83,7 @@ pub(crate) struct Upload {
 
 impl Upload {
     /// Creates an upload with one handle. `announced` is the size that is already charged.
-    pub fn new(staged: ReadOnly<dyn Staged>, room: UploadRoom, announced: u64) -> Arc<Self> {
+    pub fn new(staged: ReadOnly<dyn StagedUpload>, room: UploadRoom, announced: u64) -> Arc<Self> {
         let (size, note) = room.resumed().map_or((0, Note::NotYet), |length| (length, Note::Confirmed));
         Arc::new(Upload {
             staged,
@@ -129,7 +129,7 @@ impl Upload {
         self.written.lock()
     }
 
-    pub fn staged(&self) -> &ReadOnly<dyn Staged> {
+    pub fn staged(&self) -> &ReadOnly<dyn StagedUpload> {
         &self.staged
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use flotilla_model::command::{LoanStep, UploadCommand};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, CreditedInode, State};
-use flotilla_vfs::{FileKind, FileStat, Staged};
+use flotilla_vfs::{FileKind, FileStat, StagedUpload};
 use tokio::sync::Mutex;
 
 use crate::files::Failure;
@@ -33,7 +33,7 @@ pub(crate) struct UploadRoom {
 #[derive(Clone, Copy)]
 pub(crate) enum Place<'a> {
     Path(&'a VPath),
-    Staged(&'a ReadOnly<dyn Staged>),
+    Staged(&'a ReadOnly<dyn StagedUpload>),
 }
 
 impl Place<'_> {

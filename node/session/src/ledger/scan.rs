@@ -200,7 +200,7 @@ impl Inner {
     /// Waits before a walk, so that unanswered store requests can take effect (protocol rule 13.7). Another scan may
     /// use this one's permit meanwhile.
     pub(super) async fn await_late(&self, row: &Account) -> VfsResult<()> {
-        let late = self.storage_of(row).await?.late();
+        let late = self.storage_of(row).await?.max_lag();
         if !late.is_zero() {
             self.scans.places.add_permits(1);
             tokio::time::sleep(late).await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_vfs::{
-    Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, Staged, VfsResult,
+    Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
 };
 
 use super::Mount;
@@ -80,7 +80,7 @@ impl ReadOnly<dyn Root> {
 
     pub async fn folder_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<InodeName> {
         match self.0.objects() {
-            Some(objects) => objects.folder_name(path),
+            Some(objects) => objects.folder_inode(path),
             None => Ok(self.0.stat(path, true, guard).await?.inode),
         }
     }
@@ -144,7 +144,7 @@ impl<T: File + ?Sized> ReadOnly<T> {
 }
 
 /// No other session sees a staged file, so retargeting and removing it need no fence.
-impl ReadOnly<dyn Staged> {
+impl ReadOnly<dyn StagedUpload> {
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.0.target()
     }
@@ -158,7 +158,7 @@ impl ReadOnly<dyn Staged> {
     }
 
     pub async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
-        self.0.in_the_way(guard).await
+        self.0.stat_target(guard).await
     }
 
     /// Truncates the file to `length` bytes, and syncs it.
@@ -168,7 +168,7 @@ impl ReadOnly<dyn Staged> {
     }
 
     pub async fn unstored(&self) -> Option<SetStat> {
-        self.0.unstored().await
+        self.0.unstored_attributes().await
     }
 
     pub fn is_published(&self) -> bool {

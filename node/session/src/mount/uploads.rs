@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{Caught, CreditClaim, FileKind, NoGuard, VfsError, VfsResult};
+use flotilla_vfs::{CapturedFile, CreditClaim, FileKind, NoGuard, VfsError, VfsResult};
 
 use super::Mount;
 use crate::file::Upload;
@@ -106,7 +106,7 @@ impl Mount {
         &self,
         account: Arc<AccountHandle>,
         measuring: Measuring,
-        taken: VfsResult<Option<Box<dyn Caught>>>,
+        taken: VfsResult<Option<Box<dyn CapturedFile>>>,
     ) -> Result<(), Failure> {
         let (caught, done) = match taken {
             Ok(caught) => (caught, Ok(())),
@@ -122,7 +122,12 @@ impl Mount {
     /// Measures and credits a captured file (protocol rule 6.1). The credit waits while the file is open on this node.
     ///
     /// This runs in the background, unless too many measurements are in flight.
-    pub(crate) async fn credit(&self, account: Arc<AccountHandle>, mut measuring: Measuring, caught: Box<dyn Caught>) {
+    pub(crate) async fn credit(
+        &self,
+        account: Arc<AccountHandle>,
+        mut measuring: Measuring,
+        caught: Box<dyn CapturedFile>,
+    ) {
         if caught.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
             return self.note_uncredited();
         }
@@ -156,7 +161,7 @@ impl Mount {
     }
 }
 
-async fn measure(account: Arc<AccountHandle>, caught: Box<dyn Caught>) -> Option<CreditClaim> {
+async fn measure(account: Arc<AccountHandle>, caught: Box<dyn CapturedFile>) -> Option<CreditClaim> {
     // No guard, because the cleanup must also run after a cut.
     match caught.measure_and_unlink(&NoGuard::shared()).await {
         Ok(Some(claim)) => return Some(claim),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{FileStat, Guard, GuardRef, RealPath, Stopped, Use, VfsError, VfsResult};
+use flotilla_vfs::{FileStat, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
 /// A guard that allows no replacement, and allows removing only the `seen` file. Anything else fails with `Exists`.
 pub(super) struct Careful {
@@ -25,8 +25,8 @@ impl Guard for Careful {
         self.inner.check_lease()
     }
 
-    fn may_use(&self, _name: &[u8], how: Use, _real: RealPath<'_>) -> VfsResult<()> {
-        if matches!(how, Use::Replace(_)) { Err(VfsError::Exists) } else { Ok(()) }
+    fn may_use(&self, _name: &[u8], how: NameUse, _real: RealPath<'_>) -> VfsResult<()> {
+        if matches!(how, NameUse::Replace(_)) { Err(VfsError::Exists) } else { Ok(()) }
     }
 
     fn may_remove(&self, found: &FileStat) -> VfsResult<()> {

@@ -41,12 +41,13 @@ impl Attempt {
 
     /// Returns the folders in `home` that may be other users' homes, reached under another storage name.
     async fn homes_within(&self, home: &Home) -> Vec<VPath> {
-        let (state, own) = (self.services.cluster.state(), home.storage.place_of(home.place.path()).await);
+        let (state, own) = (self.services.cluster.state(), home.storage.location_of(home.place.path()).await);
         let (mut tops, mut found) = (BTreeMap::new(), Vec::new());
         for root in state.accounts().map(|row| &row.root).filter(|root| ![&self.row.from, &self.row.to].contains(root))
         {
             if !tops.contains_key(&root.storage) {
-                let top = async { Some(self.services.storages.of(root, None).await.ok()?.storage.place_of("").await) };
+                let top =
+                    async { Some(self.services.storages.of(root, None).await.ok()?.storage.location_of("").await) };
                 tops.insert(&root.storage, top.await);
             }
             let place = tops[&root.storage].as_ref().map(|top| top.join(root.path()));

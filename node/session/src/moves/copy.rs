@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_vfs::{Durability, File, FileKind, FileStat, InodeName, OpenHow, SetStat, Staged, VfsError, VfsResult};
+use flotilla_vfs::{
+    Durability, File, FileKind, FileStat, InodeName, OpenHow, SetStat, StagedUpload, VfsError, VfsResult,
+};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
@@ -65,7 +67,7 @@ impl<'a> Copier<'a> {
             return Err(VfsError::NotFound);
         }
         let (file, digest, counted) = (&*file, &mut sent, &counted);
-        let fill = |staged: Arc<dyn Staged>| async move {
+        let fill = |staged: Arc<dyn StagedUpload>| async move {
             // Set the attributes twice. A store needs them before the first part, and a file system changes the mtime
             // at each write.
             staged.set_stat(attributes_of(original), &new.guard).await?;

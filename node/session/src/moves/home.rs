@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_model::{Amount, MoveStage, Root};
 use flotilla_vfs::{
-    Durability, FileKind, FileStat, GuardRef, InodeName, NoGuard, Owner, Staged, Storage, VfsError, VfsResult,
+    Durability, FileKind, FileStat, GuardRef, InodeName, NoGuard, Owner, StagedUpload, Storage, VfsError, VfsResult,
 };
 
 use super::attempt::{Attempt, Trouble};
@@ -98,7 +98,7 @@ impl Home {
         &self,
         path: &VPath,
         guard: &GuardRef,
-        fill: impl FnOnce(Arc<dyn Staged>) -> Filled,
+        fill: impl FnOnce(Arc<dyn StagedUpload>) -> Filled,
     ) -> VfsResult<InodeName> {
         let staged = self.root.stage(path.as_bytes(), 0o600, self.epoch, guard).await?;
         let published = match fill(Arc::clone(&staged)).await {

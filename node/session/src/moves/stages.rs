@@ -152,7 +152,7 @@ impl Attempt {
     }
 
     pub async fn await_late(&self, home: &Home) -> Result<(), Trouble> {
-        let deadline = Instant::now() + home.storage.late();
+        let deadline = Instant::now() + home.storage.max_lag();
         self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
     }
 

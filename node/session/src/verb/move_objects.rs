@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{Begin, Durability, FileKind, FileStat, GuardRef, Objects, Staged, VfsError};
+use flotilla_vfs::{Durability, FileKind, FileStat, GuardRef, ObjectOps, StagedUpload, UploadStart, VfsError};
 
 use crate::file::{Place, UploadRoom};
 use crate::files::Failure;
@@ -12,7 +12,7 @@ use crate::path::VPath;
 pub(super) struct Move<'a> {
     pub mount: &'a Mount,
     pub change: &'a Change<'a>,
-    pub objects: &'a dyn Objects,
+    pub objects: &'a dyn ObjectOps,
     pub replaces: bool,
 }
 
@@ -55,7 +55,7 @@ impl Move<'_> {
 
     /// Moves one entry. Returns `true` for a folder whose contents must still be moved.
     async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, Failure> {
-        let source = self.objects.judge_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
+        let source = self.objects.authorize_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
         let source = source.map_err(|error| self.failure(error))?;
         if source.kind == FileKind::Directory {
             return self.folder(from, to).await.map(|is_done| !is_done);
@@ -95,7 +95,7 @@ impl Move<'_> {
     ) -> Result<(), Failure> {
         let Move { mount, change, replaces, .. } = *self;
         room.raise_to(mount, change, of.size, Place::Path(from)).await?;
-        let begin = Begin::Move { from: from.as_bytes(), of, replaces };
+        let begin = UploadStart::Move { from: from.as_bytes(), of, replaces };
         let copy = change.root().stage_as(to.as_bytes(), begin, mount.session.epoch(), guard).await;
         let copy = copy.map_err(|error| self.failure(error))?;
         let moved = self.publish(&*copy, room, of.size, guard).await;
@@ -107,7 +107,13 @@ impl Move<'_> {
         moved
     }
 
-    async fn publish(&self, copy: &dyn Staged, room: &UploadRoom, size: u64, guard: &GuardRef) -> Result<(), Failure> {
+    async fn publish(
+        &self,
+        copy: &dyn StagedUpload,
+        room: &UploadRoom,
+        size: u64,
+        guard: &GuardRef,
+    ) -> Result<(), Failure> {
         let (mount, account) = (self.mount, &self.change.account);
         let (measuring, replaced) = (account.measuring(), copy.publish(Durability::Close, guard).await);
         if copy.is_published() {

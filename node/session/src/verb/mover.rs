@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::{AccountId, State};
-use flotilla_vfs::{Guard, GuardRef, InodeName, RealPath, Stopped, Use, VfsError, VfsResult};
+use flotilla_vfs::{Guard, GuardRef, InodeName, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
 use crate::ledger::Moving;
 use crate::mount::{Change, Mount};
@@ -35,7 +35,7 @@ impl Guard for Mover {
         self.rights.check_lease()
     }
 
-    fn may_use(&self, name: &[u8], how: Use, real: RealPath<'_>) -> VfsResult<()> {
+    fn may_use(&self, name: &[u8], how: NameUse, real: RealPath<'_>) -> VfsResult<()> {
         self.rights.may_use(name, how, real)
     }
 

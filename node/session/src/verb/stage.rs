@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{Begin, SetStat};
+use flotilla_vfs::{SetStat, UploadStart};
 
 use crate::file::{Place, Upload, UploadRoom};
 use crate::files::Failure;
@@ -20,7 +20,7 @@ pub(super) async fn stage(
     rights: &Arc<Rights>,
     path: &VPath,
     attributes: SetStat,
-    begin: Option<Begin<'_>>,
+    begin: Option<UploadStart<'_>>,
 ) -> Result<Arc<Upload>, Failure> {
     // A client may announce the size at OPEN, so that a lack of quota shows at once.
     let announced = attributes.size.unwrap_or(0);

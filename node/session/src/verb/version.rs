@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{Begin, FileKind, FileStat, SetStat};
+use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
 
 use super::stage::stage;
 use crate::file::{InPlace, Transfer, Upload, UploadHandle};
@@ -38,7 +38,7 @@ pub(super) async fn open(
     let base = if let Some(empty) = made {
         empty
     } else if flags.create && flags.exclusive {
-        let empty = stage(mount, change, rights, &path, SetStat::default(), Some(Begin::Exclusive)).await?;
+        let empty = stage(mount, change, rights, &path, SetStat::default(), Some(UploadStart::Exclusive)).await?;
         target.publish(&empty, SetStat::default()).await?;
         empty.stat(mount, change).await?
     } else {
@@ -62,7 +62,7 @@ pub(super) async fn set_stat(
     wanted: SetStat,
 ) -> Result<(), Failure> {
     let change = &mount.begin_change(work).await?;
-    let keeps_any = change.root().objects().is_some_and(|objects| objects.keeps(&wanted));
+    let keeps_any = change.root().objects().is_some_and(|objects| objects.stores_attributes(&wanted));
     if wanted.size.is_some() {
         mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
     }
@@ -99,7 +99,7 @@ impl Target<'_> {
 
     async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, Failure> {
         let sized = SetStat { size: Some(base.size), ..SetStat::default() };
-        let (mount, begin) = (self.mount, self.mount.root.has_versions().then_some(Begin::Version(base)));
+        let (mount, begin) = (self.mount, self.mount.root.has_versions().then_some(UploadStart::Version(base)));
         let upload = stage(mount, self.change, self.rights, self.path, sized, begin).await?;
         if begin.is_none() && base.size > 0 {
             upload.unless_failed(mount, self.copy_base(&upload, base).await).await?;

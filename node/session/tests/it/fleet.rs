@@ -92,7 +92,7 @@ impl Storage for DiskStorage {
         &self,
         _path: &str,
         _account: u64,
-        _is_over: flotilla_vfs::IsOver,
+        _is_over: flotilla_vfs::EpochEndedFn,
         _guard: &GuardRef,
     ) -> VfsResult<Vec<u64>> {
         Ok(self.0.left.lock().unwrap().iter().copied().collect())

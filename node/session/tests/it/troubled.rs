@@ -83,7 +83,7 @@ impl Storage for Troubled<dyn Storage> {
     async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
         self.inner.fence(path, account, epoch, guard).await
     }
-    async fn sweep(&self, path: &str, account: u64, is_over: IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         self.inner.sweep(path, account, is_over, guard).await
     }
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()> {
@@ -97,7 +97,7 @@ impl Storage for Troubled<dyn Storage> {
     }
 }
 
-type MaybeCaught = Option<Box<dyn Caught>>;
+type MaybeCaught = Option<Box<dyn CapturedFile>>;
 
 #[async_trait]
 impl Root for Troubled<dyn Root> {
@@ -128,10 +128,16 @@ impl Root for Troubled<dyn Root> {
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
         Ok(Troubled::new(self.inner.open(path, how, guard).await?, &self.troubles))
     }
-    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         Ok(Troubled::new(self.inner.stage(path, mode, epoch, guard).await?, &self.troubles))
     }
-    async fn remove(&self, path: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+    async fn remove(
+        &self,
+        path: &[u8],
+        epoch: u64,
+        how: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Box<dyn CapturedFile>> {
         self.inner.remove(path, epoch, how, guard).await
     }
     async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
@@ -192,12 +198,12 @@ impl<T: File + ?Sized> File for Troubled<T> {
 }
 
 #[async_trait]
-impl Staged for Troubled<dyn Staged> {
+impl StagedUpload for Troubled<dyn StagedUpload> {
     fn name(&self) -> &str {
         self.inner.name()
     }
-    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
-        self.inner.in_the_way(guard).await
+    async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        self.inner.stat_target(guard).await
     }
     fn target(&self) -> (InodeName, Vec<u8>) {
         self.inner.target()

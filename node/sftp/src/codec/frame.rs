@@ -57,7 +57,7 @@ impl Assembler {
         let head = 4usize.saturating_sub(self.partial.len());
         self.keep(head, input);
         let Some(length) = length_of(&self.partial)? else { return Ok(None) };
-        self.partial.widen_to(4 + length);
+        self.partial.grow_to(4 + length);
         self.keep(4 + length - self.partial.len(), input);
         if self.partial.len() < 4 + length {
             return Ok(None);

@@ -19,11 +19,11 @@ pub struct EncryptedRoot {
     pub memory: Arc<Memory>,
 }
 
-type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+type Replaced = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl EncryptedRoot {
     /// Wraps an upload in the encryption layer. `base` provides its initial content.
-    fn upload(&self, inner: Arc<dyn Staged>, base: Option<Reader>) -> Arc<dyn Staged> {
+    fn upload(&self, inner: Arc<dyn StagedUpload>, base: Option<Reader>) -> Arc<dyn StagedUpload> {
         let is_version_in_folder = base.is_some() && self.inner.objects().is_none();
         let is_in_store = self.inner.objects().is_some();
         let writer =
@@ -45,7 +45,7 @@ fn as_stored(seen: &FileStat) -> FileStat {
 
 #[async_trait]
 impl Root for EncryptedRoot {
-    fn objects(&self) -> Option<&dyn Objects> {
+    fn objects(&self) -> Option<&dyn ObjectOps> {
         self.inner.objects().and(Some(self))
     }
 
@@ -98,36 +98,42 @@ impl Root for EncryptedRoot {
         Ok(Arc::new(file.map_err(|error| if how.exclusive { VfsError::Made(error.into()) } else { error })?))
     }
 
-    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         Ok(self.upload(self.inner.stage(path, mode, epoch, guard).await?, None))
     }
 
     async fn stage_as(
         &self,
         path: &[u8],
-        begin: Begin<'_>,
+        begin: UploadStart<'_>,
         epoch: u64,
         guard: &GuardRef,
-    ) -> VfsResult<Arc<dyn Staged>> {
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
         match begin {
-            Begin::Exclusive => Ok(self.upload(self.inner.stage_as(path, begin, epoch, guard).await?, None)),
-            Begin::Version(of) => {
+            UploadStart::Exclusive => Ok(self.upload(self.inner.stage_as(path, begin, epoch, guard).await?, None)),
+            UploadStart::Version(of) => {
                 let base = self.base(path, of, guard).await?;
                 let inner = match self.inner.has_versions() {
-                    true => self.inner.stage_as(path, Begin::Version(&as_stored(of)), epoch, guard).await?,
+                    true => self.inner.stage_as(path, UploadStart::Version(&as_stored(of)), epoch, guard).await?,
                     false => self.inner.stage(path, of.mode & 0o777, epoch, guard).await?,
                 };
                 Ok(self.upload(inner, Some(base)))
             }
             // The key is not bound to the name, so the stored bytes are copied and nothing is written here.
-            Begin::Move { from, of, replaces } => {
-                let begin = Begin::Move { from, of: &as_stored(of), replaces };
+            UploadStart::Move { from, of, replaces } => {
+                let begin = UploadStart::Move { from, of: &as_stored(of), replaces };
                 Ok(self.upload(self.inner.stage_as(path, begin, epoch, guard).await?, None))
             }
         }
     }
 
-    async fn remove(&self, path: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+    async fn remove(
+        &self,
+        path: &[u8],
+        epoch: u64,
+        how: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Box<dyn CapturedFile>> {
         self.inner.remove(path, epoch, how, guard).await.map(sizes::caught).map_err(sizes::error)
     }
 
@@ -149,31 +155,31 @@ impl Root for EncryptedRoot {
 }
 
 impl EncryptedRoot {
-    fn store(&self) -> &dyn Objects {
+    fn store(&self) -> &dyn ObjectOps {
         self.inner.objects().expect("only a root in a store offers objects")
     }
 }
 
 #[async_trait]
-impl Objects for EncryptedRoot {
-    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName> {
-        self.store().folder_name(path)
+impl ObjectOps for EncryptedRoot {
+    fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName> {
+        self.store().folder_inode(path)
     }
 
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
         self.store().names_in(path, guard).await
     }
 
-    fn keeps(&self, wanted: &SetStat) -> bool {
-        self.store().keeps(wanted)
+    fn stores_attributes(&self, wanted: &SetStat) -> bool {
+        self.store().stores_attributes(wanted)
     }
 
-    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
-        self.store().judge_move(from, to, replaces, guard).await.map(sizes::stat)
+    async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+        self.store().authorize_move(from, to, replaces, guard).await.map(sizes::stat)
     }
 
     fn links_folders(&self) -> bool {
-        self.inner.objects().is_some_and(Objects::links_folders)
+        self.inner.objects().is_some_and(ObjectOps::links_folders)
     }
 
     async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {

@@ -9,7 +9,7 @@ pub fn stat(stored: FileStat) -> FileStat {
     if stored.kind == FileKind::File { FileStat { size: content_size(stored.size), ..stored } } else { stored }
 }
 
-pub fn caught(stored: Box<dyn Caught>) -> Box<dyn Caught> {
+pub fn caught(stored: Box<dyn CapturedFile>) -> Box<dyn CapturedFile> {
     Box::new(Stored(stored))
 }
 
@@ -21,14 +21,14 @@ pub fn error(error: VfsError) -> VfsError {
     }
 }
 
-pub fn replaced(stored: VfsResult<Option<Box<dyn Caught>>>) -> VfsResult<Option<Box<dyn Caught>>> {
+pub fn replaced(stored: VfsResult<Option<Box<dyn CapturedFile>>>) -> VfsResult<Option<Box<dyn CapturedFile>>> {
     Ok(stored.map_err(error)?.map(caught))
 }
 
 pub struct Stored<T>(pub T);
 
 #[async_trait]
-impl Caught for Stored<Box<dyn Caught>> {
+impl CapturedFile for Stored<Box<dyn CapturedFile>> {
     fn is_foreign(&self) -> bool {
         self.0.is_foreign()
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::Reviewed;
+use flotilla_vfs::ReviewOutcome;
 use flotilla_vfs::*;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -15,7 +15,7 @@ use crate::objects::Gone;
 use crate::store::{CHANGED, OVER};
 
 pub struct Upload {
-    inner: Arc<dyn Staged>,
+    inner: Arc<dyn StagedUpload>,
     /// Whether this is a version on a file system. The inner storage has no versions, so this layer checks that only
     /// the base is replaced.
     is_version_in_folder: bool,
@@ -47,10 +47,10 @@ impl Guard for OverBase {
     }
 }
 
-type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+type Replaced = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl Upload {
-    pub fn new(inner: Arc<dyn Staged>, writer: Writer, is_version_in_folder: bool) -> Arc<Self> {
+    pub fn new(inner: Arc<dyn StagedUpload>, writer: Writer, is_version_in_folder: bool) -> Arc<Self> {
         let (size, state) = (writer.size.into(), State { writer, wanted: SetStat::default(), is_over: false }.into());
         Arc::new(Upload { inner, is_version_in_folder, state, size, is_dropped: AtomicBool::new(false) })
     }
@@ -80,7 +80,7 @@ impl Upload {
         }
         // Sync first, to keep the time between the check and the rename short.
         self.inner.sync(guard).await?;
-        if self.inner.in_the_way(guard).await?.is_none_or(|found| found.inode != base.inode()) {
+        if self.inner.stat_target(guard).await?.is_none_or(|found| found.inode != base.inode()) {
             return Err(CHANGED);
         }
         sizes::replaced(self.inner.publish(durability, &(Arc::new(OverBase(Arc::clone(guard))) as GuardRef)).await)
@@ -139,7 +139,7 @@ impl File for Upload {
 }
 
 #[async_trait]
-impl Staged for Upload {
+impl StagedUpload for Upload {
     fn target(&self) -> (InodeName, Vec<u8>) {
         self.inner.target()
     }
@@ -148,8 +148,8 @@ impl Staged for Upload {
         self.inner.name()
     }
 
-    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
-        Ok(self.inner.in_the_way(guard).await?.map(sizes::stat))
+    async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        Ok(self.inner.stat_target(guard).await?.map(sizes::stat))
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
@@ -178,7 +178,7 @@ impl Staged for Upload {
         self.inner.begin_review(guard).await
     }
 
-    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         self.inner.end_review(is_accepted, guard).await
     }
 
@@ -190,8 +190,8 @@ impl Staged for Upload {
         sizes::replaced(self.inner.remove_source(guard).await)
     }
 
-    async fn unstored(&self) -> Option<SetStat> {
-        self.inner.unstored().await
+    async fn unstored_attributes(&self) -> Option<SetStat> {
+        self.inner.unstored_attributes().await
     }
 
     async fn discard(&self) -> VfsResult<()> {

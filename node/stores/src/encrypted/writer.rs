@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_vfs::{File, GuardRef, SetStat, Staged, VfsError, VfsResult};
+use flotilla_vfs::{File, GuardRef, SetStat, StagedUpload, VfsError, VfsResult};
 
 use super::format::{BLOCK, FileKey, Passphrase, is_last, start_of};
 use super::reader::{Reader, Wanted};
@@ -27,7 +27,7 @@ const STORE_WINDOW: u64 = 255;
 const BATCH: usize = 1 << 20;
 
 pub struct Writer {
-    inner: Arc<dyn Staged>,
+    inner: Arc<dyn StagedUpload>,
     passphrase: Passphrase,
     memory: Arc<Memory>,
     key: FileKey,
@@ -48,7 +48,7 @@ pub struct Writer {
 
 impl Writer {
     pub fn new(
-        inner: Arc<dyn Staged>,
+        inner: Arc<dyn StagedUpload>,
         passphrase: Passphrase,
         memory: Arc<Memory>,
         base: Option<Reader>,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_vfs::{Counted, FileKind, FileStat, GuardRef, Use, VfsError, VfsResult};
+use flotilla_vfs::{CountedSize, FileKind, FileStat, GuardRef, NameUse, VfsError, VfsResult};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ pub struct Options {
     /// How long an unanswered request may still take effect, or a listing may lag. `None` uses the store's default.
     pub late: Option<Duration>,
     pub rename_folders: bool,
-    pub counted: Counted,
+    pub counted: CountedSize,
     /// Whether the encryption layer wraps this storage.
     pub is_encrypted: bool,
     /// Whether encrypted files are served as stored when there is no encryption layer. If not, they are refused.
@@ -84,7 +84,7 @@ impl Home {
         key.strip_prefix(&self.prefix).unwrap_or_default()
     }
 
-    pub fn judge(&self, key: &str, how: Use, guard: &GuardRef) -> VfsResult<()> {
+    pub fn judge(&self, key: &str, how: NameUse, guard: &GuardRef) -> VfsResult<()> {
         let (folder, name) = split(self.path(key));
         guard.may_use(name.as_bytes(), how, &mut || Ok(folder.into()))
     }
@@ -92,7 +92,7 @@ impl Home {
     /// Authorizes a path with the guard and returns its key.
     pub fn reach(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.key(path)?;
-        self.judge(&key, Use::Operate, guard).map(|()| key)
+        self.judge(&key, NameUse::Operate, guard).map(|()| key)
     }
 
     pub fn staging(&self) -> String {

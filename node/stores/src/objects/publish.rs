@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{Caught, FileKind, GuardRef, InodeName, Use, VfsError, VfsResult};
+use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, VfsError, VfsResult};
 use tokio::time::Instant;
 
 use super::home::Home;
@@ -36,7 +36,7 @@ pub struct Publishing<'a> {
     pub unanswered: u32,
 }
 
-type Replaced = VfsResult<Option<Box<dyn Caught>>>;
+type Replaced = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl Publishing<'_> {
     pub async fn run(&mut self) -> Replaced {
@@ -121,7 +121,9 @@ impl Publishing<'_> {
             (_, None) => Ok(()),
             (Over::Nothing, Some(_)) => Err(VfsError::Exists),
             (Over::AnyFile, Some(old)) if old.is_folder => Err(VfsError::IsDirectory),
-            (Over::AnyFile, Some(old)) => self.writer.home.judge(&old.key, Use::Replace(FileKind::File), self.guard),
+            (Over::AnyFile, Some(old)) => {
+                self.writer.home.judge(&old.key, NameUse::Replace(FileKind::File), self.guard)
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Removes files and determines their credit (protocol rules 13.3 and 13.4).
 
 use async_trait::async_trait;
-use flotilla_vfs::{Caught, CreditClaim, GuardRef, VfsError, VfsResult};
+use flotilla_vfs::{CapturedFile, CreditClaim, GuardRef, VfsError, VfsResult};
 
 use super::home::Home;
 use crate::call::pause;
@@ -16,24 +16,24 @@ pub struct Gone {
 }
 
 impl Gone {
-    pub fn of(object: &Object) -> Box<dyn Caught> {
+    pub fn of(object: &Object) -> Box<dyn CapturedFile> {
         let claim = CreditClaim { bytes: object.size, files: 1, inode: object.name(), handle: None };
         Box::new(Gone { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
     }
 
     /// Returns the credit for an unchanged version. It was charged like any upload, but leaves its base in place.
-    pub fn unstored(size: u64) -> Box<dyn Caught> {
+    pub fn unstored(size: u64) -> Box<dyn CapturedFile> {
         Gone::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
     }
 
     /// Returns a removal with an unknown outcome. It earns no credit and marks the account.
-    pub fn unknown() -> Box<dyn Caught> {
+    pub fn unknown() -> Box<dyn CapturedFile> {
         Box::new(Gone { claim: None, is_foreign: false })
     }
 }
 
 #[async_trait]
-impl Caught for Gone {
+impl CapturedFile for Gone {
     fn is_foreign(&self) -> bool {
         self.is_foreign
     }
@@ -49,7 +49,7 @@ impl Caught for Gone {
 
 impl Home {
     /// Removes an object. Returns `None` if it was removed or replaced concurrently.
-    pub async fn remove_file(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    pub async fn remove_file(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         match self.store.delete(object, guard).await {
             Err(VfsError::Io(_)) => match self.remove_again(object, guard).await {
                 Ok(()) => Ok(Some(Gone::unknown())),
@@ -72,7 +72,7 @@ impl Home {
         Ok(())
     }
 
-    pub async fn remove_source(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    pub async fn remove_source(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let Some((key, name)) = &draft.source else { return Ok(None) };
         self.conditions(guard).await?;
         for _ in 0..ATTEMPTS {

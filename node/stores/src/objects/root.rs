@@ -1,4 +1,4 @@
-//! Implements [`Root`] and [`Objects`] for a root in a store.
+//! Implements [`Root`] and [`ObjectOps`] for a root in a store.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const ENDLESS: u64 = 1 << 50;
 
 #[async_trait]
 impl Root for Home {
-    fn objects(&self) -> Option<&dyn Objects> {
+    fn objects(&self) -> Option<&dyn ObjectOps> {
         Some(self)
     }
 
@@ -32,7 +32,7 @@ impl Root for Home {
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
         let key = self.key(path)?;
-        guard.may_use(b"", Use::Operate, &mut || Ok(path.to_vec()))?;
+        guard.may_use(b"", NameUse::Operate, &mut || Ok(path.to_vec()))?;
         self.folder(&key, guard).await?;
         Ok(Box::new(Folder { pages: Pages::new(self, below(&key), false), ready: Default::default() }))
     }
@@ -67,7 +67,7 @@ impl Root for Home {
         Ok(Arc::new(Reader::open(self, &self.reach(path, guard)?, guard).await?))
     }
 
-    async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
+    async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         let key = self.reach_file(path, guard).await?;
         let is_protected = |found: Object| found.attributes.no_write;
         if self.store.nature().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
@@ -79,19 +79,19 @@ impl Root for Home {
     async fn stage_as(
         &self,
         path: &[u8],
-        begin: Begin<'_>,
+        begin: UploadStart<'_>,
         epoch: u64,
         guard: &GuardRef,
-    ) -> VfsResult<Arc<dyn Staged>> {
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
         let key = self.reach_file(path, guard).await?;
         let (over, base) = match begin {
-            Begin::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
-            Begin::Exclusive => (Over::Nothing, None),
-            Begin::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
+            UploadStart::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
+            UploadStart::Exclusive => (Over::Nothing, None),
+            UploadStart::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
                 return Err(VfsError::Unsupported("changing a stored file: upload it whole"));
             }
-            Begin::Version(of) => (Over::ItsBase, Some(self.still(&key, of, guard).await?)),
-            Begin::Move { from, of, replaces } => (
+            UploadStart::Version(of) => (Over::ItsBase, Some(self.still(&key, of, guard).await?)),
+            UploadStart::Move { from, of, replaces } => (
                 if replaces { Over::AnyFile } else { Over::Nothing },
                 Some(self.still(&self.key(from)?, of, guard).await?),
             ),
@@ -99,7 +99,13 @@ impl Root for Home {
         Ok(Arc::new(Upload::new(self, key, epoch, over, base)))
     }
 
-    async fn remove(&self, path: &[u8], _epoch: u64, _: Durability, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+    async fn remove(
+        &self,
+        path: &[u8],
+        _epoch: u64,
+        _: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Box<dyn CapturedFile>> {
         let key = self.reach(path, guard)?;
         self.conditions(guard).await?;
         for _ in 0..ATTEMPTS {
@@ -119,8 +125,8 @@ impl Root for Home {
 }
 
 #[async_trait]
-impl Objects for Home {
-    fn folder_name(&self, path: &[u8]) -> VfsResult<InodeName> {
+impl ObjectOps for Home {
+    fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName> {
         Ok(name_of(&self.key(path)?))
     }
 
@@ -131,16 +137,16 @@ impl Objects for Home {
         Ok((page.next.is_none() && page.objects.len() <= PAGE).then(|| names.collect()))
     }
 
-    fn keeps(&self, wanted: &SetStat) -> bool {
+    fn stores_attributes(&self, wanted: &SetStat) -> bool {
         let nature = self.store.nature();
         (nature.keeps_times && wanted.times.is_some()) || (nature.keeps_no_write && wanted.mode.is_some())
     }
 
-    async fn judge_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
+    async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         let (from, to) = (self.reach(from, guard)?, self.reach(to, guard)?);
         let (source, target) = tokio::try_join!(self.find(&from, guard), self.find(&to, guard))?;
         let source = self.stat_of(&source.ok_or(VfsError::NotFound)?);
-        [&from, &to].into_iter().try_for_each(|key| self.judge(key, Use::Move(source.kind), guard))?;
+        [&from, &to].into_iter().try_for_each(|key| self.judge(key, NameUse::Move(source.kind), guard))?;
         match target {
             _ if to.starts_with(&below(&from)) => Err(VfsError::Invalid("nothing can be moved into itself")),
             Some(_) if !replaces || source.kind == FileKind::Directory => Err(VfsError::Exists),

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::Reviewed;
+use flotilla_vfs::ReviewOutcome;
 use flotilla_vfs::*;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -152,7 +152,7 @@ impl File for Upload {
 }
 
 #[async_trait]
-impl Staged for Upload {
+impl StagedUpload for Upload {
     fn target(&self) -> (InodeName, Vec<u8>) {
         let key = &self.shown().key;
         (name_of(split(key).0), self.home.path(key).into())
@@ -162,7 +162,7 @@ impl Staged for Upload {
         &self.stamp
     }
 
-    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+    async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
         let key = self.shown().key.clone();
         Ok(self.home.store.head(&key, guard).await?.map(|found| self.home.stat_of(&found)))
     }
@@ -182,7 +182,7 @@ impl Staged for Upload {
         Ok(())
     }
 
-    async fn publish(&self, _durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    async fn publish(&self, _durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let mut writer = self.writer().await?;
         self.is_over.store(true, Ordering::Release);
         if writer.draft.stamp != self.stamp {
@@ -215,22 +215,25 @@ impl Staged for Upload {
         self.store_for_review(&mut *self.writer().await?, guard).await
     }
 
-    async fn end_review(&self, _is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
-        Ok(Reviewed { is_taken: self.home.store.head(&self.review_key(), guard).await?.is_none(), has_added: false })
+    async fn end_review(&self, _is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        Ok(ReviewOutcome {
+            is_taken: self.home.store.head(&self.review_key(), guard).await?.is_none(),
+            has_added: false,
+        })
     }
 
     fn is_published(&self) -> bool {
         self.is_published.load(Ordering::Acquire)
     }
 
-    async fn remove_source(&self, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    async fn remove_source(&self, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let mut writer = self.writer.lock().await;
         let removed = self.home.remove_source(&writer.draft, guard).await;
         let _ = self.erase_record(&mut writer, guard).await;
         removed
     }
 
-    async fn unstored(&self) -> Option<SetStat> {
+    async fn unstored_attributes(&self) -> Option<SetStat> {
         let (writer, shown) = (self.writer.lock().await, self.shown());
         let (times, mode) = (shown.attributes.time.map(|time| (time, time)), Some(self.home.stat_of(&shown).mode));
         (writer.draft.attributes != shown.attributes).then_some(SetStat { times, mode, ..SetStat::default() })

@@ -63,7 +63,7 @@ async fn a_failed_part_fails_the_upload_and_leaves_nothing() {
 #[tokio::test]
 async fn an_exclusive_upload_never_replaces_a_file() {
     let home = Fixture::new().await;
-    let upload = home.root.stage_as(b"f", Begin::Exclusive, EPOCH, &home.guard).await.unwrap();
+    let upload = home.root.stage_as(b"f", UploadStart::Exclusive, EPOCH, &home.guard).await.unwrap();
     home.store.inject(Request::Create, Fault::WriteBefore(b"winner"));
     assert!(matches!(home.publish(&upload).await, Err(VfsError::Exists)));
     assert_eq!(home.store.content("home/f"), b"winner");

@@ -43,21 +43,21 @@ impl Home {
         self.folder.path().join("home/f")
     }
 
-    async fn upload(&self) -> Arc<dyn Staged> {
+    async fn upload(&self) -> Arc<dyn StagedUpload> {
         self.root.stage(b"f", 0o644, 1, &self.guard).await.unwrap()
     }
 
-    async fn version(&self) -> Arc<dyn Staged> {
+    async fn version(&self) -> Arc<dyn StagedUpload> {
         let base = self.root.stat(b"f", true, &self.guard).await.unwrap();
-        self.root.stage_as(b"f", Begin::Version(&base), 1, &self.guard).await.unwrap()
+        self.root.stage_as(b"f", UploadStart::Version(&base), 1, &self.guard).await.unwrap()
     }
 
-    async fn write(&self, upload: &Arc<dyn Staged>, offset: usize, data: &[u8]) -> VfsResult<()> {
+    async fn write(&self, upload: &Arc<dyn StagedUpload>, offset: usize, data: &[u8]) -> VfsResult<()> {
         upload.write(offset as u64, data.to_vec().into(), &self.guard).await
     }
 
     /// Publishes the upload and returns the bytes credited for the replaced file.
-    async fn publish(&self, upload: &Arc<dyn Staged>) -> VfsResult<Option<u64>> {
+    async fn publish(&self, upload: &Arc<dyn StagedUpload>) -> VfsResult<Option<u64>> {
         let Some(caught) = upload.publish(Durability::None, &self.guard).await? else { return Ok(None) };
         Ok(caught.measure_and_unlink(&self.guard).await?.map(|claim| claim.bytes))
     }

@@ -14,7 +14,7 @@ use crate::{GuardRef, VfsResult};
 
 use super::descriptor::Descriptor;
 use super::file::write_all;
-use super::keeper::measure;
+use super::fs_kind::fstat_fresh;
 use super::system::attempt;
 
 /// The number of attempts to take the lock. A node holds it for only one write. If another program holds it longer, the
@@ -26,16 +26,16 @@ const PAUSE: Duration = Duration::from_millis(20);
 #[derive(Default)]
 pub(super) struct Appender {
     /// Serializes this handle's concurrent writes, which share one file lock.
-    turn: Mutex<()>,
+    write_lock: Mutex<()>,
     /// Whether locking is skipped, because the share lacks locks or another program holds the lock.
     without_lock: AtomicBool,
 }
 
 impl Appender {
     pub fn append(&self, file: &Descriptor, data: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let _turn = self.turn.lock();
+        let _turn = self.write_lock.lock();
         let is_locked = self.lock(file, guard)?;
-        let written = measure(guard, &**file).and_then(|_| write_all(file, 0, data, guard));
+        let written = fstat_fresh(guard, &**file).and_then(|_| write_all(file, 0, data, guard));
         if is_locked {
             // Unlock without checking the guard, because others are waiting. NFS flushes writes before it unlocks
             // (`nfs(5)`).

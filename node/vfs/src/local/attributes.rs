@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use crate::{FileKind, GuardRef, Stopped, VfsResult};
 
 use super::set_stat::mode_of;
-use super::system::{MODE_BITS, attempt, descriptor_path, fact, guarded, kind, stat_of};
+use super::system::{MODE_BITS, attempt, descriptor_path, guarded, kind, stat_of, vfs_error};
 
 const ACL: &str = "system.posix_acl_access";
 /// The buffer size for an ACL. It holds a thousand entries on any file system.
@@ -25,14 +25,19 @@ pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult
 
 /// The attributes that the client set on the upload. They are not copied from the replaced file.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Chosen {
+pub(super) struct ExplicitAttributes {
     pub mode: bool,
     pub owner: bool,
 }
 
 /// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Owner and ACL are best
 /// effort. Returns whether the upload changed.
-pub(super) fn take_over(old: &OwnedFd, new: &OwnedFd, chosen: Chosen, guard: &GuardRef) -> VfsResult<bool> {
+pub(super) fn copy_attributes(
+    old: &OwnedFd,
+    new: &OwnedFd,
+    chosen: ExplicitAttributes,
+    guard: &GuardRef,
+) -> VfsResult<bool> {
     let (was, is) = (stat_of(guard, old)?, stat_of(guard, new)?);
     // A symlink's mode is always 0777, which would open the upload to everyone.
     if kind(&was) != FileKind::File {
@@ -56,7 +61,7 @@ fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsRe
     match attempt(guard, || rustix::fs::fchown(new, Some(uid), Some(gid)))? {
         Ok(()) => Ok(true),
         Err(Errno::PERM | Errno::INVAL | Errno::OPNOTSUPP) => Ok(false),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 

@@ -7,41 +7,41 @@ use async_trait::async_trait;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::{Caught, CreditClaim, Durability, FileKind, GuardRef, VfsError, VfsResult};
+use crate::{CapturedFile, CreditClaim, Durability, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::staging::StagingFolder;
-use super::system::{attempt, fact, guarded, inode_name, kind};
+use super::system::{attempt, guarded, inode_name, kind, vfs_error};
 
 /// A captured file in a staging folder.
-pub(super) struct CaughtFile {
+pub(super) struct LocalCapture {
     folder: Arc<StagingFolder>,
     /// The name in staging, or `None` if the storage could not capture the replaced file.
     name: Option<String>,
     /// Folders to be synced before anything is credited.
     unsynced: Vec<Arc<OwnedFd>>,
     /// Whether a sync failed, so that a power cut may restore the file.
-    is_doubtful: bool,
+    sync_failed: bool,
 }
 
-impl CaughtFile {
+impl LocalCapture {
     pub fn new(folder: Arc<StagingFolder>, name: Option<String>, unsynced: Vec<Arc<OwnedFd>>) -> Self {
-        Self { folder, name, unsynced, is_doubtful: false }
+        Self { folder, name, unsynced, sync_failed: false }
     }
 
     /// Records the result of syncing the file's folders under this durability. A failure becomes [`VfsError::Taken`].
-    pub fn settled(mut self, settled: VfsResult<()>, durability: Durability) -> VfsResult<Self> {
+    pub fn after_sync(mut self, settled: VfsResult<()>, durability: Durability) -> VfsResult<Self> {
         match settled {
             Ok(()) if durability == Durability::Close => self.unsynced.clear(),
             Ok(()) => {}
-            Err(after) => return Err(self.taken(after)),
+            Err(after) => return Err(self.into_error(after)),
         }
         Ok(self)
     }
 
     /// Wraps the error of a step after the capture. Any error but `Stopped` forfeits the credit. The kernel reports a
     /// failed sync only once, so a successful retry would prove nothing.
-    pub fn taken(mut self, after: VfsError) -> VfsError {
-        self.is_doubtful = !matches!(after, VfsError::Stopped(_));
+    pub fn into_error(mut self, after: VfsError) -> VfsError {
+        self.sync_failed = !matches!(after, VfsError::Stopped(_));
         VfsError::Taken { caught: Box::new(self), after: Box::new(after) }
     }
 
@@ -52,30 +52,30 @@ impl CaughtFile {
         };
         let Some(name) = self.name.as_deref() else { return Ok(None) };
         // A fence may have unlinked the file already. It then stays charged until a scan.
-        let Some(stat) = self.folder.look(name, guard)? else { return Ok(None) };
+        let Some(stat) = self.folder.lstat(name, guard)? else { return Ok(None) };
         let bytes = match kind(&stat) {
             FileKind::File => Some(stat.stx_size),
             FileKind::Symlink => Some(0),
             FileKind::Directory | FileKind::Other => None,
         };
-        let handle = self.folder.keeper.handle(guard, &self.folder.folder, name)?;
+        let handle = self.folder.fs_kind.handle(guard, &self.folder.folder, name)?;
         match attempt(guard, || rustix::fs::unlinkat(&self.folder.folder, name, AtFlags::empty()))? {
             Ok(()) => {}
             // A fence unlinked it between the two calls. Fences credit nothing, so the credit is still ours.
             Err(Errno::NOENT) => {}
-            Err(errno) => return Err(fact(errno)),
+            Err(errno) => return Err(vfs_error(errno)),
         }
         synced?;
-        let is_credited = stat.stx_nlink == 1 && !self.is_doubtful;
+        let is_credited = stat.stx_nlink == 1 && !self.sync_failed;
         Ok(bytes.filter(|_| is_credited).map(|bytes| CreditClaim { bytes, files: 1, inode: inode_name(&stat), handle }))
     }
 }
 
 #[async_trait]
-impl Caught for CaughtFile {
+impl CapturedFile for LocalCapture {
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>> {
-        let (prompt, guard) = (self.folder.prompt.clone(), guard.clone());
-        prompt.wait_for(move || self.measure(&guard)).await
+        let (io, guard) = (self.folder.io.clone(), guard.clone());
+        io.run_blocking(move || self.measure(&guard)).await
     }
 }
 
@@ -97,9 +97,11 @@ mod tests {
         for (after, credited) in [(failed, None), (VfsError::Stopped(Stopped), Some(6))] {
             let path = dir.path().join(".flotilla/7/3/caught");
             std::fs::write(&path, b"caught").unwrap();
-            let caught = CaughtFile::new(staging.clone(), Some("caught".into()), vec![shared.folder.clone()]);
-            let VfsError::Taken { caught, .. } = caught.taken(after) else { panic!("it brings what was caught") };
-            let claim = caught.measure_and_unlink(&guard).await.unwrap();
+            let captured = LocalCapture::new(staging.clone(), Some("caught".into()), vec![shared.folder.clone()]);
+            let VfsError::Taken { caught: captured, .. } = captured.into_error(after) else {
+                panic!("it brings what was caught")
+            };
+            let claim = captured.measure_and_unlink(&guard).await.unwrap();
             assert_eq!(claim.map(|claim| claim.bytes), credited);
             assert!(!path.exists());
         }

@@ -5,17 +5,17 @@ use std::ops::Deref;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use super::prompt::Prompt;
+use super::inline_io::InlineIo;
 
 pub(super) struct Descriptor {
     /// `None` only while it is dropped.
     file: Option<OwnedFd>,
-    prompt: Arc<Prompt>,
+    io: Arc<InlineIo>,
 }
 
 impl Descriptor {
-    pub fn new(file: OwnedFd, prompt: &Arc<Prompt>) -> Arc<Self> {
-        Arc::new(Self { file: Some(file), prompt: Arc::clone(prompt) })
+    pub fn new(file: OwnedFd, io: &Arc<InlineIo>) -> Arc<Self> {
+        Arc::new(Self { file: Some(file), io: Arc::clone(io) })
     }
 
     /// Closes the file now, unless another call still uses it. Call this only on a thread that may block.
@@ -37,7 +37,7 @@ impl Deref for Descriptor {
 impl Drop for Descriptor {
     fn drop(&mut self) {
         if let Some(file) = self.file.take() {
-            self.prompt.dispose(file);
+            self.io.dispose(file);
         }
     }
 }

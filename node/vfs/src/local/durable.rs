@@ -19,9 +19,9 @@ const DEPTH_MAX: usize = 4096;
 /// The folders that this node created or moved under durability `none`. Their entries in their parents may not be
 /// durable.
 #[derive(Default)]
-pub(super) struct Unsynced(Mutex<HashSet<Identity>>);
+pub(super) struct UnsyncedFolders(Mutex<HashSet<Identity>>);
 
-impl Unsynced {
+impl UnsyncedFolders {
     fn set(&self) -> MutexGuard<'_, HashSet<Identity>> {
         self.0.lock().expect("no holder of this lock panics")
     }
@@ -85,7 +85,7 @@ impl Shared {
     }
 
     /// Syncs a changed folder if the durability requires it.
-    pub(super) fn settle_folder(&self, folder: &OwnedFd, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+    pub(super) fn sync_if_durable(&self, folder: &OwnedFd, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         match durability {
             Durability::Close => self.sync_folder(folder, guard),
             Durability::None => Ok(()),

@@ -6,18 +6,18 @@ use rustix::io::Errno;
 use crate::{FileKind, GuardRef, VfsError, VfsResult};
 
 use super::Shared;
-use super::ours::{KEPT, enter_or_make};
-use super::place::Place;
-use super::system::{Identity, attempt, fact, guarded, identity, kind};
+use super::internal_dir::{KEPT, enter_or_make};
+use super::place::EntryRef;
+use super::system::{Identity, attempt, guarded, identity, kind, vfs_error};
 
 /// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
 const ROUNDS: usize = 8;
 
 /// The location of the uploaded file after its exchange was undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Own {
+pub(super) enum UndoOutcome {
     /// In staging again: nothing was published.
-    Back,
+    BackInStaging,
     /// Published, and since replaced or removed by another session, which credits it.
     Gone,
 }
@@ -25,23 +25,23 @@ pub(super) enum Own {
 /// Moves the directory `held` from staging back to `name`, where the uploaded file `own` displaced it.
 pub(super) fn undo(
     shared: &Shared,
-    held: Place<'_>,
-    name: Place<'_>,
+    held: EntryRef<'_>,
+    name: EntryRef<'_>,
     own: Identity,
     guard: &GuardRef,
-) -> VfsResult<Own> {
+) -> VfsResult<UndoOutcome> {
     for round in 0..ROUNDS {
         let exchanged =
             attempt(guard, || rustix::fs::renameat_with(held.0, held.1, name.0, name.1, RenameFlags::EXCHANGE))?;
         match exchanged {
             Ok(()) => {}
-            Err(Errno::NOENT) if is_put(shared, held, name, guard)? => return Ok(Own::Gone),
+            Err(Errno::NOENT) if try_restore(shared, held, name, guard)? => return Ok(UndoOutcome::Gone),
             Err(Errno::NOENT) => continue,
-            Err(errno) => return Err(fact(errno)),
+            Err(errno) => return Err(vfs_error(errno)),
         }
-        let Some(stat) = shared.keeper.look(guard, held.0, held.1)? else { return Err(VfsError::Fenced) };
+        let Some(stat) = shared.fs_kind.lstat(guard, held.0, held.1)? else { return Err(VfsError::Fenced) };
         if identity(&stat) == own {
-            return Ok(Own::Back);
+            return Ok(UndoOutcome::BackInStaging);
         }
         // This is another session's acknowledged file. One more exchange restores it and takes the directory again.
         if kind(&stat) == FileKind::Directory && round > 0 {
@@ -49,11 +49,11 @@ pub(super) fn undo(
         }
     }
     keep_aside(shared, held, "a directory was caught by an upload and its name is taken", guard)?;
-    Ok(Own::Gone)
+    Ok(UndoOutcome::Gone)
 }
 
 /// Moves `held` to the free `name`. Returns `false` if the name was taken concurrently.
-fn is_put(shared: &Shared, held: Place<'_>, name: Place<'_>, guard: &GuardRef) -> VfsResult<bool> {
+fn try_restore(shared: &Shared, held: EntryRef<'_>, name: EntryRef<'_>, guard: &GuardRef) -> VfsResult<bool> {
     match shared.place_new(guard, held, name) {
         Ok(()) => Ok(true),
         Err(VfsError::Exists) => Ok(false),
@@ -63,15 +63,15 @@ fn is_put(shared: &Shared, held: Place<'_>, name: Place<'_>, guard: &GuardRef) -
 }
 
 /// Moves an entry that is not an upload from staging to `.flotilla/kept/`, for an operator to restore.
-pub(super) fn keep_aside(shared: &Shared, held: Place<'_>, why: &str, guard: &GuardRef) -> VfsResult<()> {
-    let ours = shared.ours(guard)?;
-    let (kept, _) = enter_or_make(shared.keeper, guard, &ours, KEPT)?;
+pub(super) fn keep_aside(shared: &Shared, held: EntryRef<'_>, why: &str, guard: &GuardRef) -> VfsResult<()> {
+    let internal_dir = shared.internal_dir(guard)?;
+    let (kept, _) = enter_or_make(shared.fs_kind, guard, &internal_dir, KEPT)?;
     let name = format!("{:016x}", rand::random::<u64>());
     // A separate folder leaves the entry's mode unchanged, and records when it was moved.
     guarded(guard, || rustix::fs::mkdirat(&kept, &name, Mode::RWXU))?;
     let to = [name.as_bytes(), b"/", held.1].concat();
     let call = || rustix::fs::renameat(held.0, held.1, &kept, &to[..]);
-    shared.keeper.rename(guard, held, (&kept, &to[..]), call)?;
+    shared.fs_kind.rename(guard, held, (&kept, &to[..]), call)?;
     tracing::error!(
         storage = shared.name,
         kept = format!(".flotilla/{KEPT}/{}", String::from_utf8_lossy(&to)),

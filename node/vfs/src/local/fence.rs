@@ -6,12 +6,12 @@ use std::time::Duration;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::{FileKind, GuardRef, IsOver, VfsError, VfsResult};
+use crate::{EpochEndedFn, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::Shared;
 use super::exchange::keep_aside;
-use super::ours::enter;
-use super::system::{attempt, fact, guarded, kind, look_at};
+use super::internal_dir::enter;
+use super::system::{attempt, guarded, kind, lstat_cached, vfs_error};
 
 /// The maximum number of attempts to empty and remove the folder. Each thread of the dead epoch that froze inside a
 /// call can add one file. NFS also retains a name for each file that is still open on this machine.
@@ -22,18 +22,18 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
     shared.staging.end(account, epoch);
     super::review::clear(shared, account, epoch);
-    let ours = shared.ours(guard)?;
-    let Some(of_account) = enter(shared.keeper, guard, &ours, &account.to_string())? else { return Ok(()) };
+    let internal_dir = shared.internal_dir(guard)?;
+    let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? else { return Ok(()) };
     let name = epoch.to_string();
     for round in 0..ROUNDS {
-        if let Some(folder) = enter(shared.keeper, guard, &of_account, &name)? {
+        if let Some(folder) = enter(shared.fs_kind, guard, &of_account, &name)? {
             empty(shared, folder, guard)?;
         }
         match attempt(guard, || rustix::fs::unlinkat(&of_account, &name, AtFlags::REMOVEDIR))? {
             // Sync even if another node removed the folder, because the fence holds only once it is durable.
             Ok(()) | Err(Errno::NOENT) => return guarded(guard, || rustix::fs::fsync(&of_account)),
             Err(Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => {}
-            Err(errno) => return Err(fact(errno)),
+            Err(errno) => return Err(vfs_error(errno)),
         }
         // There is no event to wait for. This sleeps on the blocking pool, a bounded number of times.
         std::thread::sleep(Duration::from_millis(u64::from(round)).min(PAUSE_MAX));
@@ -45,9 +45,11 @@ pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef)
 
 /// Removes the empty staging folders of ended epochs, and returns the ended epochs whose folders remain. It need not
 /// list them, because `rmdir` fails on a folder that is not empty.
-pub(super) fn sweep(shared: &Shared, account: u64, is_over: &IsOver, guard: &GuardRef) -> VfsResult<Vec<u64>> {
-    let ours = shared.ours(guard)?;
-    let Some(of_account) = enter(shared.keeper, guard, &ours, &account.to_string())? else { return Ok(Vec::new()) };
+pub(super) fn sweep(shared: &Shared, account: u64, is_over: &EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
+    let internal_dir = shared.internal_dir(guard)?;
+    let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? else {
+        return Ok(Vec::new());
+    };
     let (mut over, mut left) = (Vec::new(), Vec::new());
     each_name(shared, &of_account, guard, |name| {
         // Accept only canonical decimal numbers, as we write them.
@@ -68,16 +70,16 @@ pub(super) fn sweep(shared: &Shared, account: u64, is_over: &IsOver, guard: &Gua
 /// Removes a deleted account's staging folders. It makes one pass, because the account gets no new files. A folder that
 /// fills again stays.
 pub(super) fn forget(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<()> {
-    let (ours, account) = (shared.ours(guard)?, account.to_string());
-    let Some(of_account) = enter(shared.keeper, guard, &ours, &account)? else { return Ok(()) };
+    let (internal_dir, account) = (shared.internal_dir(guard)?, account.to_string());
+    let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account)? else { return Ok(()) };
     each_name(shared, &of_account, guard, |epoch| {
         let Ok(epoch) = std::str::from_utf8(epoch) else { return Ok(()) };
-        if let Some(folder) = enter(shared.keeper, guard, &of_account, epoch)? {
+        if let Some(folder) = enter(shared.fs_kind, guard, &of_account, epoch)? {
             empty(shared, folder, guard)?;
         }
         remove_empty(&of_account, epoch, guard).map(drop)
     })?;
-    remove_empty(&ours, &account, guard).map(drop)
+    remove_empty(&internal_dir, &account, guard).map(drop)
 }
 
 /// Removes a folder. Returns `false` if it is not empty.
@@ -86,7 +88,7 @@ fn remove_empty(above: &OwnedFd, folder: &str, guard: &GuardRef) -> VfsResult<bo
         // Another node may have removed it.
         Ok(()) | Err(Errno::NOENT) => Ok(true),
         Err(Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => Ok(false),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 
@@ -102,14 +104,14 @@ pub(super) fn each_name(
     guard: &GuardRef,
     mut each: impl FnMut(&[u8]) -> VfsResult<()>,
 ) -> VfsResult<()> {
-    shared.keeper.refresh(guard, folder)?;
+    shared.fs_kind.refresh(guard, folder)?;
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let listed = guarded(guard, || rustix::fs::openat(folder, c".", flags, Mode::empty()))?;
-    let mut names = Dir::new(listed).map_err(fact)?;
+    let mut names = Dir::new(listed).map_err(vfs_error)?;
     loop {
         guard.check()?;
         let Some(entry) = names.read() else { return Ok(()) };
-        let entry = entry.map_err(fact)?;
+        let entry = entry.map_err(vfs_error)?;
         let name = entry.file_name().to_bytes();
         if !matches!(name, b"." | b"..") {
             each(name)?;
@@ -118,7 +120,7 @@ pub(super) fn each_name(
 }
 
 fn clear(shared: &Shared, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
-    let Some(stat) = look_at(guard, folder, name)? else { return Ok(()) };
+    let Some(stat) = lstat_cached(guard, folder, name)? else { return Ok(()) };
     if kind(&stat) == FileKind::Directory {
         return match keep_aside(shared, (folder, name), "a directory was in a fenced staging folder", guard) {
             Err(VfsError::NotFound) => Ok(()),
@@ -128,6 +130,6 @@ fn clear(shared: &Shared, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> Vf
     match attempt(guard, || rustix::fs::unlinkat(folder, name, AtFlags::empty()))? {
         // The entry may now be a directory, or NFS's name for an open file. The next round handles it.
         Ok(()) | Err(Errno::NOENT | Errno::ISDIR | Errno::PERM | Errno::BUSY) => Ok(()),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }

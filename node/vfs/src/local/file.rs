@@ -15,9 +15,9 @@ use crate::{Durability, File, FileStat, GuardRef, InodeName, SetStat, VfsError, 
 use super::Shared;
 use super::append::Appender;
 use super::descriptor::Descriptor;
-use super::keeper::{Keeper, measure};
+use super::fs_kind::{FsKind, fstat_fresh};
 use super::set_stat::set_file;
-use super::system::{fact, file_stat, guarded};
+use super::system::{file_stat, guarded, vfs_error};
 
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
@@ -38,13 +38,13 @@ impl LocalFile {
     /// Wraps an open file. Handles that write pass the parent folder as `named_in`.
     pub(super) fn new(shared: Arc<Shared>, file: OwnedFd, inode: InodeName, named_in: Option<Arc<OwnedFd>>) -> Self {
         let named_in = Mutex::new(named_in);
-        let descriptor = Descriptor::new(file, &shared.prompt);
+        let descriptor = Descriptor::new(file, &shared.io);
         Self { shared, descriptor, inode, reader: Reader::default(), appender: None, named_in }
     }
 
     /// Sets whether all writes append.
     pub(super) fn appending(self, appends: bool) -> Self {
-        let appender = (appends && self.shared.keeper.is_remote()).then(Arc::default);
+        let appender = (appends && self.shared.fs_kind.is_remote()).then(Arc::default);
         Self { appender, ..self }
     }
 }
@@ -56,7 +56,7 @@ impl File for LocalFile {
     }
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
-        self.reader.read_now(self.shared.keeper, &self.descriptor, offset, len, out)
+        self.reader.read_now(self.shared.fs_kind, &self.descriptor, offset, len, out)
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
@@ -64,23 +64,23 @@ impl File for LocalFile {
     }
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        let (keeper, file, guard) = (self.shared.keeper, self.descriptor.clone(), guard.clone());
+        let (fs_kind, file, guard) = (self.shared.fs_kind, self.descriptor.clone(), guard.clone());
         match self.appender.clone() {
-            Some(appender) => self.shared.prompt.run(move || appender.append(&file, &data, &guard)).await,
-            None => self.shared.prompt.run(move || write_in_place(keeper, &file, offset, &data, &guard)).await,
+            Some(appender) => self.shared.io.run(move || appender.append(&file, &data, &guard)).await,
+            None => self.shared.io.run(move || write_in_place(fs_kind, &file, offset, &data, &guard)).await,
         }
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.descriptor.clone(), guard.clone());
-        self.shared.prompt.run(move || Ok(file_stat(&measure(&guard, &**file)?))).await
+        self.shared.io.run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?))).await
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let (file, guard) = (self.descriptor.clone(), guard.clone());
         match wanted.size {
-            None => self.shared.prompt.run(move || set_file(&file, wanted, &guard)).await,
-            Some(_) => self.shared.prompt.wait_for(move || set_file(&file, wanted, &guard)).await,
+            None => self.shared.io.run(move || set_file(&file, wanted, &guard)).await,
+            Some(_) => self.shared.io.run_blocking(move || set_file(&file, wanted, &guard)).await,
         }
     }
 
@@ -89,8 +89,8 @@ impl File for LocalFile {
         let (shared, file, guard) = (self.shared.clone(), self.descriptor.clone(), guard.clone());
         let (named_in, synced) = self
             .shared
-            .prompt
-            .wait_for(move || {
+            .io
+            .run_blocking(move || {
                 let synced = sync(&shared, &file, named_in.as_deref(), &guard);
                 (named_in, synced)
             })
@@ -102,7 +102,7 @@ impl File for LocalFile {
     }
 
     async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        if self.shared.keeper.is_synced(durability) { self.sync(guard).await } else { Ok(()) }
+        if self.shared.fs_kind.needs_sync(durability) { self.sync(guard).await } else { Ok(()) }
     }
 }
 
@@ -130,14 +130,14 @@ pub(super) fn write_all(file: &OwnedFd, offset: u64, data: &[u8], guard: &GuardR
 /// Writes to a file that other nodes can see. An NFS client caches writes for up to 30 s, so they would count too
 /// little. Requesting the size flushes that cache.
 pub(super) fn write_in_place(
-    keeper: Keeper,
+    fs_kind: FsKind,
     file: &OwnedFd,
     offset: u64,
     data: &[u8],
     guard: &GuardRef,
 ) -> VfsResult<()> {
     write_all(file, offset, data, guard)?;
-    if keeper.is_remote() { measure(guard, file).map(drop) } else { Ok(()) }
+    if fs_kind.is_remote() { fstat_fresh(guard, file).map(drop) } else { Ok(()) }
 }
 
 /// The read state of one handle. Cached data is read inline, and other data with read-ahead.
@@ -154,18 +154,18 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn read_now(
         &self,
-        keeper: Keeper,
+        fs_kind: FsKind,
         file: &OwnedFd,
         offset: u64,
         len: usize,
         out: &mut Vec<u8>,
     ) -> Option<VfsResult<usize>> {
-        if keeper.is_remote() {
+        if fs_kind.is_remote() {
             return None;
         }
         let before = out.len();
         out.resize(before + len, 0);
-        let read = self.read_cached(keeper, file, offset, &mut out[before..]);
+        let read = self.read_cached(fs_kind, file, offset, &mut out[before..]);
         out.truncate(before + read.unwrap_or(0));
         match read {
             Ok(count) => {
@@ -173,11 +173,17 @@ impl Reader {
                 Some(Ok(count))
             }
             Err(Errno::AGAIN | Errno::INTR) => None,
-            Err(errno) => Some(Err(fact(errno))),
+            Err(errno) => Some(Err(vfs_error(errno))),
         }
     }
 
-    fn read_cached(&self, keeper: Keeper, file: &OwnedFd, offset: u64, buffer: &mut [u8]) -> rustix::io::Result<usize> {
+    fn read_cached(
+        &self,
+        fs_kind: FsKind,
+        file: &OwnedFd,
+        offset: u64,
+        buffer: &mut [u8],
+    ) -> rustix::io::Result<usize> {
         if !self.without_nowait.load(Ordering::Relaxed) {
             let mut slices = [IoSliceMut::new(&mut *buffer)];
             match rustix::io::preadv2(file, &mut slices, offset, ReadWriteFlags::NOWAIT) {
@@ -185,8 +191,8 @@ impl Reader {
                 other => return other,
             }
         }
-        match keeper {
-            Keeper::Memory => rustix::io::pread(file, buffer, offset),
+        match fs_kind {
+            FsKind::Memory => rustix::io::pread(file, buffer, offset),
             // Without `RWF_NOWAIT`, any read might block.
             _ => Err(Errno::AGAIN),
         }
@@ -209,7 +215,7 @@ impl Reader {
             }
             read_all(&file, offset, len, &guard)
         };
-        shared.prompt.wait_for(read).await
+        shared.io.run_blocking(read).await
     }
 }
 

@@ -12,10 +12,10 @@ impl OpenRoot {
         if !self.shared.capability.hard_links {
             return Err(VfsError::Unsupported("this storage has no hard links"));
         }
-        let from = self.spot(from, Access::Names, guard)?;
-        let to = self.spot(to, access(durability), guard)?;
+        let from = self.resolve(from, Access::Names, guard)?;
+        let to = self.resolve(to, access(durability), guard)?;
         guard.may_move(inode_name(&from.stat(guard)?))?;
-        from.keeper.link(guard, from.place(), to.place())?;
-        self.shared.settle_folder(&to.folder, durability, guard).map_err(VfsError::made)
+        from.fs_kind.link(guard, from.place(), to.place())?;
+        self.shared.sync_if_durable(&to.folder, durability, guard).map_err(VfsError::made)
     }
 }

@@ -7,17 +7,17 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::{GuardRef, VfsError, VfsResult};
 
-use super::ours::is_ours;
+use super::internal_dir::is_internal;
 use super::root::OpenRoot;
-use super::system::{guarded, identity, look_at, stat_of};
+use super::system::{guarded, identity, lstat_cached, stat_of};
 
 /// A bound on folder depth, given by the maximum path length.
 const DEPTH_MAX: usize = 4096;
 
 impl OpenRoot {
     /// Refuses a folder that is `.flotilla` or inside it. Walking up is safe, because folders never move out of there.
-    pub(super) fn refuse_ours(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
-        let Some(ours) = self.hides else { return Ok(()) };
+    pub(super) fn refuse_internal_dir(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+        let Some(internal_dir) = self.hidden_dir else { return Ok(()) };
         let mut above: Option<OwnedFd> = None;
         for _ in 0..DEPTH_MAX {
             let current = above.as_ref().unwrap_or(folder);
@@ -25,7 +25,7 @@ impl OpenRoot {
             if id == self.identity {
                 return Ok(());
             }
-            if id == ours {
+            if id == internal_dir {
                 break;
             }
             above = Some(step_up(current, guard)?);
@@ -34,12 +34,12 @@ impl OpenRoot {
     }
 
     /// Refuses `.flotilla` as a name in `folder`, in any case and under any alias of a case-folding file system.
-    pub(super) fn refuse_our_name(&self, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let Some(ours) = self.hides else { return Ok(()) };
+    pub(super) fn refuse_internal_name(&self, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        let Some(internal_dir) = self.hidden_dir else { return Ok(()) };
         if !self.is_top(folder, guard)? {
             return Ok(());
         }
-        if is_ours(name) || look_at(guard, folder, name)?.is_some_and(|stat| identity(&stat) == ours) {
+        if is_internal(name) || lstat_cached(guard, folder, name)?.is_some_and(|stat| identity(&stat) == internal_dir) {
             return Err(VfsError::Denied);
         }
         Ok(())

@@ -5,68 +5,68 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use rustix::fs::{Dir as Names, Mode, OFlags};
 
-use crate::{Dir, DirEntry, GuardRef, Use, VfsError, VfsResult};
+use crate::{Dir, DirEntry, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::Shared;
-use super::ours::is_ours;
+use super::internal_dir::is_internal;
 use super::resolve::check_path;
 use super::root::OpenRoot;
-use super::system::{Identity, fact, file_stat, guarded, identity, look_at, stat_of};
+use super::system::{Identity, file_stat, guarded, identity, lstat_cached, stat_of, vfs_error};
 
 /// An open listing.
 pub(super) struct Listing {
     shared: Arc<Shared>,
     /// `None` while a batch of it is being read.
-    open: Option<Opened>,
+    open: Option<DirReader>,
     /// Whether a batch has been read. Later batches are then probably cached.
     begun: bool,
 }
 
 impl Listing {
-    pub fn new(shared: Arc<Shared>, open: Opened) -> Self {
+    pub fn new(shared: Arc<Shared>, open: DirReader) -> Self {
         Self { shared, open: Some(open), begun: false }
     }
 }
 
-pub(super) struct Opened {
+pub(super) struct DirReader {
     names: Names,
     /// The identity of `.flotilla`, if it is in this folder.
     hidden: Option<Identity>,
 }
 
 impl OpenRoot {
-    pub(super) fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Opened> {
+    pub(super) fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<DirReader> {
         check_path(path)?;
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NONBLOCK;
         let folder = if path.is_empty() {
             guarded(guard, || rustix::fs::openat(&self.folder, c".", flags | OFlags::CLOEXEC, Mode::empty()))?
         } else {
-            self.open_in_root(path, flags, guard).map_err(|error| self.missing(path, b"", error, guard))?
+            self.open_in_root(path, flags, guard).map_err(|error| self.mask_missing(path, b"", error, guard))?
         };
-        self.refuse_ours(&folder, guard)?;
-        self.judge(&folder, b"", Use::Operate, guard)?;
-        self.shared.keeper.refresh(guard, &folder)?;
-        let hidden = match self.hides {
-            Some(ours) if identity(&stat_of(guard, &folder)?) == self.identity => Some(ours),
+        self.refuse_internal_dir(&folder, guard)?;
+        self.authorize(&folder, b"", NameUse::Operate, guard)?;
+        self.shared.fs_kind.refresh(guard, &folder)?;
+        let hidden = match self.hidden_dir {
+            Some(internal_dir) if identity(&stat_of(guard, &folder)?) == self.identity => Some(internal_dir),
             _ => None,
         };
-        guard_names(folder, guard).map(|names| Opened { names, hidden })
+        guard_names(folder, guard).map(|names| DirReader { names, hidden })
     }
 }
 
 fn guard_names(folder: std::os::fd::OwnedFd, guard: &GuardRef) -> VfsResult<Names> {
     guard.check()?;
-    Names::new(folder).map_err(fact)
+    Names::new(folder).map_err(vfs_error)
 }
 
-impl Opened {
+impl DirReader {
     fn read(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
         let mut batch = Vec::with_capacity(max.min(1024));
         while batch.len() < max {
             guard.check()?;
             let Some(entry) = self.names.read() else { break };
-            let entry = entry.map_err(fact)?;
-            if let Some(entry) = self.look(entry.file_name().to_bytes(), guard)? {
+            let entry = entry.map_err(vfs_error)?;
+            if let Some(entry) = self.stat_entry(entry.file_name().to_bytes(), guard)? {
                 batch.push(entry);
             }
         }
@@ -74,12 +74,12 @@ impl Opened {
     }
 
     /// Stats an entry. Returns `None` if it is hidden, or was removed since its name was read.
-    fn look(&self, name: &[u8], guard: &GuardRef) -> VfsResult<Option<DirEntry>> {
-        if matches!(name, b"." | b"..") || (self.hidden.is_some() && is_ours(name)) {
+    fn stat_entry(&self, name: &[u8], guard: &GuardRef) -> VfsResult<Option<DirEntry>> {
+        if matches!(name, b"." | b"..") || (self.hidden.is_some() && is_internal(name)) {
             return Ok(None);
         }
-        let folder = self.names.fd().map_err(fact)?;
-        let Some(stat) = look_at(guard, folder, name)? else { return Ok(None) };
+        let folder = self.names.fd().map_err(vfs_error)?;
+        let Some(stat) = lstat_cached(guard, folder, name)? else { return Ok(None) };
         if self.hidden == Some(identity(&stat)) {
             return Ok(None);
         }
@@ -90,7 +90,7 @@ impl Opened {
 impl Drop for Listing {
     fn drop(&mut self) {
         if let Some(open) = self.open.take() {
-            self.shared.prompt.dispose(open);
+            self.shared.io.dispose(open);
         }
     }
 }
@@ -106,9 +106,9 @@ impl Dir for Listing {
         };
         // The first batch may have to read the folder and each inode from disk.
         let (open, batch) = if std::mem::replace(&mut self.begun, true) {
-            self.shared.prompt.run(read).await
+            self.shared.io.run(read).await
         } else {
-            self.shared.prompt.wait_for(read).await
+            self.shared.io.run_blocking(read).await
         };
         self.open = Some(open);
         batch

@@ -6,20 +6,20 @@ use crate::{Durability, FileKind, GuardRef, VfsResult};
 
 use super::resolve::Access;
 use super::root::OpenRoot;
-use super::system::{guarded, identity, look_at};
+use super::system::{guarded, identity, lstat_cached};
 
 impl OpenRoot {
     pub(super) fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let spot = self.spot(path, access(durability), guard)?;
+        let resolved = self.resolve(path, access(durability), guard)?;
         let mode = Mode::from_raw_mode(self.shared.new_mode(mode));
-        guarded(guard, || rustix::fs::mkdirat(&spot.folder, &spot.name[..], mode))?;
+        guarded(guard, || rustix::fs::mkdirat(&resolved.folder, &resolved.name[..], mode))?;
         if self.shared.umask.is_some() {
-            super::set_stat::widen_folder(&spot.open_path(guard)?, mode, guard)?;
+            super::set_stat::widen_folder(&resolved.open_path(guard)?, mode, guard)?;
         }
-        self.ownership.give_name(spot.keeper, spot.place(), FileKind::Directory, guard)?;
+        self.ownership.chown_at(resolved.fs_kind, resolved.place(), FileKind::Directory, guard)?;
         match durability {
-            Durability::Close => self.shared.sync_folder(&spot.folder, guard),
-            Durability::None => match look_at(guard, &spot.folder, &spot.name)? {
+            Durability::Close => self.shared.sync_folder(&resolved.folder, guard),
+            Durability::None => match lstat_cached(guard, &resolved.folder, &resolved.name)? {
                 Some(made) => self.shared.note_unsynced(identity(&made), guard),
                 None => Ok(()),
             },

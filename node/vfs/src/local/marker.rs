@@ -10,8 +10,8 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
-use super::ours::{OURS, enter, enter_or_make};
-use super::system::{fact, guarded, identity, stat_of, wanted_stat};
+use super::internal_dir::{INTERNAL_DIR, enter, enter_or_make};
+use super::system::{guarded, identity, stat_of, statx_mask, vfs_error};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
@@ -25,15 +25,15 @@ const FRESH_SECONDS: i64 = 600;
 pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
     let guard = NoGuard::shared();
     require_same_folder(shared, &guard)?;
-    let Some(ours) = enter(shared.keeper, &guard, &shared.folder, OURS)? else {
-        shared.remember_ours(None);
+    let Some(internal_dir) = enter(shared.fs_kind, &guard, &shared.folder, INTERNAL_DIR)? else {
+        shared.cache_internal_dir(None);
         return Ok(None);
     };
-    let Some(text) = read_text(shared, &guard, &ours)? else {
-        shared.remember_ours(None);
+    let Some(text) = read_text(shared, &guard, &internal_dir)? else {
+        shared.cache_internal_dir(None);
         return Ok(None);
     };
-    shared.remember_ours(Some(Arc::new(ours)));
+    shared.cache_internal_dir(Some(Arc::new(internal_dir)));
     parse(&text).map(Some).ok_or_else(|| refused(&shared.path, "its marker is damaged"))
 }
 
@@ -41,23 +41,23 @@ fn require_same_folder(shared: &Shared, guard: &GuardRef) -> VfsResult<()> {
     let stat = match open_storage_folder(&shared.path) {
         // Only an open makes NFS contact its server, but a stat is enough to detect another mount.
         Err(error) if error.lacks_descriptors() => {
-            guarded(guard, || rustix::fs::statx(CWD, &shared.path, AtFlags::empty(), wanted_stat()))?
+            guarded(guard, || rustix::fs::statx(CWD, &shared.path, AtFlags::empty(), statx_mask()))?
         }
         opened => stat_of(guard, opened?)?,
     };
     if identity(&stat) != shared.folder_identity || stat.stx_mnt_id != shared.mount {
-        shared.lost_its_place.store(true, Ordering::Release);
+        shared.is_replaced.store(true, Ordering::Release);
         return Err(refused(&shared.path, "another folder or mount is there now than when it was opened"));
     }
     Ok(())
 }
 
-fn read_text(shared: &Shared, guard: &GuardRef, ours: impl AsFd) -> VfsResult<Option<Vec<u8>>> {
+fn read_text(shared: &Shared, guard: &GuardRef, internal_dir: impl AsFd) -> VfsResult<Option<Vec<u8>>> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-    let file = match shared.keeper.open(guard, &ours, MARKER.as_bytes(), flags, Mode::empty())? {
+    let file = match shared.fs_kind.open(guard, &internal_dir, MARKER.as_bytes(), flags, Mode::empty())? {
         Ok(file) => file,
         Err(Errno::NOENT) => return Ok(None),
-        Err(errno) => return Err(fact(errno)),
+        Err(errno) => return Err(vfs_error(errno)),
     };
     keep_fresh(&file);
     let mut text = Vec::with_capacity(MARKER_MAX);
@@ -86,37 +86,37 @@ pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
     let guard = NoGuard::shared();
     require_same_folder(shared, &guard)?;
     for _ in 0..TRIES {
-        let (ours, _) = enter_or_make(shared.keeper, &guard, &shared.folder, OURS)?;
-        match write_into(shared, &ours, text.as_bytes(), &guard) {
+        let (internal_dir, _) = enter_or_make(shared.fs_kind, &guard, &shared.folder, INTERNAL_DIR)?;
+        match write_into(shared, &internal_dir, text.as_bytes(), &guard) {
             // Another node's probe removed the empty folder concurrently.
             Err(VfsError::NotFound) => continue,
             other => other?,
         }
-        guarded(&guard, || rustix::fs::fsync(&ours))?;
+        guarded(&guard, || rustix::fs::fsync(&internal_dir))?;
         guarded(&guard, || rustix::fs::fsync(&shared.folder))?;
-        shared.remember_ours(Some(Arc::new(ours)));
+        shared.cache_internal_dir(Some(Arc::new(internal_dir)));
         return Ok(());
     }
     Err(VfsError::Io(std::io::Error::other("the folder for the marker vanishes as often as it is made")))
 }
 
-fn write_into(shared: &Shared, ours: &OwnedFd, text: &[u8], guard: &GuardRef) -> VfsResult<()> {
+fn write_into(shared: &Shared, internal_dir: &OwnedFd, text: &[u8], guard: &GuardRef) -> VfsResult<()> {
     if !shared.capability.no_replace && !shared.moves_by_link {
         // This is exclusive but not atomic. A crash here leaves a marker that is refused as damaged.
-        return write_draft(guard, ours, MARKER, text);
+        return write_draft(guard, internal_dir, MARKER, text);
     }
     let draft = format!("{MARKER}-{:016x}", rand::random::<u64>());
-    let (from, to) = ((ours, draft.as_bytes()), (ours, MARKER.as_bytes()));
-    let placed = write_draft(guard, ours, &draft, text).and_then(|()| shared.place_new(guard, from, to));
+    let (from, to) = ((internal_dir, draft.as_bytes()), (internal_dir, MARKER.as_bytes()));
+    let placed = write_draft(guard, internal_dir, &draft, text).and_then(|()| shared.place_new(guard, from, to));
     if placed.is_err() {
-        let _ = rustix::fs::unlinkat(ours, &draft, AtFlags::empty());
+        let _ = rustix::fs::unlinkat(internal_dir, &draft, AtFlags::empty());
     }
     placed
 }
 
-fn write_draft(guard: &GuardRef, ours: &OwnedFd, draft: &str, text: &[u8]) -> VfsResult<()> {
+fn write_draft(guard: &GuardRef, internal_dir: &OwnedFd, draft: &str, text: &[u8]) -> VfsResult<()> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = guarded(guard, || rustix::fs::openat(ours, draft, flags, Mode::RUSR | Mode::WUSR))?;
+    let file = guarded(guard, || rustix::fs::openat(internal_dir, draft, flags, Mode::RUSR | Mode::WUSR))?;
     let mut done = 0;
     while done < text.len() {
         done += guarded(guard, || rustix::io::pwrite(&file, &text[done..], done as u64))?;

@@ -19,7 +19,7 @@ const OWN_NUMBERS: &str = "files cannot be told apart by their numbers: mount it
 pub(super) fn advise(storage: &str, mount: u64) {
     let lines = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return };
-    for advice in judge(kind, options) {
+    for advice in check_options(kind, options) {
         match advice {
             Advice::Mount(advice) => tracing::warn!(storage, kind, options, advice, "share lacks a mount option"),
             Advice::Unknown => tracing::info!(
@@ -44,7 +44,7 @@ fn read(line: &str, mount: u64) -> Option<(&str, &str)> {
     Some((parts.next()?, parts.nth(1)?))
 }
 
-fn judge(kind: &str, options: &str) -> Vec<Advice> {
+fn check_options(kind: &str, options: &str) -> Vec<Advice> {
     let has = |wanted: &str| options.split(',').any(|option| option == wanted);
     let advices = match kind {
         "nfs" | "nfs4" => vec![(!has("lookupcache=none"), NAMES), (has("soft") || has("softerr"), SOFT)],
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn what_a_share_lacks_is_said() {
-        let said = [
+        let cases = [
             ("nfs4", "rw,vers=4.2,hard,lookupcache=none", vec![]),
             ("nfs4", "rw,vers=4.2,hard,lookupcache=pos", vec![Advice::Mount(NAMES)]),
             ("nfs", "rw,vers=3,softerr", vec![Advice::Mount(NAMES), Advice::Mount(SOFT)]),
@@ -87,8 +87,8 @@ mod tests {
             ("ext4", "rw", vec![]),
             ("ceph", "rw", vec![]),
         ];
-        for (kind, options, advices) in said {
-            assert_eq!(judge(kind, options), advices, "{kind} {options}");
+        for (kind, options, advices) in cases {
+            assert_eq!(check_options(kind, options), advices, "{kind} {options}");
         }
     }
 }

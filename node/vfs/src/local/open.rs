@@ -22,18 +22,18 @@ impl OpenRoot {
 
     /// Creates a file that is written in place (protocol rule 8.4). Its first sync also syncs its folder.
     fn make_exclusive(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
-        let spot = self.spot(path, Access::Sync, guard)?;
+        let resolved = self.resolve(path, Access::Sync, guard)?;
         let mode = self.shared.new_mode(how.mode);
         let flags = flags(how) | OFlags::CREATE | OFlags::EXCL;
-        let file = spot.open(flags, Mode::from_raw_mode(mode), guard)?;
+        let file = resolved.open(flags, Mode::from_raw_mode(mode), guard)?;
         // Do not unlink on failure, because the name may refer to another file by now.
-        let inode = self.dress(&file, mode, guard).map_err(VfsError::made)?;
-        Ok(LocalFile::new(self.shared.clone(), file, inode, Some(spot.folder)))
+        let inode = self.init_new_file(&file, mode, guard).map_err(VfsError::made)?;
+        Ok(LocalFile::new(self.shared.clone(), file, inode, Some(resolved.folder)))
     }
 
-    fn dress(&self, file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<InodeName> {
+    fn init_new_file(&self, file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<InodeName> {
         fix_mode(file, mode, guard)?;
-        self.ownership.give(file, guard)?;
+        self.ownership.chown(file, guard)?;
         Ok(inode_name(&stat_of(guard, file)?))
     }
 
@@ -69,11 +69,11 @@ impl OpenRoot {
         if path.is_empty() {
             return Err(VfsError::IsDirectory);
         }
-        let mut spot = self.spot(path, access, guard)?;
+        let mut resolved = self.resolve(path, access, guard)?;
         for _ in 0..=HOPS {
-            match spot.open(flags(how), Mode::empty(), guard) {
-                Err(VfsError::LinkLoop) => spot = self.hop(&spot, access, guard)?,
-                other => return Ok((other?, spot.folder)),
+            match resolved.open(flags(how), Mode::empty(), guard) {
+                Err(VfsError::LinkLoop) => resolved = self.hop(&resolved, access, guard)?,
+                other => return Ok((other?, resolved.folder)),
             }
         }
         Err(VfsError::LinkLoop)

@@ -9,27 +9,27 @@ use rustix::io::Errno;
 use crate::{GuardRef, NoGuard, Owner, VfsError, VfsResult};
 
 use super::Shared;
-use super::ours::is_ours;
+use super::internal_dir::is_internal;
 use super::owner::Ownership;
 use super::resolve::check_path;
 use super::root::OpenRoot;
-use super::system::{attempt, fact, guarded, identity, stat_of};
+use super::system::{attempt, guarded, identity, stat_of, vfs_error};
 
 /// Opens or creates the root at `path`, relative to the storage. An empty path means the storage's top folder.
 pub(super) fn open_root(shared: &Arc<Shared>, path: &str, account: u64, owner: Owner) -> VfsResult<OpenRoot> {
     let guard = NoGuard::shared();
-    let ours = shared.ours(&guard)?;
+    let internal_dir = shared.internal_dir(&guard)?;
     let ownership = Ownership::new(owner);
     let folder = make_folders(shared, path, &ownership, &guard)?;
     let stat = stat_of(&guard, &folder)?;
-    require_same_mount(shared, &ours, &folder, path, &guard)?;
-    let hides = if path.is_empty() { Some(identity(&stat_of(&guard, &ours)?)) } else { None };
+    require_same_mount(shared, &internal_dir, &folder, path, &guard)?;
+    let hidden_dir = if path.is_empty() { Some(identity(&stat_of(&guard, &internal_dir)?)) } else { None };
     Ok(OpenRoot {
         shared: shared.clone(),
         account,
         folder,
         identity: identity(&stat),
-        hides,
+        hidden_dir,
         ownership,
         staging: Mutex::new(None),
     })
@@ -39,12 +39,12 @@ pub(super) fn open_root(shared: &Arc<Shared>, path: &str, account: u64, owner: O
 pub(super) fn is_root_used(shared: &Shared, path: &str) -> VfsResult<bool> {
     let guard = NoGuard::shared();
     let Some(folder) = find_root(shared, path, &guard)? else { return Ok(false) };
-    shared.keeper.refresh(&guard, &folder)?;
-    let mut listing = Dir::new(folder).map_err(fact)?;
+    shared.fs_kind.refresh(&guard, &folder)?;
+    let mut listing = Dir::new(folder).map_err(vfs_error)?;
     while let Some(entry) = listing.read() {
-        let entry = entry.map_err(fact)?;
+        let entry = entry.map_err(vfs_error)?;
         let name = entry.file_name().to_bytes();
-        let is_skipped = matches!(name, b"." | b"..") || (path.is_empty() && is_ours(name));
+        let is_skipped = matches!(name, b"." | b"..") || (path.is_empty() && is_internal(name));
         if !is_skipped {
             return Ok(true);
         }
@@ -74,7 +74,7 @@ fn make_folders(shared: &Shared, path: &str, ownership: &Ownership, guard: &Guar
     }
     // Change only the root's owner. The folders above it may be other users' roots.
     if was_made {
-        ownership.give(&folder, guard)?;
+        ownership.chown(&folder, guard)?;
     }
     Ok(folder)
 }
@@ -82,7 +82,7 @@ fn make_folders(shared: &Shared, path: &str, ownership: &Ownership, guard: &Guar
 fn check_root_path(path: &str) -> VfsResult<()> {
     check_path(path.as_bytes())?;
     let first = path.split('/').next().unwrap_or_default();
-    if is_ours(first.as_bytes()) {
+    if is_internal(first.as_bytes()) {
         return Err(VfsError::Invalid("a root may not lie in .flotilla"));
     }
     Ok(())
@@ -95,7 +95,7 @@ fn enter_or_make(shared: &Shared, parent: &OwnedFd, name: &str, guard: &GuardRef
     }
     match attempt(guard, || rustix::fs::mkdirat(parent, name, Mode::RWXU))? {
         Ok(()) | Err(Errno::EXIST) => {}
-        Err(errno) => return Err(fact(errno)),
+        Err(errno) => return Err(vfs_error(errno)),
     }
     let folder = enter(shared, parent, name, guard)?.ok_or(VfsError::NotFound)?;
     guarded(guard, || rustix::fs::fsync(parent))?;
@@ -107,12 +107,12 @@ fn enter_or_make(shared: &Shared, parent: &OwnedFd, name: &str, guard: &GuardRef
 fn enter(shared: &Shared, parent: impl AsFd, name: &str, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
     // NO_SYMLINKS refuses a symlink with ELOOP. Adding O_NOFOLLOW would turn that into ENOTDIR.
     let flags = OFlags::RDONLY | OFlags::DIRECTORY;
-    match shared.keeper.open(guard, &parent, name.as_bytes(), flags, Mode::empty())? {
+    match shared.fs_kind.open(guard, &parent, name.as_bytes(), flags, Mode::empty())? {
         Ok(folder) => Ok(Some(folder)),
         Err(Errno::NOENT) => Ok(None),
         Err(Errno::LOOP) => Err(VfsError::StorageRefused(format!("{name}: a symbolic link on the way to a root"))),
         Err(Errno::XDEV) => Err(other_mount(name)),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 
@@ -120,12 +120,12 @@ fn enter(shared: &Shared, parent: impl AsFd, name: &str, guard: &GuardRef) -> Vf
 /// between them fail.
 fn require_same_mount(
     shared: &Shared,
-    ours: &OwnedFd,
+    internal_dir: &OwnedFd,
     folder: &OwnedFd,
     path: &str,
     guard: &GuardRef,
 ) -> VfsResult<()> {
-    let (root, staging) = (stat_of(guard, folder)?, stat_of(guard, ours)?);
+    let (root, staging) = (stat_of(guard, folder)?, stat_of(guard, internal_dir)?);
     let is_same = root.stx_mnt_id == shared.mount
         && root.stx_mnt_id == staging.stx_mnt_id
         && (root.stx_dev_major, root.stx_dev_minor) == (staging.stx_dev_major, staging.stx_dev_minor);

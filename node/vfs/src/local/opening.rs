@@ -12,13 +12,13 @@ use crate::{VfsError, VfsResult};
 use super::{LocalOptions, Shared};
 
 /// How long startup waits for a storage. A healthy share needs far less.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Opened = Result<Arc<Shared>, String>;
+type OpenResult = Result<Arc<Shared>, String>;
 
-pub(super) struct Opening(future::Shared<BoxFuture<'static, Opened>>);
+pub(super) struct OpenTask(future::Shared<BoxFuture<'static, OpenResult>>);
 
-impl Opening {
+impl OpenTask {
     /// Starts opening the storage on a blocking thread, which runs even if nothing awaits it.
     pub fn begin(name: &str, path: PathBuf, options: LocalOptions) -> Self {
         let name = name.to_owned();
@@ -30,9 +30,9 @@ impl Opening {
         Self(tokio::task::spawn_blocking(open).map(joined).boxed().shared())
     }
 
-    /// Fails if the storage fails to open within [`PATIENCE`]. A timeout only logs a warning.
-    pub async fn is_plausible(&self, name: &str) -> VfsResult<()> {
-        match tokio::time::timeout(PATIENCE, self.wait()).await {
+    /// Fails if the storage fails to open within [`OPEN_TIMEOUT`]. A timeout only logs a warning.
+    pub async fn wait_briefly(&self, name: &str) -> VfsResult<()> {
+        match tokio::time::timeout(OPEN_TIMEOUT, self.wait()).await {
             Ok(opened) => opened.map(drop),
             Err(_) => {
                 tracing::warn!(storage = name, "storage does not answer: it is opened as soon as it does");
@@ -56,6 +56,6 @@ impl Opening {
     }
 }
 
-fn joined(opened: Result<Opened, tokio::task::JoinError>) -> Opened {
+fn joined(opened: Result<OpenResult, tokio::task::JoinError>) -> OpenResult {
     opened.unwrap_or_else(|error| Err(error.to_string()))
 }

@@ -9,22 +9,24 @@ use rustix::io::Errno;
 
 use crate::{FileKind, GuardRef, Owner, VfsError, VfsResult};
 
-use super::keeper::Keeper;
-use super::place::Place;
+use super::fs_kind::FsKind;
+use super::place::EntryRef;
 use super::resolve::open_path_at;
-use super::system::{attempt, fact, kind, stat_of};
+use super::system::{attempt, kind, stat_of, vfs_error};
 
 /// The mask of CAP_CHOWN, CAP_DAC_OVERRIDE and CAP_FOWNER (`linux/capability.h`). They let the process change a file's
 /// owner, and then still write it and set its mode and times.
-const NEEDED: u64 = 1 << 0 | 1 << 1 | 1 << 3;
+const REQUIRED_CAPS: u64 = 1 << 0 | 1 << 1 | 1 << 3;
 
-/// Whether the process has all capabilities in [`NEEDED`].
-static MAY_GIVE: LazyLock<bool> =
-    LazyLock::new(|| std::fs::read_to_string("/proc/self/status").is_ok_and(|status| holds_needed(&status)));
+/// Whether the process has all capabilities in [`REQUIRED_CAPS`].
+static CAN_CHOWN: LazyLock<bool> =
+    LazyLock::new(|| std::fs::read_to_string("/proc/self/status").is_ok_and(|status| has_required_caps(&status)));
 
-fn holds_needed(status: &str) -> bool {
+fn has_required_caps(status: &str) -> bool {
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    effective.and_then(|held| u64::from_str_radix(held.trim(), 16).ok()).is_some_and(|held| held & NEEDED == NEEDED)
+    effective
+        .and_then(|held| u64::from_str_radix(held.trim(), 16).ok())
+        .is_some_and(|held| held & REQUIRED_CAPS == REQUIRED_CAPS)
 }
 
 /// One root's owner.
@@ -32,12 +34,12 @@ fn holds_needed(status: &str) -> bool {
 pub(super) struct Ownership {
     owner: Owner,
     /// Whether the warning about a failed change of owner was logged.
-    said: AtomicBool,
+    has_warned: AtomicBool,
 }
 
 impl Ownership {
     pub fn new(owner: Owner) -> Self {
-        Self { owner, said: AtomicBool::new(false) }
+        Self { owner, has_warned: AtomicBool::new(false) }
     }
 
     fn ids(&self) -> Option<(Option<Uid>, Option<Gid>)> {
@@ -45,33 +47,33 @@ impl Ownership {
         if uid.is_none() && gid.is_none() {
             return None;
         }
-        if !*MAY_GIVE {
-            self.say("a capability is missing");
+        if !*CAN_CHOWN {
+            self.warn_once("a capability is missing");
             return None;
         }
         Some((uid.map(Uid::from_raw), gid.map(Gid::from_raw)))
     }
 
     /// Sets the owner of a new file or folder. A lack of permission is only logged.
-    pub fn give(&self, made: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+    pub fn chown(&self, made: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let Some((uid, gid)) = self.ids() else { return Ok(()) };
         match attempt(guard, || rustix::fs::chownat(made, c"", uid, gid, AtFlags::EMPTY_PATH))? {
             Ok(()) => Ok(()),
             Err(errno @ (Errno::PERM | Errno::ACCESS | Errno::INVAL | Errno::OPNOTSUPP | Errno::ROFS)) => {
-                self.say(&errno.to_string());
+                self.warn_once(&errno.to_string());
                 Ok(())
             }
-            Err(errno) => Err(fact(errno)),
+            Err(errno) => Err(vfs_error(errno)),
         }
     }
 
     /// Sets the owner of a new folder or symlink by name. Others may replace it concurrently, so it must still have the
     /// expected kind and this process's uid.
-    pub fn give_name(&self, keeper: Keeper, place: Place<'_>, made: FileKind, guard: &GuardRef) -> VfsResult<()> {
+    pub fn chown_at(&self, fs_kind: FsKind, place: EntryRef<'_>, made: FileKind, guard: &GuardRef) -> VfsResult<()> {
         if self.ids().is_none() {
             return Ok(());
         }
-        let found = match open_path_at(keeper, place, guard) {
+        let found = match open_path_at(fs_kind, place, guard) {
             Ok(found) => found,
             // It was removed concurrently.
             Err(VfsError::NotFound) => return Ok(()),
@@ -81,11 +83,11 @@ impl Ownership {
         if kind(&stat) != made || stat.stx_uid != rustix::process::geteuid().as_raw() {
             return Ok(());
         }
-        self.give(&found, guard)
+        self.chown(&found, guard)
     }
 
-    fn say(&self, why: &str) {
-        if !self.said.swap(true, Ordering::Relaxed) {
+    fn warn_once(&self, why: &str) {
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 uid = self.owner.uid,
                 gid = self.owner.gid,
@@ -104,10 +106,10 @@ mod tests {
     #[test]
     fn ownership_needs_three_capabilities() {
         for (effective, may) in [("000001ffffffffff", true), ("000000000000000b", true), ("0000000000000001", false)] {
-            assert_eq!(holds_needed(&format!("Name:\tx\nCapPrm:\tb\nCapEff:\t{effective}\n")), may, "{effective}");
+            assert_eq!(has_required_caps(&format!("Name:\tx\nCapPrm:\tb\nCapEff:\t{effective}\n")), may, "{effective}");
         }
         for unreadable in ["", "CapPrm:\t000001ffffffffff\n", "CapEff:\tall\n"] {
-            assert!(!holds_needed(unreadable));
+            assert!(!has_required_caps(unreadable));
         }
     }
 }

@@ -7,14 +7,14 @@ use async_trait::async_trait;
 use rustix::fs::{AtFlags, Mode, OFlags};
 
 use super::Shared;
-use super::capture::CaughtFile;
+use super::capture::LocalCapture;
 use super::fence::each_name;
 use super::file::LocalFile;
-use super::ours::{enter, enter_or_make};
+use super::internal_dir::{enter, enter_or_make};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
-use super::system::{fact, guarded, identity, inode_name, stat_of};
-use crate::{Caught, File, GuardRef, Parts, VfsError, VfsResult};
+use super::system::{guarded, identity, inode_name, stat_of, vfs_error};
+use crate::{CapturedFile, File, GuardRef, Parts, VfsError, VfsResult};
 
 const PARTS: &str = "parts";
 
@@ -25,8 +25,8 @@ pub(super) struct LocalParts {
 }
 
 pub(super) fn folder(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
-    let of_account = enter(shared.keeper, guard, shared.ours(guard)?, &account.to_string())?;
-    of_account.map_or(Ok(None), |of_account| enter(shared.keeper, guard, of_account, PARTS))
+    let of_account = enter(shared.fs_kind, guard, shared.internal_dir(guard)?, &account.to_string())?;
+    of_account.map_or(Ok(None), |of_account| enter(shared.fs_kind, guard, of_account, PARTS))
 }
 
 impl LocalParts {
@@ -36,8 +36,8 @@ impl LocalParts {
         guard: &GuardRef,
         work: impl FnOnce(&Self, &str, &GuardRef) -> VfsResult<T> + Send + 'static,
     ) -> VfsResult<T> {
-        let (parts, file, guard) = (self.clone(), plain(file)?.to_owned(), guard.clone());
-        self.shared.prompt.wait_for(move || work(&parts, &file, &guard)).await
+        let (parts, file, guard) = (self.clone(), validate_name(file)?.to_owned(), guard.clone());
+        self.shared.io.run_blocking(move || work(&parts, &file, &guard)).await
     }
 
     fn folder(&self, guard: &GuardRef) -> VfsResult<OwnedFd> {
@@ -45,30 +45,32 @@ impl LocalParts {
     }
 
     fn move_durably(&self, file: &str, from: &OwnedFd, to: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
-        let (keeper, name) = (self.shared.keeper, file.as_bytes());
-        keeper.look(guard, from, name)?.ok_or(VfsError::NotFound)?;
-        keeper.rename(guard, (from, name), (to, name), || rustix::fs::renameat(from, file, to, file))?;
+        let (fs_kind, name) = (self.shared.fs_kind, file.as_bytes());
+        fs_kind.lstat(guard, from, name)?.ok_or(VfsError::NotFound)?;
+        fs_kind.rename(guard, (from, name), (to, name), || rustix::fs::renameat(from, file, to, file))?;
         [to, from].into_iter().try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))
     }
 
     fn set_aside_now(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
-        let (keeper, ours) = (self.shared.keeper, self.shared.ours(guard)?);
-        let of_account = enter(keeper, guard, &ours, &self.account.to_string())?.ok_or(VfsError::NotFound)?;
-        let staging = enter(keeper, guard, &of_account, &epoch.to_string())?.ok_or(VfsError::NotFound)?;
-        let (parts, is_new) = enter_or_make(keeper, guard, &of_account, PARTS)?;
+        let (fs_kind, internal_dir) = (self.shared.fs_kind, self.shared.internal_dir(guard)?);
+        let of_account = enter(fs_kind, guard, &internal_dir, &self.account.to_string())?.ok_or(VfsError::NotFound)?;
+        let staging = enter(fs_kind, guard, &of_account, &epoch.to_string())?.ok_or(VfsError::NotFound)?;
+        let (parts, is_new) = enter_or_make(fs_kind, guard, &of_account, PARTS)?;
         if is_new {
-            [&of_account, &ours].into_iter().try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))?;
+            [&of_account, &internal_dir]
+                .into_iter()
+                .try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))?;
         }
         self.move_durably(file, &staging, &parts, guard)
     }
 
     /// Opens a part for reading and writing. Relaxes its mode temporarily if the client's mode forbids that.
     fn open_now(&self, file: &str, guard: &GuardRef) -> VfsResult<OwnedFd> {
-        let (keeper, parts) = (self.shared.keeper, self.folder(guard)?);
-        let found = keeper.look(guard, &parts, file.as_bytes())?.ok_or(VfsError::NotFound)?;
+        let (fs_kind, parts) = (self.shared.fs_kind, self.folder(guard)?);
+        let found = fs_kind.lstat(guard, &parts, file.as_bytes())?.ok_or(VfsError::NotFound)?;
         let mode = Mode::from_raw_mode(found.stx_mode.into());
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let open = || keeper.open(guard, &parts, file.as_bytes(), flags, Mode::empty())?.map_err(fact);
+        let open = || fs_kind.open(guard, &parts, file.as_bytes(), flags, Mode::empty())?.map_err(vfs_error);
         if mode.contains(Mode::RUSR | Mode::WUSR) {
             return open();
         }
@@ -79,7 +81,7 @@ impl LocalParts {
 }
 
 /// Checks that a name from the Raft log is a plain file name.
-fn plain(file: &str) -> VfsResult<&str> {
+fn validate_name(file: &str) -> VfsResult<&str> {
     if file.contains(['/', '.']) { Err(VfsError::Invalid("not the name of a staged file")) } else { Ok(file) }
 }
 
@@ -98,11 +100,11 @@ impl Parts for LocalParts {
         Ok(Arc::new(self.run(file, guard, open).await?))
     }
 
-    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn Caught>> {
+    async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
         let catch = move |parts: &Self, file: &str, guard: &GuardRef| {
             let staging = parts.shared.staging(parts.account, epoch, guard)?;
             parts.move_durably(file, &parts.folder(guard)?, &staging.folder, guard)?;
-            Ok(CaughtFile::new(staging, Some(file.to_owned()), Vec::new()))
+            Ok(LocalCapture::new(staging, Some(file.to_owned()), Vec::new()))
         };
         Ok(Box::new(self.run(file, guard, catch).await?))
     }
@@ -112,7 +114,7 @@ impl Parts for LocalParts {
             let mut files = Vec::new();
             let Some(folder) = folder(&parts.shared, parts.account, guard)? else { return Ok(files) };
             each_name(&parts.shared, &folder, guard, |name| {
-                files.extend(str::from_utf8(name).ok().and_then(|name| plain(name).ok()).map(str::to_owned));
+                files.extend(str::from_utf8(name).ok().and_then(|name| validate_name(name).ok()).map(str::to_owned));
                 Ok(())
             })?;
             Ok(files)
@@ -142,7 +144,7 @@ impl OpenRoot {
     ) -> VfsResult<Arc<StagedFile>> {
         let (target, staging) = (self.target(path, guard)?, self.staging(epoch, guard)?);
         let parts = LocalParts { shared: self.shared.clone(), account: self.account };
-        let file = parts.open_now(plain(name)?, guard)?;
+        let file = parts.open_now(validate_name(name)?, guard)?;
         let own = identity(&stat_of(guard, &file)?);
         parts.move_durably(name, &parts.folder(guard)?, &staging.folder, guard)?;
         let staged = Arc::new(StagedFile::new(self.clone(), staging.clone(), name.to_owned(), own, file, target));

@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use crate::{Capability, VfsError, VfsResult};
 
-use super::system::fact;
+use super::system::vfs_error;
 
 const A: &str = "a";
 const B: &str = "b";
@@ -22,17 +22,17 @@ pub(super) fn require_openat2(folder: impl AsFd) -> VfsResult<()> {
         Err(Errno::NOSYS | Errno::PERM) => Err(VfsError::StorageRefused(
             "openat2 is missing (Linux 5.6 or newer is needed, and no filter that forbids it)".into(),
         )),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 
-/// Tests each feature with temporary files in `ours`. Also returns whether hard links can be created at all.
+/// Tests each feature with temporary files in `internal_dir`. Also returns whether hard links can be created at all.
 ///
 /// The files are empty, so that a full disk can still be opened and cleaned up.
-pub(super) fn probe(ours: impl AsFd) -> VfsResult<(Capability, bool)> {
+pub(super) fn probe(internal_dir: impl AsFd) -> VfsResult<(Capability, bool)> {
     let names = Names(format!("probe-{:016x}", rand::random::<u64>()));
-    let tried = try_all(ours.as_fd(), &names);
-    names.remove(ours.as_fd());
+    let tried = try_all(internal_dir.as_fd(), &names);
+    names.remove(internal_dir.as_fd());
     tried
 }
 
@@ -45,9 +45,9 @@ impl Names {
     }
 
     /// Removes the probe's files. A failure is only logged, because they are empty and harmless.
-    fn remove(&self, ours: BorrowedFd<'_>) {
+    fn remove(&self, internal_dir: BorrowedFd<'_>) {
         for what in [A, B, C, LINK, SYMLINK] {
-            match rustix::fs::unlinkat(ours, self.of(what), AtFlags::empty()) {
+            match rustix::fs::unlinkat(internal_dir, self.of(what), AtFlags::empty()) {
                 Ok(()) | Err(Errno::NOENT) => {}
                 Err(errno) => tracing::warn!(file = self.of(what), error = %errno, "a file of the probe stays behind"),
             }
@@ -55,21 +55,21 @@ impl Names {
     }
 }
 
-fn try_all(ours: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)> {
+fn try_all(internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)> {
     let (a, b) = (names.of(A), names.of(B));
-    make_file(ours, &a)?;
-    make_file(ours, &b)?;
-    let no_replace = can_refuse_to_replace(ours, names);
-    let exchange = rustix::fs::renameat_with(ours, &a, ours, &b, RenameFlags::EXCHANGE).is_ok();
-    let can_link = rustix::fs::linkat(ours, &a, ours, names.of(LINK), AtFlags::empty()).is_ok();
-    let symlinks = rustix::fs::symlinkat("target", ours, names.of(SYMLINK)).is_ok();
-    let stat = rustix::fs::statx(ours, &a, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).map_err(fact)?;
+    make_file(internal_dir, &a)?;
+    make_file(internal_dir, &b)?;
+    let no_replace = can_refuse_to_replace(internal_dir, names);
+    let exchange = rustix::fs::renameat_with(internal_dir, &a, internal_dir, &b, RenameFlags::EXCHANGE).is_ok();
+    let can_link = rustix::fs::linkat(internal_dir, &a, internal_dir, names.of(LINK), AtFlags::empty()).is_ok();
+    let symlinks = rustix::fs::symlinkat("target", internal_dir, names.of(SYMLINK)).is_ok();
+    let stat = rustix::fs::statx(internal_dir, &a, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).map_err(vfs_error)?;
     let capability = Capability {
         exchange,
         no_replace,
-        hard_links: can_link && are_links_seen(ours, names),
+        hard_links: can_link && are_links_seen(internal_dir, names),
         birth_time: stat.stx_mask & StatxFlags::BTIME.bits() != 0,
-        case_folding: rustix::fs::statat(ours, a.to_ascii_uppercase(), AtFlags::SYMLINK_NOFOLLOW).is_ok(),
+        case_folding: rustix::fs::statat(internal_dir, a.to_ascii_uppercase(), AtFlags::SYMLINK_NOFOLLOW).is_ok(),
         symlinks,
     };
     Ok((capability, can_link))
@@ -77,23 +77,23 @@ fn try_all(ours: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)>
 
 /// Returns whether `stat` shows two hard links as one inode. sshfs shows them as separate files, so a file that still
 /// has another name would be credited.
-fn are_links_seen(ours: BorrowedFd<'_>, names: &Names) -> bool {
-    let stat = |what| rustix::fs::statat(ours, names.of(what), AtFlags::SYMLINK_NOFOLLOW);
+fn are_links_seen(internal_dir: BorrowedFd<'_>, names: &Names) -> bool {
+    let stat = |what| rustix::fs::statat(internal_dir, names.of(what), AtFlags::SYMLINK_NOFOLLOW);
     matches!((stat(A), stat(LINK)), (Ok(a), Ok(link)) if a.st_ino == link.st_ino && link.st_nlink == 2)
 }
 
 /// Tests `RENAME_NOREPLACE` on a taken and a free name. Some file systems accept the flag and replace anyway.
-fn can_refuse_to_replace(ours: BorrowedFd<'_>, names: &Names) -> bool {
+fn can_refuse_to_replace(internal_dir: BorrowedFd<'_>, names: &Names) -> bool {
     let (a, b, c) = (names.of(A), names.of(B), names.of(C));
-    let refused = rustix::fs::renameat_with(ours, &a, ours, &b, RenameFlags::NOREPLACE);
+    let refused = rustix::fs::renameat_with(internal_dir, &a, internal_dir, &b, RenameFlags::NOREPLACE);
     if refused != Err(Errno::EXIST) {
         return false;
     }
-    let there = rustix::fs::renameat_with(ours, &a, ours, &c, RenameFlags::NOREPLACE);
-    there.is_ok() && rustix::fs::renameat(ours, &c, ours, &a).is_ok()
+    let there = rustix::fs::renameat_with(internal_dir, &a, internal_dir, &c, RenameFlags::NOREPLACE);
+    there.is_ok() && rustix::fs::renameat(internal_dir, &c, internal_dir, &a).is_ok()
 }
 
-fn make_file(ours: BorrowedFd<'_>, name: &str) -> VfsResult<()> {
+fn make_file(internal_dir: BorrowedFd<'_>, name: &str) -> VfsResult<()> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    rustix::fs::openat(ours, name, flags, Mode::RUSR | Mode::WUSR).map(drop).map_err(fact)
+    rustix::fs::openat(internal_dir, name, flags, Mode::RUSR | Mode::WUSR).map(drop).map_err(vfs_error)
 }

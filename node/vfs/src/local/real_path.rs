@@ -6,7 +6,7 @@ use rustix::fs::{CWD, OFlags};
 
 use crate::{GuardRef, VfsError, VfsResult};
 
-use super::ours::is_ours;
+use super::internal_dir::is_internal;
 use super::resolve::check_path;
 use super::root::OpenRoot;
 use super::system::{descriptor_path, guarded};
@@ -36,7 +36,7 @@ impl OpenRoot {
         if path.is_empty() {
             return Ok(Vec::new());
         }
-        let open = if anew { Self::open_in_root } else { Self::open_as_remembered };
+        let open = if anew { Self::open_in_root } else { Self::open_cached };
         let found = open(self, path, OFlags::PATH, guard)?;
         self.path_below(&found, guard)
     }
@@ -64,7 +64,7 @@ impl OpenRoot {
 
     fn refuse_real(&self, path: Vec<u8>) -> VfsResult<Vec<u8>> {
         let first = path.split(|&byte| byte == b'/').next().unwrap_or_default();
-        if self.hides.is_some() && is_ours(first) { Err(VfsError::Denied) } else { Ok(path) }
+        if self.hidden_dir.is_some() && is_internal(first) { Err(VfsError::Denied) } else { Ok(path) }
     }
 }
 

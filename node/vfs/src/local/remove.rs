@@ -2,12 +2,12 @@
 
 use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 
-use super::capture::CaughtFile;
+use super::capture::LocalCapture;
 use super::exchange::keep_aside;
-use super::resolve::{Access, Spot};
+use super::resolve::{Access, ResolvedPath};
 use super::root::OpenRoot;
 use super::staging::StagingFolder;
-use super::system::{by_lease, kind};
+use super::system::{kind, lease_only};
 
 impl OpenRoot {
     pub(super) fn remove(
@@ -16,53 +16,59 @@ impl OpenRoot {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<CaughtFile> {
-        let spot = self.spot(path, Access::Sync, guard)?;
-        if kind(&spot.stat(guard)?) == FileKind::Directory {
+    ) -> VfsResult<LocalCapture> {
+        let resolved = self.resolve(path, Access::Sync, guard)?;
+        if kind(&resolved.stat(guard)?) == FileKind::Directory {
             return Err(VfsError::IsDirectory);
         }
         let staging = self.staging(epoch, guard)?;
         let name = staging.fresh_name('c');
         // A plain rename is enough, because the staging name is unique.
-        let call = || rustix::fs::renameat(&spot.folder, &spot.name[..], &staging.folder, &name);
-        self.shared.keeper.rename(guard, spot.place(), (&staging.folder, name.as_bytes()), call).map_err(|error| {
-            match error {
-                VfsError::NotFound => staging.missing(guard),
+        let call = || rustix::fs::renameat(&resolved.folder, &resolved.name[..], &staging.folder, &name);
+        self.shared.fs_kind.rename(guard, resolved.place(), (&staging.folder, name.as_bytes()), call).map_err(
+            |error| match error {
+                VfsError::NotFound => staging.missing_error(guard),
                 other => other,
-            }
-        })?;
-        let settled = self.settle_removal(&spot, &staging, &name, durability, guard);
+            },
+        )?;
+        let settled = self.finish_removal(&resolved, &staging, &name, durability, guard);
         if matches!(settled, Err(VfsError::IsDirectory)) {
             return Err(VfsError::IsDirectory);
         }
-        CaughtFile::new(staging, Some(name), vec![spot.folder]).settled(settled, durability)
+        LocalCapture::new(staging, Some(name), vec![resolved.folder]).after_sync(settled, durability)
     }
 
-    fn settle_removal(
+    fn finish_removal(
         &self,
-        spot: &Spot,
+        resolved: &ResolvedPath,
         staging: &StagingFolder,
         name: &str,
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<()> {
-        self.require_file(spot, staging, name, guard)?;
+        self.require_file(resolved, staging, name, guard)?;
         #[cfg(feature = "planted-bugs")]
         if super::CREDITS_BEFORE_SYNC.load(std::sync::atomic::Ordering::Relaxed) {
             return Ok(());
         }
-        self.shared.settle_folder(&spot.folder, durability, guard)
+        self.shared.sync_if_durable(&resolved.folder, durability, guard)
     }
 
     /// Restores the captured entry and fails if it is a directory. One may have taken the name since the stat.
-    fn require_file(&self, spot: &Spot, staging: &StagingFolder, name: &str, guard: &GuardRef) -> VfsResult<()> {
-        let guard = &by_lease(guard);
-        let caught = staging.look(name, guard)?;
-        if caught.is_none_or(|stat| kind(&stat) != FileKind::Directory) {
+    fn require_file(
+        &self,
+        resolved: &ResolvedPath,
+        staging: &StagingFolder,
+        name: &str,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
+        let guard = &lease_only(guard);
+        let captured = staging.lstat(name, guard)?;
+        if captured.is_none_or(|stat| kind(&stat) != FileKind::Directory) {
             return Ok(());
         }
         let held = (&staging.folder, name.as_bytes());
-        if self.shared.place_new(guard, held, spot.place()).is_err() {
+        if self.shared.place_new(guard, held, resolved.place()).is_err() {
             keep_aside(&self.shared, held, "a directory was caught by a remove and its name is taken", guard)?;
         }
         Err(VfsError::IsDirectory)

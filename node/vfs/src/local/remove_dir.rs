@@ -10,8 +10,8 @@ use super::system::guarded;
 
 impl OpenRoot {
     pub(super) fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let spot = self.spot(path, access(durability), guard)?;
-        guarded(guard, || rustix::fs::unlinkat(&spot.folder, &spot.name[..], AtFlags::REMOVEDIR))?;
-        self.shared.settle_folder(&spot.folder, durability, guard)
+        let resolved = self.resolve(path, access(durability), guard)?;
+        guarded(guard, || rustix::fs::unlinkat(&resolved.folder, &resolved.name[..], AtFlags::REMOVEDIR))?;
+        self.shared.sync_if_durable(&resolved.folder, durability, guard)
     }
 }

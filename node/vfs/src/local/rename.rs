@@ -2,20 +2,20 @@
 
 use rustix::fs::{AtFlags, RenameFlags};
 
-use crate::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::make_dir::access;
-use super::resolve::Spot;
+use super::resolve::ResolvedPath;
 use super::root::OpenRoot;
-use super::system::{by_lease, guarded, identity, kind, look_at};
+use super::system::{guarded, identity, kind, lease_only, lstat_cached};
 
 impl OpenRoot {
     pub(super) fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let from = self.spot(from, access(durability), guard)?;
-        let to = self.spot(to, access(durability), guard)?;
-        self.judge_move(&from, &to, guard)?;
+        let from = self.resolve(from, access(durability), guard)?;
+        let to = self.resolve(to, access(durability), guard)?;
+        self.authorize_move(&from, &to, guard)?;
         self.move_to_free_name(&from, &to, guard)?;
-        self.settle_rename(&from, &to, durability, guard)
+        self.sync_rename(&from, &to, durability, guard)
     }
 
     /// Authorizes a move and returns the source's current kind. Uses the open folders, so no symlink is resolved again.
@@ -23,19 +23,24 @@ impl OpenRoot {
     /// The source may still change before the rename, because no system call renames only files. A user who may not
     /// move folders can only substitute a folder created there meanwhile. A path with permission rules below it is
     /// refused for either kind.
-    pub(super) fn judge_move(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<FileKind> {
+    pub(super) fn authorize_move(
+        &self,
+        from: &ResolvedPath,
+        to: &ResolvedPath,
+        guard: &GuardRef,
+    ) -> VfsResult<FileKind> {
         let found = from.stat(guard)?;
         let kind = kind(&found);
-        self.judge(&from.folder, &from.name, Use::Move(kind), guard)?;
-        self.judge(&to.folder, &to.name, Use::Move(kind), guard)?;
+        self.authorize(&from.folder, &from.name, NameUse::Move(kind), guard)?;
+        self.authorize(&to.folder, &to.name, NameUse::Move(kind), guard)?;
         guard.may_move(identity(&found).inode)?;
         Ok(kind)
     }
 
-    pub(super) fn move_to_free_name(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<()> {
+    pub(super) fn move_to_free_name(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
         if self.shared.capability.no_replace {
             let flags = RenameFlags::NOREPLACE;
-            return from.keeper.rename(guard, from.place(), to.place(), || {
+            return from.fs_kind.rename(guard, from.place(), to.place(), || {
                 rustix::fs::renameat_with(&from.folder, &from.name[..], &to.folder, &to.name[..], flags)
             });
         }
@@ -47,18 +52,18 @@ impl OpenRoot {
     }
 
     /// Moves a folder with a plain rename. At worst that replaces an empty folder created since the check.
-    fn move_folder(&self, from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<()> {
-        if to.look(guard)?.is_some() {
+    fn move_folder(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
+        if to.lstat(guard)?.is_some() {
             return Err(VfsError::Exists);
         }
         rename_plainly(from, to, guard)
     }
 
     /// Syncs both parent folders, the target's first. Under durability `none`, only records a moved folder as unsynced.
-    pub(super) fn settle_rename(
+    pub(super) fn sync_rename(
         &self,
-        from: &Spot,
-        to: &Spot,
+        from: &ResolvedPath,
+        to: &ResolvedPath,
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<()> {
@@ -67,7 +72,7 @@ impl OpenRoot {
                 self.shared.sync_folder(&to.folder, guard)?;
                 self.shared.sync_folder(&from.folder, guard)
             }
-            Durability::None => match look_at(guard, &to.folder, &to.name)? {
+            Durability::None => match lstat_cached(guard, &to.folder, &to.name)? {
                 Some(moved) if kind(&moved) == FileKind::Directory => {
                     self.shared.note_unsynced(identity(&moved), guard)
                 }
@@ -77,12 +82,12 @@ impl OpenRoot {
     }
 }
 
-pub(super) fn rename_plainly(from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<()> {
+pub(super) fn rename_plainly(from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
     let call = || rustix::fs::renameat(&from.folder, &from.name[..], &to.folder, &to.name[..]);
-    from.keeper.rename(guard, from.place(), to.place(), call)
+    from.fs_kind.rename(guard, from.place(), to.place(), call)
 }
 
-fn link_and_unlink(from: &Spot, to: &Spot, guard: &GuardRef) -> VfsResult<()> {
-    from.keeper.link(guard, from.place(), to.place())?;
-    guarded(&by_lease(guard), || rustix::fs::unlinkat(&from.folder, &from.name[..], AtFlags::empty()))
+fn link_and_unlink(from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
+    from.fs_kind.link(guard, from.place(), to.place())?;
+    guarded(&lease_only(guard), || rustix::fs::unlinkat(&from.folder, &from.name[..], AtFlags::empty()))
 }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::{Durability, FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
-use super::capture::CaughtFile;
+use super::capture::LocalCapture;
 use super::rename::rename_plainly;
-use super::resolve::{Access, Spot};
+use super::resolve::{Access, ResolvedPath};
 use super::root::OpenRoot;
 use super::staging::StagingFolder;
-use super::system::{attempt, fact, kind};
+use super::system::{attempt, kind, vfs_error};
 
 /// The maximum number of attempts. Each retry needs another session to change a name between two system calls.
 const TRIES: usize = 64;
@@ -28,14 +28,14 @@ impl OpenRoot {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<Option<CaughtFile>> {
-        let from = self.spot(from, Access::Sync, guard)?;
-        let to = self.spot(to, Access::Sync, guard)?;
+    ) -> VfsResult<Option<LocalCapture>> {
+        let from = self.resolve(from, Access::Sync, guard)?;
+        let to = self.resolve(to, Access::Sync, guard)?;
         for _ in 0..TRIES {
-            let moved = self.judge_move(&from, &to, guard)?;
-            let old = to.look(guard)?.as_ref().map(kind);
+            let moved = self.authorize_move(&from, &to, guard)?;
+            let old = to.lstat(guard)?.as_ref().map(kind);
             if let Some(old) = old {
-                self.judge(&to.folder, &to.name, Use::Replace(old), guard)?;
+                self.authorize(&to.folder, &to.name, NameUse::Replace(old), guard)?;
             }
             let replaced = match old {
                 None => match self.move_to_free_name(&from, &to, guard) {
@@ -50,12 +50,12 @@ impl OpenRoot {
                 Some(_) if moved == FileKind::Directory => Err(VfsError::NotDirectory),
                 Some(_) => match self.replace_file(&from, &to, epoch, guard)? {
                     None => continue,
-                    caught => Ok(caught),
+                    captured => Ok(captured),
                 },
             }?;
-            let settled = self.settle_rename(&from, &to, durability, guard);
+            let settled = self.sync_rename(&from, &to, durability, guard);
             return match replaced {
-                Some(caught) => caught.settled(settled, durability).map(Some),
+                Some(captured) => captured.after_sync(settled, durability).map(Some),
                 None => settled.map(|()| None),
             };
         }
@@ -63,7 +63,13 @@ impl OpenRoot {
     }
 
     /// Replaces the target and captures it. Returns `None` if the target has vanished and the caller should retry.
-    fn replace_file(&self, from: &Spot, to: &Spot, epoch: u64, guard: &GuardRef) -> VfsResult<Option<CaughtFile>> {
+    fn replace_file(
+        &self,
+        from: &ResolvedPath,
+        to: &ResolvedPath,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Option<LocalCapture>> {
         let staging = self.staging(epoch, guard)?;
         let Some(link) = self.link_into(&staging, to, guard)? else { return Ok(None) };
         if let Err(error) = rename_plainly(from, to, guard) {
@@ -72,7 +78,7 @@ impl OpenRoot {
             }
             return Err(error);
         }
-        Ok(Some(CaughtFile::new(staging, link, vec![to.folder.clone(), from.folder.clone()])))
+        Ok(Some(LocalCapture::new(staging, link, vec![to.folder.clone(), from.folder.clone()])))
     }
 
     /// Links the target into staging and returns the link's name. `None` means that the target has vanished.
@@ -80,7 +86,7 @@ impl OpenRoot {
     fn link_into(
         &self,
         staging: &Arc<StagingFolder>,
-        to: &Spot,
+        to: &ResolvedPath,
         guard: &GuardRef,
     ) -> VfsResult<Option<Option<String>>> {
         if !self.shared.capability.hard_links {
@@ -91,14 +97,14 @@ impl OpenRoot {
         {
             // The name is unique, so EEXIST means that the link was created and the reply was lost.
             Ok(()) | Err(Errno::EXIST) => Ok(Some(Some(link))),
-            Err(Errno::NOENT | Errno::STALE) => match staging.missing(guard) {
+            Err(Errno::NOENT | Errno::STALE) => match staging.missing_error(guard) {
                 VfsError::NotFound => Ok(None),
                 error => Err(error),
             },
             // Too many links, or the system forbids links to others' files. If a folder took the name, the rename
             // fails.
             Err(Errno::MLINK | Errno::PERM | Errno::ACCESS | Errno::OPNOTSUPP) => Ok(Some(None)),
-            Err(errno) => Err(fact(errno)),
+            Err(errno) => Err(vfs_error(errno)),
         }
     }
 }

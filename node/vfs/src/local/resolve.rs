@@ -8,12 +8,12 @@ use std::sync::Arc;
 use rustix::fs::{Mode, OFlags, ResolveFlags, Statx};
 use rustix::io::Errno;
 
-use crate::{FileKind, GuardRef, Use, VfsError, VfsResult};
+use crate::{FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
-use super::keeper::Keeper;
-use super::place::Place;
+use super::fs_kind::FsKind;
+use super::place::EntryRef;
 use super::root::OpenRoot;
-use super::system::{attempt, fact, guarded, kind};
+use super::system::{attempt, guarded, kind, vfs_error};
 
 /// The maximum number of symlinks that an upload follows at the final component.
 pub(super) const UPLOAD_HOPS: usize = 8;
@@ -30,47 +30,47 @@ pub(super) enum Access {
 }
 
 /// A path's final component and its open parent folder. The entry need not exist.
-pub(super) struct Spot {
+pub(super) struct ResolvedPath {
     pub folder: Arc<OwnedFd>,
     pub name: Vec<u8>,
-    pub keeper: Keeper,
+    pub fs_kind: FsKind,
     /// The path by which the folder was opened. It may contain symlinks, and `..` from a symlink's target.
     folder_path: Vec<u8>,
 }
 
-/// A [`Spot`] after following symlinks, with its metadata if the entry exists.
-pub(super) struct Found {
-    pub spot: Spot,
+/// A [`ResolvedPath`] after following symlinks, with its metadata if the entry exists.
+pub(super) struct FollowedPath {
+    pub resolved: ResolvedPath,
     pub stat: Option<Statx>,
 }
 
-impl Spot {
+impl ResolvedPath {
     /// Opens the entry. Fails with [`VfsError::LinkLoop`] if it is a symlink.
     pub fn open(&self, flags: OFlags, mode: Mode, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::NOCTTY | OFlags::NONBLOCK;
-        self.keeper.open(guard, &self.folder, &self.name, flags, mode)?.map_err(fact)
+        self.fs_kind.open(guard, &self.folder, &self.name, flags, mode)?.map_err(vfs_error)
     }
 
     /// Opens an entry of any kind with `O_PATH`, for metadata operations.
     pub fn open_path(&self, guard: &GuardRef) -> VfsResult<OwnedFd> {
-        open_path_at(self.keeper, (&self.folder, &self.name), guard)
+        open_path_at(self.fs_kind, (&self.folder, &self.name), guard)
     }
 
-    fn again(&self) -> Spot {
-        Spot {
+    fn duplicate(&self) -> ResolvedPath {
+        ResolvedPath {
             folder: self.folder.clone(),
             name: self.name.clone(),
-            keeper: self.keeper,
+            fs_kind: self.fs_kind,
             folder_path: self.folder_path.clone(),
         }
     }
 
-    pub fn look(&self, guard: &GuardRef) -> VfsResult<Option<Statx>> {
-        self.keeper.look(guard, &self.folder, &self.name)
+    pub fn lstat(&self, guard: &GuardRef) -> VfsResult<Option<Statx>> {
+        self.fs_kind.lstat(guard, &self.folder, &self.name)
     }
 
     pub fn stat(&self, guard: &GuardRef) -> VfsResult<Statx> {
-        self.look(guard)?.ok_or(VfsError::NotFound)
+        self.lstat(guard)?.ok_or(VfsError::NotFound)
     }
 
     pub fn place(&self) -> (&OwnedFd, &[u8]) {
@@ -93,8 +93,8 @@ pub(super) fn check_path(path: &[u8]) -> VfsResult<()> {
 }
 
 /// Opens a name in a folder with `O_PATH`, for metadata operations. Does not follow a symlink.
-pub(super) fn open_path_at(keeper: Keeper, (folder, name): Place<'_>, guard: &GuardRef) -> VfsResult<OwnedFd> {
-    keeper.open(guard, folder, name, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.map_err(fact)
+pub(super) fn open_path_at(fs_kind: FsKind, (folder, name): EntryRef<'_>, guard: &GuardRef) -> VfsResult<OwnedFd> {
+    fs_kind.open(guard, folder, name, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.map_err(vfs_error)
 }
 
 fn split(path: &[u8]) -> (&[u8], &[u8]) {
@@ -115,7 +115,7 @@ impl OpenRoot {
             Access::Sync => OFlags::RDONLY,
         };
         let folder = self.open_in_root(path, kind | OFlags::DIRECTORY, guard)?;
-        self.refuse_ours(&folder, guard)?;
+        self.refuse_internal_dir(&folder, guard)?;
         Ok(Arc::new(folder))
     }
 
@@ -124,13 +124,13 @@ impl OpenRoot {
         if path.len() >= PATH_MAX {
             return Err(VfsError::NameTooLong);
         }
-        match self.open_as_remembered(path, flags, guard) {
-            Err(VfsError::NotFound) if self.shared.keeper.is_remote() => self.open_anew(path, flags, guard),
+        match self.open_cached(path, flags, guard) {
+            Err(VfsError::NotFound) if self.shared.fs_kind.is_remote() => self.open_revalidated(path, flags, guard),
             found => found,
         }
     }
 
-    pub(super) fn open_as_remembered(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
+    pub(super) fn open_cached(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS | ResolveFlags::NO_XDEV;
         let flags = flags | OFlags::CLOEXEC;
         guarded(guard, || rustix::fs::openat2(self.folder.as_fd(), path, flags, Mode::empty(), resolve))
@@ -138,89 +138,96 @@ impl OpenRoot {
 
     /// Retries a failed open on a share, because another node may have created the path. Revalidates each component
     /// after the cached ones, up to the first that is really missing.
-    fn open_anew(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
+    fn open_revalidated(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(at, _)| at);
         let ends: Vec<usize> = ends.chain([path.len()]).collect();
-        let open = |end: usize| self.open_as_remembered(&path[..end], OFlags::PATH, guard);
+        let open = |end: usize| self.open_cached(&path[..end], OFlags::PATH, guard);
         let known = ends.partition_point(|end| !matches!(open(*end), Err(VfsError::NotFound)));
         let mut above = known.checked_sub(1).map(|last| ends[last]);
         for end in &ends[known..] {
             let folder = above.map(open).transpose()?;
             let start = above.map_or(0, |above| above + 1);
-            self.shared.keeper.ask(guard, folder.as_ref().unwrap_or(&self.folder), &path[start..*end])?;
+            self.shared.fs_kind.revalidate(guard, folder.as_ref().unwrap_or(&self.folder), &path[start..*end])?;
             above = Some(*end);
         }
-        self.open_as_remembered(path, flags, guard)
+        self.open_cached(path, flags, guard)
     }
 
     /// Resolves a path to its parent folder and final component. Fails with [`VfsError::Denied`] for the root itself.
-    pub(super) fn spot(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<Spot> {
+    pub(super) fn resolve(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
         check_path(path)?;
-        self.spot_of_raw(path, access, guard)
+        self.resolve_raw(path, access, guard)
     }
 
-    fn spot_of_raw(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<Spot> {
+    fn resolve_raw(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
         let (folder_path, name) = split(path);
         if name.is_empty() {
             return Err(VfsError::Denied);
         }
         let folder = self.folder(folder_path, access, guard);
-        let folder = folder.map_err(|error| self.missing(folder_path, name, error, guard))?;
-        self.refuse_our_name(&folder, name, guard)?;
-        self.judge(&folder, name, Use::Operate, guard)?;
-        Ok(Spot { folder, name: name.to_vec(), keeper: self.shared.keeper, folder_path: folder_path.to_vec() })
+        let folder = folder.map_err(|error| self.mask_missing(folder_path, name, error, guard))?;
+        self.refuse_internal_name(&folder, name, guard)?;
+        self.authorize(&folder, name, NameUse::Operate, guard)?;
+        Ok(ResolvedPath {
+            folder,
+            name: name.to_vec(),
+            fs_kind: self.shared.fs_kind,
+            folder_path: folder_path.to_vec(),
+        })
     }
 
     /// Replaces "not found" and "not a directory" with the guard's refusal if the user may not use the folder.
     /// Otherwise symlinks would reveal which names exist in forbidden folders.
-    pub(super) fn missing(&self, folder: &[u8], name: &[u8], error: VfsError, guard: &GuardRef) -> VfsError {
+    pub(super) fn mask_missing(&self, folder: &[u8], name: &[u8], error: VfsError, guard: &GuardRef) -> VfsError {
         if !matches!(error, VfsError::NotFound | VfsError::NotDirectory) {
             return error;
         }
-        let judged = guard.may_use(name, Use::Operate, &mut || self.real_path(folder, guard));
-        let judged = judged.and_then(|()| match self.open_in_root(folder, OFlags::PATH | OFlags::NOFOLLOW, guard) {
-            // A dangling symlink is authorized at its target.
-            Ok(_) => self.follow(folder, Access::Names, HOPS, guard).map(drop),
-            Err(_) => Ok(()),
-        });
-        match judged {
+        let authorized = guard.may_use(name, NameUse::Operate, &mut || self.real_path(folder, guard));
+        let authorized =
+            authorized.and_then(|()| match self.open_in_root(folder, OFlags::PATH | OFlags::NOFOLLOW, guard) {
+                // A dangling symlink is authorized at its target.
+                Ok(_) => self.follow(folder, Access::Names, HOPS, guard).map(drop),
+                Err(_) => Ok(()),
+            });
+        match authorized {
             Err(refused @ (VfsError::NotAllowed(_) | VfsError::Stopped(_))) => refused,
             _ => error,
         }
     }
 
     /// Authorizes the use of a name in an open folder.
-    pub(super) fn judge(&self, folder: &OwnedFd, name: &[u8], how: Use, guard: &GuardRef) -> VfsResult<()> {
+    pub(super) fn authorize(&self, folder: &OwnedFd, name: &[u8], how: NameUse, guard: &GuardRef) -> VfsResult<()> {
         guard.may_use(name, how, &mut || self.path_below(folder, guard))
     }
 
     /// Authorizes an operation on the folder itself, by the permissions of its parent.
-    pub(super) fn judge_itself(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
-        guard.may_use(b"", Use::Operate, &mut || Ok(split(&self.path_below(folder, guard)?).0.to_vec()))
+    pub(super) fn authorize_folder(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+        guard.may_use(b"", NameUse::Operate, &mut || Ok(split(&self.path_below(folder, guard)?).0.to_vec()))
     }
 
-    /// Like [`Self::spot`], but follows symlinks at the final component.
-    pub(super) fn follow(&self, path: &[u8], access: Access, hops: usize, guard: &GuardRef) -> VfsResult<Found> {
-        let mut spot = self.spot(path, access, guard)?;
+    /// Like [`Self::resolved`], but follows symlinks at the final component.
+    pub(super) fn follow(&self, path: &[u8], access: Access, hops: usize, guard: &GuardRef) -> VfsResult<FollowedPath> {
+        let mut resolved = self.resolve(path, access, guard)?;
         for _ in 0..=hops {
-            let stat = spot.look(guard)?;
+            let stat = resolved.lstat(guard)?;
             if stat.as_ref().is_none_or(|stat| kind(stat) != FileKind::Symlink) {
-                return Ok(Found { spot, stat });
+                return Ok(FollowedPath { resolved, stat });
             }
-            spot = self.hop(&spot, access, guard)?;
+            resolved = self.hop(&resolved, access, guard)?;
         }
         Err(VfsError::LinkLoop)
     }
 
     /// Follows one symlink. Returns the same location if it is no longer a symlink.
-    pub(super) fn hop(&self, spot: &Spot, access: Access, guard: &GuardRef) -> VfsResult<Spot> {
-        let target = match attempt(guard, || rustix::fs::readlinkat(&spot.folder, &spot.name[..], Vec::new()))? {
+    pub(super) fn hop(&self, resolved: &ResolvedPath, access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
+        let target = match attempt(guard, || rustix::fs::readlinkat(&resolved.folder, &resolved.name[..], Vec::new()))?
+        {
             Ok(target) => target,
-            Err(Errno::INVAL) => return Ok(spot.again()),
-            Err(errno) => return Err(fact(errno)),
+            Err(Errno::INVAL) => return Ok(resolved.duplicate()),
+            Err(errno) => return Err(vfs_error(errno)),
         };
-        let next = link_target(&spot.folder_path, target.as_bytes())?;
-        self.spot_of_raw(&next, access, guard)
+        let next = link_target(&resolved.folder_path, target.as_bytes())?;
+        self.resolve_raw(&next, access, guard)
     }
 }
 

@@ -7,10 +7,10 @@ use rustix::fs::AtFlags;
 
 use super::Shared;
 use super::fence::each_name;
-use super::ours::{OURS, enter_or_make};
+use super::internal_dir::{INTERNAL_DIR, enter_or_make};
 use super::staged::StagedFile;
 use super::system::{guarded, identity};
-use crate::{FileKind, GuardRef, Reviewed, Use, VfsResult};
+use crate::{FileKind, GuardRef, NameUse, ReviewOutcome, VfsResult};
 
 const REVIEW: &str = "review";
 
@@ -21,10 +21,10 @@ impl StagedFile {
 
     /// Returns the review's folder and its parent.
     fn review_folder(&self, guard: &GuardRef) -> VfsResult<(OwnedFd, OwnedFd)> {
-        let ([all, of_epoch, own], keeper) = (self.review_names(), self.staging.keeper);
-        let (all, _) = enter_or_make(keeper, guard, self.root.shared.ours(guard)?, &all)?;
-        let (parent, _) = enter_or_make(keeper, guard, all, &of_epoch)?;
-        Ok((enter_or_make(keeper, guard, &parent, &own)?.0, parent))
+        let ([all, of_epoch, own], fs_kind) = (self.review_names(), self.staging.fs_kind);
+        let (all, _) = enter_or_make(fs_kind, guard, self.root.shared.internal_dir(guard)?, &all)?;
+        let (parent, _) = enter_or_make(fs_kind, guard, all, &of_epoch)?;
+        Ok((enter_or_make(fs_kind, guard, &parent, &own)?.0, parent))
     }
 
     /// Links the upload into its review folder and returns the link's path. A hard link is needed, because the hook may
@@ -33,21 +33,21 @@ impl StagedFile {
         let (file, name, (folder, _)) = (self.descriptor()?, self.target().name, self.review_folder(guard)?);
         guarded(guard, || rustix::fs::fsync(&**file))?;
         guarded(guard, || rustix::fs::linkat(&self.staging.folder, &self.name, &folder, &name, AtFlags::empty()))?;
-        Ok([format!("{OURS}/{}/", self.review_names().join("/")).into_bytes(), name].concat())
+        Ok([format!("{INTERNAL_DIR}/{}/", self.review_names().join("/")).into_bytes(), name].concat())
     }
 
     /// Removes the review link, and moves any files that the hook created into the target's folder.
-    pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
+    pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
-        let found = self.staging.keeper.look(guard, &folder, &target.name)?;
+        let found = self.staging.fs_kind.lstat(guard, &folder, &target.name)?;
         let is_own = found.is_some_and(|found| identity(&found) == self.own);
         if is_own || (found.is_some() && !is_accepted) {
             guarded(guard, || rustix::fs::unlinkat(&folder, &target.name, AtFlags::empty()))?;
         }
         let mut has_added = false;
         each_name(&self.root.shared, &folder, guard, |name| {
-            if name == target.name && self.staging.keeper.look(guard, &target.folder, name)?.is_some() {
-                self.root.judge(&target.folder, name, Use::Replace(FileKind::File), guard)?;
+            if name == target.name && self.staging.fs_kind.lstat(guard, &target.folder, name)?.is_some() {
+                self.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
             }
             has_added = true;
             guarded(guard, || rustix::fs::renameat(&folder, name, &target.folder, name))
@@ -56,13 +56,13 @@ impl StagedFile {
             guarded(guard, || rustix::fs::fsync(&target.folder))?;
         }
         let _ = rustix::fs::unlinkat(parent, &self.name, AtFlags::REMOVEDIR);
-        Ok(Reviewed { is_taken: !is_own, has_added })
+        Ok(ReviewOutcome { is_taken: !is_own, has_added })
     }
 }
 
 /// Removes the unfinished reviews of an ended epoch. None of these uploads was acknowledged to a client.
 pub(super) fn clear(shared: &Shared, account: u64, epoch: u64) {
-    let folder = shared.path.join(format!("{OURS}/{REVIEW}/{account}.{epoch}"));
+    let folder = shared.path.join(format!("{INTERNAL_DIR}/{REVIEW}/{account}.{epoch}"));
     let Ok(reviews) = folder.read_dir() else { return };
     for review in reviews.flatten().filter(|entry| super::staging::is_upload_name(entry.file_name().as_encoded_bytes()))
     {

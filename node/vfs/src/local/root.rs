@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use crate::{Caught, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, Staged, VfsResult};
+use crate::{
+    CapturedFile, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
+};
 
 use super::Shared;
+use super::inline_io::InlineIo;
 use super::listing::Listing;
 use super::owner::Ownership;
-use super::prompt::Prompt;
 use super::staged::Upload;
 use super::staging::StagingFolder;
 use super::system::Identity;
@@ -23,7 +25,7 @@ pub(super) struct OpenRoot {
     pub folder: Arc<OwnedFd>,
     pub identity: Identity,
     /// The identity of `.flotilla`, if this root is the storage's top folder.
-    pub hides: Option<Identity>,
+    pub hidden_dir: Option<Identity>,
     pub ownership: Ownership,
     /// The most recently used staging folder, held open for as long as the root.
     pub staging: Mutex<Option<(u64, Arc<StagingFolder>)>>,
@@ -41,92 +43,92 @@ impl OpenRoot {
 pub(super) struct LocalRoot(pub Arc<OpenRoot>);
 
 /// Clones an operation's arguments, so that they can move to a blocking thread.
-fn taken(root: &LocalRoot, path: &[u8], guard: &GuardRef) -> (Arc<OpenRoot>, Vec<u8>, GuardRef) {
+fn owned_args(root: &LocalRoot, path: &[u8], guard: &GuardRef) -> (Arc<OpenRoot>, Vec<u8>, GuardRef) {
     (root.0.clone(), path.to_vec(), guard.clone())
 }
 
 impl LocalRoot {
-    fn prompt(&self) -> &Prompt {
-        &self.0.shared.prompt
+    fn io(&self) -> &InlineIo {
+        &self.0.shared.io
     }
 
     /// Runs an operation that changes names. Uses the pool if it may sync, because of the durability or too many
     /// unsynced folders.
     async fn run<T: Send + 'static>(&self, durability: Durability, work: impl FnOnce() -> T + Send + 'static) -> T {
         if durability == Durability::Close || self.0.shared.unsynced_is_full() {
-            return self.prompt().wait_for(work).await;
+            return self.io().run_blocking(work).await;
         }
-        self.prompt().run(work).await
+        self.io().run(work).await
     }
 }
 
 #[async_trait]
 impl Root for LocalRoot {
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
-        let (root, path, guard) = taken(self, path, guard);
-        self.prompt().run(move || root.stat(&path, follow, &guard)).await
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run(move || root.stat(&path, follow, &guard)).await
     }
 
     async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-        let (root, path, guard) = taken(self, path, guard);
+        let (root, path, guard) = owned_args(self, path, guard);
         match wanted.size {
-            None => self.prompt().run(move || root.set_stat(&path, wanted, &guard)).await,
-            Some(_) => self.prompt().wait_for(move || root.set_stat(&path, wanted, &guard)).await,
+            None => self.io().run(move || root.set_stat(&path, wanted, &guard)).await,
+            Some(_) => self.io().run_blocking(move || root.set_stat(&path, wanted, &guard)).await,
         }
     }
 
     async fn set_link_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-        let (root, path, guard) = taken(self, path, guard);
-        self.prompt().run(move || root.set_link_stat(&path, wanted, &guard)).await
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run(move || root.set_link_stat(&path, wanted, &guard)).await
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
-        let (root, path, guard) = taken(self, path, guard);
-        let opened = self.prompt().run(move || root.open_dir(&path, &guard)).await?;
+        let (root, path, guard) = owned_args(self, path, guard);
+        let opened = self.io().run(move || root.open_dir(&path, &guard)).await?;
         Ok(Box::new(Listing::new(self.0.shared.clone(), opened)))
     }
 
     async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let (root, path, guard) = taken(self, path, guard);
+        let (root, path, guard) = owned_args(self, path, guard);
         self.run(durability, move || root.make_dir(&path, mode, durability, &guard)).await
     }
 
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let (root, path, guard) = taken(self, path, guard);
+        let (root, path, guard) = owned_args(self, path, guard);
         self.run(durability, move || root.remove_dir(&path, durability, &guard)).await
     }
 
     async fn symlink(&self, path: &[u8], target: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let (root, path, guard) = taken(self, path, guard);
+        let (root, path, guard) = owned_args(self, path, guard);
         let target = target.to_vec();
         self.run(durability, move || root.symlink(&path, &target, durability, &guard)).await
     }
 
     async fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
-        let (root, path, guard) = taken(self, path, guard);
-        self.prompt().run(move || root.read_link(&path, &guard)).await
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run(move || root.read_link(&path, &guard)).await
     }
 
     async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
-        let (root, path, guard) = taken(self, path, guard);
-        self.prompt().run(move || root.real_path(&path, &guard)).await
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run(move || root.real_path(&path, &guard)).await
     }
 
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
-        let (root, path, guard) = taken(self, path, guard);
-        let file = self.prompt().run(move || root.open(&path, how, &guard)).await?;
+        let (root, path, guard) = owned_args(self, path, guard);
+        let file = self.io().run(move || root.open(&path, how, &guard)).await?;
         Ok(Arc::new(file))
     }
 
-    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
-        let (root, path, guard) = taken(self, path, guard);
-        let staged = self.prompt().run(move || root.stage(&path, mode, epoch, &guard)).await?;
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        let staged = self.io().run(move || root.stage(&path, mode, epoch, &guard)).await?;
         Ok(Arc::new(Upload(staged)))
     }
 
-    async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn Staged>> {
-        let ((root, path, guard), file) = (taken(self, path, guard), file.to_owned());
-        Ok(Arc::new(Upload(self.prompt().wait_for(move || root.resume(&path, &file, epoch, &guard)).await?)))
+    async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
+        let ((root, path, guard), file) = (owned_args(self, path, guard), file.to_owned());
+        Ok(Arc::new(Upload(self.io().run_blocking(move || root.resume(&path, &file, epoch, &guard)).await?)))
     }
 
     async fn remove(
@@ -135,14 +137,14 @@ impl Root for LocalRoot {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<Box<dyn Caught>> {
-        let (root, path, guard) = taken(self, path, guard);
-        let caught = self.run(durability, move || root.remove(&path, epoch, durability, &guard)).await?;
-        Ok(Box::new(caught))
+    ) -> VfsResult<Box<dyn CapturedFile>> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        let captured = self.run(durability, move || root.remove(&path, epoch, durability, &guard)).await?;
+        Ok(Box::new(captured))
     }
 
     async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let (root, from, guard) = taken(self, from, guard);
+        let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
         self.run(durability, move || root.rename(&from, &to, durability, &guard)).await
     }
@@ -154,21 +156,21 @@ impl Root for LocalRoot {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<Option<Box<dyn Caught>>> {
-        let (root, from, guard) = taken(self, from, guard);
+    ) -> VfsResult<Option<Box<dyn CapturedFile>>> {
+        let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
-        let caught = self.prompt().wait_for(move || root.rename_over(&from, &to, epoch, durability, &guard)).await?;
-        Ok(caught.map(|caught| Box::new(caught) as Box<dyn Caught>))
+        let captured = self.io().run_blocking(move || root.rename_over(&from, &to, epoch, durability, &guard)).await?;
+        Ok(captured.map(|captured| Box::new(captured) as Box<dyn CapturedFile>))
     }
 
     async fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let (root, from, guard) = taken(self, from, guard);
+        let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
         self.run(durability, move || root.hard_link(&from, &to, durability, &guard)).await
     }
 
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
         let (root, guard) = (self.0.clone(), guard.clone());
-        self.prompt().run(move || root.space(&guard)).await
+        self.io().run(move || root.space(&guard)).await
     }
 }

@@ -3,14 +3,14 @@
 use crate::{GuardRef, Usage, UsageInUse, VfsResult};
 
 use super::Shared;
+use super::internal_dir::enter;
 use super::open_root::find_root;
-use super::ours::enter;
 use super::parts;
 use super::system::{guarded, identity, stat_of};
 use super::walk::{Counter, walk};
 
 /// The number of inodes that a scan of an account in use deduplicates. Further ones may be counted twice.
-const REMEMBERED: usize = 1 << 18;
+const MAX_TRACKED_INODES: usize = 1 << 18;
 
 /// Scans an idle account. Runs `syncfs` first, or a power cut could restore a removed file that was not counted.
 pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
@@ -27,7 +27,7 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
 /// folder.
 pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
-    let mut counter = Counter::new(shared.counted, REMEMBERED);
+    let mut counter = Counter::new(shared.counted, MAX_TRACKED_INODES);
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
     counter.count_apart(false);
@@ -41,26 +41,26 @@ pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &Gua
 }
 
 fn walk_staging(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
-    let ours = shared.ours(guard)?;
+    let internal_dir = shared.internal_dir(guard)?;
     let parts = parts::folder(shared, account, guard)?.map(|parts| stat_of(guard, parts)).transpose()?;
-    match enter(shared.keeper, guard, &ours, &account.to_string())? {
-        Some(staging) => walk(shared.keeper, staging, parts.as_ref().map(identity), counter, guard),
+    match enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? {
+        Some(staging) => walk(shared.fs_kind, staging, parts.as_ref().map(identity), counter, guard),
         None => Ok(()),
     }
 }
 
 /// Counts interrupted uploads like stored files.
 fn walk_parts(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
-    parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.keeper, parts, None, counter, guard))
+    parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.fs_kind, parts, None, counter, guard))
 }
 
 fn walk_tree(shared: &Shared, path: &str, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
     let hidden = match path {
-        "" => Some(identity(&stat_of(guard, &shared.ours(guard)?)?)),
+        "" => Some(identity(&stat_of(guard, &shared.internal_dir(guard)?)?)),
         _ => None,
     };
     match find_root(shared, path, guard)? {
-        Some(root) => walk(shared.keeper, root, hidden, counter, guard),
+        Some(root) => walk(shared.fs_kind, root, hidden, counter, guard),
         None => Ok(()),
     }
 }

@@ -7,7 +7,7 @@ use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 
 use crate::{FileKind, GuardRef, SetStat, VfsError, VfsResult};
 
-use super::resolve::{Access, Found, HOPS, check_path};
+use super::resolve::{Access, FollowedPath, HOPS, check_path};
 use super::root::OpenRoot;
 use super::system::{MODE_BITS, descriptor_path, guarded, kind, stat_of};
 
@@ -19,7 +19,7 @@ impl OpenRoot {
         if path.is_empty() {
             return set_folder(&self.folder, wanted, guard);
         }
-        let file = self.spot(path, Access::Names, guard)?.open_path(guard)?;
+        let file = self.resolve(path, Access::Names, guard)?.open_path(guard)?;
         match kind(&stat_of(guard, &file)?) {
             FileKind::Other => Err(VfsError::SpecialFile),
             FileKind::Symlink if wanted.mode.is_some() => Err(VfsError::Unsupported("the mode of a symlink")),
@@ -36,7 +36,7 @@ impl OpenRoot {
             Ok(found) => set_found(&found, wanted, guard),
             Err(VfsError::IsDirectory) => {
                 let folder = self.folder(path, Access::Names, guard)?;
-                self.judge_itself(&folder, guard)?;
+                self.authorize_folder(&folder, guard)?;
                 set_folder(&folder, wanted, guard)
             }
             Err(error) => Err(error),
@@ -44,8 +44,8 @@ impl OpenRoot {
     }
 }
 
-fn set_found(found: &Found, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-    let file = found.spot.open_path(guard)?;
+fn set_found(found: &FollowedPath, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+    let file = found.resolved.open_path(guard)?;
     match kind(&stat_of(guard, &file)?) {
         FileKind::File => {}
         FileKind::Directory if wanted.size.is_some() => return Err(VfsError::IsDirectory),
@@ -59,8 +59,8 @@ fn set_found(found: &Found, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> 
 }
 
 /// Reopens the file for writing and sets its size. Checks its kind again, because it may have been replaced.
-fn truncate_found(found: &Found, size: u64, guard: &GuardRef) -> VfsResult<()> {
-    let file = found.spot.open(OFlags::WRONLY, Mode::empty(), guard)?;
+fn truncate_found(found: &FollowedPath, size: u64, guard: &GuardRef) -> VfsResult<()> {
+    let file = found.resolved.open(OFlags::WRONLY, Mode::empty(), guard)?;
     match kind(&stat_of(guard, &file)?) {
         FileKind::File => guarded(guard, || rustix::fs::ftruncate(&file, size)),
         _ => Err(VfsError::SpecialFile),

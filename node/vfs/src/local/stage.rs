@@ -61,9 +61,9 @@ impl OpenRoot {
             Some(FileKind::Directory) => return Err(VfsError::IsDirectory),
             Some(FileKind::Symlink | FileKind::Other) => return Err(VfsError::SpecialFile),
         }
-        let folder_inode = inode_name(&stat_of(guard, &found.spot.folder)?);
-        let path = join(self.path_below(&found.spot.folder, guard)?, &found.spot.name);
-        Ok(Target { folder: found.spot.folder, folder_inode, name: found.spot.name, path })
+        let folder_inode = inode_name(&stat_of(guard, &found.resolved.folder)?);
+        let path = join(self.path_below(&found.resolved.folder, guard)?, &found.resolved.name);
+        Ok(Target { folder: found.resolved.folder, folder_inode, name: found.resolved.name, path })
     }
 }
 
@@ -78,10 +78,10 @@ fn create(
     let file =
         super::system::guarded(guard, || rustix::fs::openat(&staging.folder, name, flags, Mode::from_raw_mode(mode)))
             .map_err(|error| match error {
-            VfsError::NotFound => staging.missing(guard),
+            VfsError::NotFound => staging.missing_error(guard),
             other => other,
         })?;
-    let made = fix_mode(&file, mode, guard).and_then(|()| ownership.give(&file, guard));
+    let made = fix_mode(&file, mode, guard).and_then(|()| ownership.chown(&file, guard));
     match made.and_then(|()| stat_of(guard, &file)) {
         Ok(stat) => Ok((file, stat)),
         Err(error) => {

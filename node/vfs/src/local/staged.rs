@@ -9,17 +9,20 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
-use crate::{Caught, Durability, File, FileStat, GuardRef, InodeName, Reviewed, SetStat, Staged, VfsError, VfsResult};
+use crate::{
+    CapturedFile, Durability, File, FileStat, GuardRef, InodeName, ReviewOutcome, SetStat, StagedUpload, VfsError,
+    VfsResult,
+};
 
-use super::attributes::Chosen;
+use super::attributes::ExplicitAttributes;
 use super::descriptor::Descriptor;
 use super::file::{Reader, write_all, write_in_place};
-use super::keeper::measure;
+use super::fs_kind::fstat_fresh;
 use super::root::OpenRoot;
 use super::set_stat::set_file;
 use super::stage::Target;
 use super::staging::StagingFolder;
-use super::system::{Identity, fact, file_stat, guarded};
+use super::system::{Identity, file_stat, guarded, vfs_error};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -33,7 +36,7 @@ struct State {
     stage: Stage,
     /// `None` after a discard or a fence.
     descriptor: Option<Arc<Descriptor>>,
-    chosen: Chosen,
+    chosen: ExplicitAttributes,
     target: Target,
 }
 
@@ -45,7 +48,7 @@ pub(super) struct StagedFile {
     state: Mutex<State>,
     reader: Reader,
     /// Held while the upload is published, retargeted or discarded.
-    turn: Mutex<()>,
+    publish_lock: Mutex<()>,
 }
 
 impl StagedFile {
@@ -57,17 +60,25 @@ impl StagedFile {
         file: OwnedFd,
         target: Target,
     ) -> Self {
-        let descriptor = Some(Descriptor::new(file, &root.shared.prompt));
-        let state = State { stage: Stage::Staged, descriptor, chosen: Chosen::default(), target };
-        Self { root, staging, name, own, state: Mutex::new(state), reader: Reader::default(), turn: Mutex::new(()) }
+        let descriptor = Some(Descriptor::new(file, &root.shared.io));
+        let state = State { stage: Stage::Staged, descriptor, chosen: ExplicitAttributes::default(), target };
+        Self {
+            root,
+            staging,
+            name,
+            own,
+            state: Mutex::new(state),
+            reader: Reader::default(),
+            publish_lock: Mutex::new(()),
+        }
     }
 
-    pub fn try_turn(&self) -> Option<MutexGuard<'_, ()>> {
-        self.turn.try_lock()
+    pub fn try_lock_publish(&self) -> Option<MutexGuard<'_, ()>> {
+        self.publish_lock.try_lock()
     }
 
-    pub fn take_turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock()
+    pub fn lock_publish(&self) -> MutexGuard<'_, ()> {
+        self.publish_lock.lock()
     }
 
     pub fn descriptor(&self) -> VfsResult<Arc<Descriptor>> {
@@ -86,7 +97,7 @@ impl StagedFile {
         self.state.lock().target.clone()
     }
 
-    pub fn chosen(&self) -> Chosen {
+    pub fn chosen(&self) -> ExplicitAttributes {
         self.state.lock().chosen
     }
 
@@ -113,7 +124,7 @@ impl StagedFile {
     }
 
     fn discard_now(&self) -> VfsResult<()> {
-        let _turn = self.take_turn();
+        let _turn = self.lock_publish();
         let last = {
             let mut state = self.state.lock();
             if matches!(state.stage, Stage::Published | Stage::Discarded) {
@@ -127,7 +138,7 @@ impl StagedFile {
         }
         match rustix::fs::unlinkat(&self.staging.folder, &self.name, AtFlags::empty()) {
             Ok(()) | Err(Errno::NOENT | Errno::STALE) => {}
-            Err(errno) => return Err(fact(errno)),
+            Err(errno) => return Err(vfs_error(errno)),
         }
         self.staging.forget(&self.name);
         let mut state = self.state.lock();
@@ -138,7 +149,7 @@ impl StagedFile {
     }
 
     fn retarget_now(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let _turn = self.take_turn();
+        let _turn = self.lock_publish();
         self.descriptor()?;
         if self.stage() != Stage::Staged {
             return Err(VfsError::Invalid("the upload is published"));
@@ -156,7 +167,7 @@ impl StagedFile {
         Ok(())
     }
 
-    fn myself(self: &Arc<Self>, guard: &GuardRef) -> (Arc<Self>, GuardRef) {
+    fn owned_args(self: &Arc<Self>, guard: &GuardRef) -> (Arc<Self>, GuardRef) {
         (self.clone(), guard.clone())
     }
 }
@@ -178,7 +189,7 @@ impl File for Upload {
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
         match self.0.descriptor() {
-            Ok(file) => self.0.reader.read_now(self.0.staging.keeper, &file, offset, len, out),
+            Ok(file) => self.0.reader.read_now(self.0.staging.fs_kind, &file, offset, len, out),
             Err(error) => Some(Err(error)),
         }
     }
@@ -188,40 +199,40 @@ impl File for Upload {
     }
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        let (file, (staged, guard)) = (self.0.descriptor()?, self.0.myself(guard));
+        let (file, (staged, guard)) = (self.0.descriptor()?, self.0.owned_args(guard));
         let write = move || match staged.stage() {
-            Stage::Published => write_in_place(staged.staging.keeper, &file, offset, &data, &guard),
+            Stage::Published => write_in_place(staged.staging.fs_kind, &file, offset, &data, &guard),
             _ => write_all(&file, offset, &data, &guard),
         };
-        self.0.root.shared.prompt.run(write).await
+        self.0.root.shared.io.run(write).await
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0.root.shared.prompt.run(move || Ok(file_stat(&measure(&guard, &**file)?))).await
+        self.0.root.shared.io.run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?))).await
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let file = self.0.descriptor()?;
-        let (staged, guard) = self.0.myself(guard);
+        let (staged, guard) = self.0.owned_args(guard);
         match wanted.size {
-            None => self.0.root.shared.prompt.run(move || staged.set_stat_now(&file, wanted, &guard)).await,
-            Some(_) => self.0.root.shared.prompt.wait_for(move || staged.set_stat_now(&file, wanted, &guard)).await,
+            None => self.0.root.shared.io.run(move || staged.set_stat_now(&file, wanted, &guard)).await,
+            Some(_) => self.0.root.shared.io.run_blocking(move || staged.set_stat_now(&file, wanted, &guard)).await,
         }
     }
 
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0.root.shared.prompt.wait_for(move || guarded(&guard, || rustix::fs::fsync(&**file))).await
+        self.0.root.shared.io.run_blocking(move || guarded(&guard, || rustix::fs::fsync(&**file))).await
     }
 
     async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        if self.0.staging.keeper.is_synced(durability) { self.sync(guard).await } else { Ok(()) }
+        if self.0.staging.fs_kind.needs_sync(durability) { self.sync(guard).await } else { Ok(()) }
     }
 }
 
 #[async_trait]
-impl Staged for Upload {
+impl StagedUpload for Upload {
     fn target(&self) -> (InodeName, Vec<u8>) {
         let target = self.0.target();
         (target.folder_inode, target.path)
@@ -231,39 +242,38 @@ impl Staged for Upload {
         &self.0.name
     }
 
-    async fn in_the_way(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
-        let (target, keeper, guard) = (self.0.target(), self.0.staging.keeper, guard.clone());
-        let look = move || Ok(keeper.look(&guard, &target.folder, &target.name)?.as_ref().map(file_stat));
-        self.0.root.shared.prompt.run(look).await
+    async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
+        let (target, fs_kind, guard) = (self.0.target(), self.0.staging.fs_kind, guard.clone());
+        let look = move || Ok(fs_kind.lstat(&guard, &target.folder, &target.name)?.as_ref().map(file_stat));
+        self.0.root.shared.io.run(look).await
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let (staged, guard) = self.0.myself(guard);
+        let (staged, guard) = self.0.owned_args(guard);
         let path = path.to_vec();
-        self.0.root.shared.prompt.wait_for(move || staged.retarget_now(&path, &guard)).await
+        self.0.root.shared.io.run_blocking(move || staged.retarget_now(&path, &guard)).await
     }
 
-    async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn Caught>>> {
+    async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         if durability == Durability::None {
-            let (staged, guard) = self.0.myself(guard);
-            if let Some(published) = self.0.root.shared.prompt.run(move || staged.publish_without_waiting(&guard)).await
-            {
+            let (staged, guard) = self.0.owned_args(guard);
+            if let Some(published) = self.0.root.shared.io.run(move || staged.publish_without_waiting(&guard)).await {
                 return published.map(|()| None);
             }
         }
-        let (staged, guard) = self.0.myself(guard);
-        let caught = self.0.root.shared.prompt.wait_for(move || staged.publish_now(durability, &guard)).await?;
-        Ok(caught.map(|caught| Box::new(caught) as Box<dyn Caught>))
+        let (staged, guard) = self.0.owned_args(guard);
+        let captured = self.0.root.shared.io.run_blocking(move || staged.publish_now(durability, &guard)).await?;
+        Ok(captured.map(|captured| Box::new(captured) as Box<dyn CapturedFile>))
     }
 
     async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
-        let (staged, guard) = self.0.myself(guard);
-        self.0.root.shared.prompt.wait_for(move || staged.begin_review(&guard)).await
+        let (staged, guard) = self.0.owned_args(guard);
+        self.0.root.shared.io.run_blocking(move || staged.begin_review(&guard)).await
     }
 
-    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<Reviewed> {
-        let (staged, guard) = self.0.myself(guard);
-        self.0.root.shared.prompt.wait_for(move || staged.end_review(is_accepted, &guard)).await
+    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        let (staged, guard) = self.0.owned_args(guard);
+        self.0.root.shared.io.run_blocking(move || staged.end_review(is_accepted, &guard)).await
     }
 
     fn is_published(&self) -> bool {
@@ -272,6 +282,6 @@ impl Staged for Upload {
 
     async fn discard(&self) -> VfsResult<()> {
         let staged = self.0.clone();
-        self.0.root.shared.prompt.wait_for(move || staged.discard_now()).await
+        self.0.root.shared.io.run_blocking(move || staged.discard_now()).await
     }
 }

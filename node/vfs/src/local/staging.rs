@@ -12,10 +12,10 @@ use rustix::io::Errno;
 use crate::{GuardRef, VfsError, VfsResult};
 
 use super::Shared;
-use super::keeper::Keeper;
-use super::keeper::measure;
-use super::ours::enter_or_make;
-use super::prompt::Prompt;
+use super::fs_kind::FsKind;
+use super::fs_kind::fstat_fresh;
+use super::inline_io::InlineIo;
+use super::internal_dir::enter_or_make;
 use super::staged::StagedFile;
 
 /// The number of fenced (account, epoch) pairs that a process retains. The oldest epochs are evicted first.
@@ -27,8 +27,8 @@ const FIRST_PRUNE: usize = 64;
 pub(super) struct StagingFolder {
     pub folder: OwnedFd,
     pub epoch: u64,
-    pub keeper: Keeper,
-    pub prompt: Arc<Prompt>,
+    pub fs_kind: FsKind,
+    pub io: Arc<InlineIo>,
     token: u64,
     next: AtomicU64,
     /// This process's unpublished uploads in the folder. A fence closes them first.
@@ -47,8 +47,8 @@ impl StagingFolder {
     }
 
     /// Stats a name in this folder, bypassing the cache.
-    pub fn look(&self, name: &str, guard: &GuardRef) -> VfsResult<Option<Statx>> {
-        self.keeper.look(guard, &self.folder, name.as_bytes())
+    pub fn lstat(&self, name: &str, guard: &GuardRef) -> VfsResult<Option<Statx>> {
+        self.fs_kind.lstat(guard, &self.folder, name.as_bytes())
     }
 
     pub fn add(&self, name: &str, upload: &Arc<StagedFile>) {
@@ -78,8 +78,8 @@ impl StagingFolder {
     }
 
     /// Returns the error for a missing name: `Fenced` if this folder was removed, or else `NotFound`.
-    pub fn missing(&self, guard: &GuardRef) -> VfsError {
-        match measure(guard, &self.folder) {
+    pub fn missing_error(&self, guard: &GuardRef) -> VfsError {
+        match fstat_fresh(guard, &self.folder) {
             Ok(stat) if stat.stx_nlink == 0 => VfsError::Fenced,
             Ok(_) => VfsError::NotFound,
             Err(VfsError::Stopped(stopped)) => VfsError::Stopped(stopped),
@@ -124,7 +124,7 @@ impl Registry {
     }
 
     /// Registers an open folder. If two were opened concurrently, returns the first.
-    fn keep(&self, account: u64, epoch: u64, folder: StagingFolder) -> VfsResult<Arc<StagingFolder>> {
+    fn register(&self, account: u64, epoch: u64, folder: StagingFolder) -> VfsResult<Arc<StagingFolder>> {
         let mut table = self.table();
         if table.ended.contains(&(epoch, account)) {
             return Err(VfsError::Fenced);
@@ -164,18 +164,18 @@ impl Shared {
             }
             self.staging.table().open.retain(|_, open| open.as_ptr() != Arc::as_ptr(&folder));
         }
-        let ours = self.ours(guard)?;
-        let (of_account, _) = enter_or_make(self.keeper, guard, &ours, &account.to_string())?;
-        let (folder, _) = enter_or_make(self.keeper, guard, &of_account, &epoch.to_string())?;
+        let internal_dir = self.internal_dir(guard)?;
+        let (of_account, _) = enter_or_make(self.fs_kind, guard, &internal_dir, &account.to_string())?;
+        let (folder, _) = enter_or_make(self.fs_kind, guard, &of_account, &epoch.to_string())?;
         let folder = StagingFolder {
             folder,
             epoch,
-            keeper: self.keeper,
-            prompt: self.prompt.clone(),
+            fs_kind: self.fs_kind,
+            io: self.io.clone(),
             token: rand::random(),
             next: AtomicU64::new(0),
             uploads: Mutex::default(),
         };
-        self.staging.keep(account, epoch, folder)
+        self.staging.register(account, epoch, folder)
     }
 }

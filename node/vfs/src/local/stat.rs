@@ -2,7 +2,7 @@
 
 use crate::{FileStat, GuardRef, VfsError, VfsResult};
 
-use super::keeper::measure;
+use super::fs_kind::fstat_fresh;
 use super::resolve::{Access, HOPS, check_path};
 use super::root::OpenRoot;
 use super::system::file_stat;
@@ -11,18 +11,18 @@ impl OpenRoot {
     pub(super) fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         check_path(path)?;
         if path.is_empty() {
-            return Ok(file_stat(&measure(guard, &self.folder)?));
+            return Ok(file_stat(&fstat_fresh(guard, &self.folder)?));
         }
         if !follow {
-            return Ok(file_stat(&self.spot(path, Access::Names, guard)?.stat(guard)?));
+            return Ok(file_stat(&self.resolve(path, Access::Names, guard)?.stat(guard)?));
         }
         match self.follow(path, Access::Names, HOPS, guard) {
             Ok(found) => found.stat.map(|stat| file_stat(&stat)).ok_or(VfsError::NotFound),
             // A link to `..` or to the root names a folder, but has no final component.
             Err(VfsError::IsDirectory) => {
                 let folder = self.folder(path, Access::Names, guard)?;
-                self.judge_itself(&folder, guard)?;
-                Ok(file_stat(&measure(guard, &folder)?))
+                self.authorize_folder(&folder, guard)?;
+                Ok(file_stat(&fstat_fresh(guard, &folder)?))
             }
             Err(error) => Err(error),
         }

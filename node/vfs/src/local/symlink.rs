@@ -5,7 +5,7 @@ use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 use super::make_dir::access;
 use super::resolve::Access;
 use super::root::OpenRoot;
-use super::system::{attempt, fact, guarded};
+use super::system::{attempt, guarded, vfs_error};
 use rustix::io::Errno;
 
 impl OpenRoot {
@@ -19,18 +19,18 @@ impl OpenRoot {
         if target.is_empty() || target.contains(&0) {
             return Err(VfsError::Invalid("a symlink's target is empty or contains NUL"));
         }
-        let spot = self.spot(path, access(durability), guard)?;
-        guarded(guard, || rustix::fs::symlinkat(target, &spot.folder, &spot.name[..]))?;
-        let given = self.ownership.give_name(spot.keeper, spot.place(), FileKind::Symlink, guard);
-        given.and_then(|()| self.shared.settle_folder(&spot.folder, durability, guard)).map_err(VfsError::made)
+        let resolved = self.resolve(path, access(durability), guard)?;
+        guarded(guard, || rustix::fs::symlinkat(target, &resolved.folder, &resolved.name[..]))?;
+        let given = self.ownership.chown_at(resolved.fs_kind, resolved.place(), FileKind::Symlink, guard);
+        given.and_then(|()| self.shared.sync_if_durable(&resolved.folder, durability, guard)).map_err(VfsError::made)
     }
 
     pub(super) fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
-        let spot = self.spot(path, Access::Names, guard)?;
-        match attempt(guard, || rustix::fs::readlinkat(&spot.folder, &spot.name[..], Vec::new()))? {
+        let resolved = self.resolve(path, Access::Names, guard)?;
+        match attempt(guard, || rustix::fs::readlinkat(&resolved.folder, &resolved.name[..], Vec::new()))? {
             Ok(target) => Ok(target.into_bytes()),
             Err(Errno::INVAL) => Err(VfsError::Invalid("not a symbolic link")),
-            Err(errno) => Err(fact(errno)),
+            Err(errno) => Err(vfs_error(errno)),
         }
     }
 }

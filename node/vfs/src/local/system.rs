@@ -35,12 +35,12 @@ pub(super) fn attempt<T>(
 
 /// Like [`attempt`], but converts the error number to a [`VfsError`].
 pub(super) fn guarded<T>(guard: &GuardRef, call: impl FnMut() -> rustix::io::Result<T>) -> VfsResult<T> {
-    attempt(guard, call)?.map_err(fact)
+    attempt(guard, call)?.map_err(vfs_error)
 }
 
 /// Returns a guard that ignores cuts, for steps that complete or undo a half-done change. If the lease ends, the fence
 /// cleans up.
-pub(super) fn by_lease(guard: &GuardRef) -> GuardRef {
+pub(super) fn lease_only(guard: &GuardRef) -> GuardRef {
     struct ByLease(GuardRef);
     impl Guard for ByLease {
         fn check(&self) -> Result<(), Stopped> {
@@ -51,7 +51,7 @@ pub(super) fn by_lease(guard: &GuardRef) -> GuardRef {
 }
 
 /// Converts an error number to a [`VfsError`].
-pub(super) fn fact(errno: Errno) -> VfsError {
+pub(super) fn vfs_error(errno: Errno) -> VfsError {
     match errno {
         // NFS returns ESTALE for a folder that was removed while it was open.
         Errno::NOENT | Errno::STALE => VfsError::NotFound,
@@ -81,24 +81,24 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     }
 }
 
-pub(super) fn wanted_stat() -> StatxFlags {
+pub(super) fn statx_mask() -> StatxFlags {
     StatxFlags::BASIC_STATS | StatxFlags::BTIME | StatxFlags::MNT_ID
 }
 
 /// Runs `lstat` on a name in a folder. Returns `None` if the name does not exist.
 ///
-/// On a share the result may be a minute old, so counts and decisions must use `Keeper::look`.
-pub(super) fn look_at(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
-    match attempt(guard, || rustix::fs::statx(&folder, name, AtFlags::SYMLINK_NOFOLLOW, wanted_stat()))? {
+/// On a share the result may be a minute old, so counts and decisions must use `FsKind::lstat`.
+pub(super) fn lstat_cached(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
+    match attempt(guard, || rustix::fs::statx(&folder, name, AtFlags::SYMLINK_NOFOLLOW, statx_mask()))? {
         Ok(stat) => Ok(Some(stat)),
         Err(Errno::NOENT | Errno::STALE) => Ok(None),
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 
 /// Runs `fstat` with the birth time, for a file's identity, kind and mode. Use `measure` for its size and link count.
 pub(super) fn stat_of(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
-    guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, wanted_stat()))
+    guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, statx_mask()))
 }
 
 /// Returns a descriptor's `/proc` path, for calls that do not accept `O_PATH` descriptors.

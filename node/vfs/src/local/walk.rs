@@ -6,11 +6,11 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Dir, Mode, OFlags, Statx};
 use rustix::io::Errno;
 
-use crate::{Counted, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
+use crate::{CountedSize, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResult};
 
-use super::keeper::Keeper;
-use super::ours::folder_flags;
-use super::system::{Identity, fact, guarded, identity, inode_name, kind, stat_of};
+use super::fs_kind::FsKind;
+use super::internal_dir::folder_flags;
+use super::system::{Identity, guarded, identity, inode_name, kind, stat_of, vfs_error};
 
 /// The number of levels that keep their descriptor and buffer. Higher levels are reopened through `..` when the walk
 /// returns.
@@ -26,12 +26,12 @@ pub(super) struct Counter {
     /// The counted size of each inode that may be seen again.
     linked: HashMap<InodeName, u64>,
     remembered: usize,
-    counted: Counted,
+    counted: CountedSize,
 }
 
 impl Counter {
     /// Creates a counter that deduplicates the first `remembered` inodes, even if they have only one link.
-    pub fn new(counted: Counted, remembered: usize) -> Self {
+    pub fn new(counted: CountedSize, remembered: usize) -> Self {
         Counter { remembered, counted, ..Counter::default() }
     }
 
@@ -82,17 +82,17 @@ struct Level {
 
 /// Counts the files under `root`, skipping the folder `hidden`.
 pub(super) fn walk(
-    keeper: Keeper,
+    fs_kind: FsKind,
     root: OwnedFd,
     hidden: Option<Identity>,
     counter: &mut Counter,
     guard: &GuardRef,
 ) -> VfsResult<()> {
-    let mut levels = vec![level(keeper, root, guard)?];
+    let mut levels = vec![level(fs_kind, root, guard)?];
     while let Some(top) = levels.last_mut() {
-        match next_folder(keeper, top, hidden, counter, guard)? {
+        match next_folder(fs_kind, top, hidden, counter, guard)? {
             Some(folder) => {
-                levels.push(level(keeper, folder, guard)?);
+                levels.push(level(fs_kind, folder, guard)?);
                 if let Some(far) = levels.len().checked_sub(OPEN_LEVELS + 1) {
                     levels[far].names = None;
                 }
@@ -108,10 +108,10 @@ pub(super) fn walk(
     Ok(())
 }
 
-fn level(keeper: Keeper, folder: OwnedFd, guard: &GuardRef) -> VfsResult<Level> {
-    keeper.refresh(guard, &folder)?;
+fn level(fs_kind: FsKind, folder: OwnedFd, guard: &GuardRef) -> VfsResult<Level> {
+    fs_kind.refresh(guard, &folder)?;
     let identity = identity(&stat_of(guard, &folder)?);
-    Ok(Level { identity, names: Some(Dir::new(folder).map_err(fact)?), position: 0 })
+    Ok(Level { identity, names: Some(Dir::new(folder).map_err(vfs_error)?), position: 0 })
 }
 
 fn open_names(level: &mut Level) -> &mut Dir {
@@ -120,7 +120,7 @@ fn open_names(level: &mut Level) -> &mut Dir {
 
 /// Counts entries up to the next subfolder, and opens it. Returns `None` at the end of the folder.
 fn next_folder(
-    keeper: Keeper,
+    fs_kind: FsKind,
     level: &mut Level,
     hidden: Option<Identity>,
     counter: &mut Counter,
@@ -133,19 +133,19 @@ fn next_folder(
             Ok(entry) => entry,
             // The folder was removed, so it was empty.
             Err(Errno::NOENT) => return Ok(None),
-            Err(errno) => return Err(fact(errno)),
+            Err(errno) => return Err(vfs_error(errno)),
         };
         let name = entry.file_name().to_bytes();
         if matches!(name, b"." | b"..") {
             continue;
         }
         level.position = entry.offset();
-        let folder = open_names(level).fd().map_err(fact)?;
-        let Some(stat) = keeper.look(guard, folder, name)? else { continue };
+        let folder = open_names(level).fd().map_err(vfs_error)?;
+        let Some(stat) = fs_kind.lstat(guard, folder, name)? else { continue };
         if kind(&stat) != FileKind::Directory {
             counter.add(&stat);
         } else if hidden != Some(identity(&stat))
-            && let Some(below) = enter_below(keeper, folder, name, guard)?
+            && let Some(below) = enter_below(fs_kind, folder, name, guard)?
         {
             return Ok(Some(below));
         }
@@ -154,19 +154,19 @@ fn next_folder(
 
 /// Opens a subfolder. Returns `None` if it is no longer a folder, or is another mount and thus outside this storage.
 fn enter_below(
-    keeper: Keeper,
+    fs_kind: FsKind,
     folder: std::os::fd::BorrowedFd<'_>,
     name: &[u8],
     guard: &GuardRef,
 ) -> VfsResult<Option<OwnedFd>> {
-    match keeper.open(guard, folder, name, folder_flags(), Mode::empty())? {
+    match fs_kind.open(guard, folder, name, folder_flags(), Mode::empty())? {
         Ok(below) => Ok(Some(below)),
         Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
         Err(Errno::XDEV) => {
             tracing::warn!(name = %String::from_utf8_lossy(name), "another mount inside a root is not scanned");
             Ok(None)
         }
-        Err(errno) => Err(fact(errno)),
+        Err(errno) => Err(vfs_error(errno)),
     }
 }
 
@@ -174,14 +174,14 @@ fn reopen(above: &mut Level, done: &Level, guard: &GuardRef) -> VfsResult<()> {
     if above.names.is_some() {
         return Ok(());
     }
-    let below = done.names.as_ref().expect("the lowest level is open").fd().map_err(fact)?;
+    let below = done.names.as_ref().expect("the lowest level is open").fd().map_err(vfs_error)?;
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let folder = guarded(guard, || rustix::fs::openat(below, c"..", flags, Mode::empty()))?;
     if identity(&stat_of(guard, &folder)?) != above.identity {
         return Err(VfsError::Io(std::io::Error::other("a folder was moved while it was scanned")));
     }
-    let mut names = Dir::new(folder).map_err(fact)?;
-    names.seek(above.position).map_err(fact)?;
+    let mut names = Dir::new(folder).map_err(vfs_error)?;
+    names.seek(above.position).map_err(vfs_error)?;
     above.names = Some(names);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Tests that probing detects file system features and leaves no files behind.
 
-use flotilla_vfs::{Capability, LocalOptions, LocalStorage, VfsError, local::Without};
+use flotilla_vfs::{Capability, LocalOptions, LocalStorage, VfsError, local::DisabledFeatures};
 
 use crate::assert_fails;
 use crate::fixtures::*;
@@ -22,7 +22,7 @@ async fn a_linux_file_system_has_everything() {
 
 #[tokio::test]
 async fn what_cannot_be_done_is_refused_where_it_is_missing() {
-    let without = Without { exchange: true, no_replace: true, hard_links: true };
+    let without = DisabledFeatures { exchange: true, no_replace: true, hard_links: true };
     let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     put(&*fixture.root, "a", b"a").await.unwrap();
     let close = flotilla_vfs::Durability::Close;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_vfs::{Durability, FileKind, LocalOptions, OpenHow, Root, SetStat, Storage, VfsError, local::Without};
+use flotilla_vfs::{
+    Durability, FileKind, LocalOptions, OpenHow, Root, SetStat, Storage, VfsError, local::DisabledFeatures,
+};
 
 use crate::assert_fails;
 use crate::fixtures::*;
@@ -378,18 +380,18 @@ async fn a_local_storage_conforms() {
 
 #[tokio::test]
 async fn a_local_storage_without_rename_flags_conforms() {
-    let without = Without { exchange: true, no_replace: true, hard_links: false };
+    let without = DisabledFeatures { exchange: true, no_replace: true, hard_links: false };
     conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }
 
 #[tokio::test]
 async fn a_local_storage_without_exchange_conforms() {
-    let without = Without { exchange: true, ..Without::default() };
+    let without = DisabledFeatures { exchange: true, ..DisabledFeatures::default() };
     conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }
 
 #[tokio::test]
 async fn a_local_storage_without_hard_links_conforms() {
-    let without = Without { hard_links: true, ..Without::default() };
+    let without = DisabledFeatures { hard_links: true, ..DisabledFeatures::default() };
     conforms(&*Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await.storage).await;
 }

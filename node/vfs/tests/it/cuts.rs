@@ -1,7 +1,7 @@
 //! Cuts an operation before each of its system calls in turn. The old or the new file must be intact, a fence must
 //! leave nothing behind, and the client's retry must succeed.
 
-use flotilla_vfs::{Durability, GuardRef, LocalOptions, Root, VfsResult, local::Without};
+use flotilla_vfs::{Durability, GuardRef, LocalOptions, Root, VfsResult, local::DisabledFeatures};
 
 use crate::fixtures::*;
 use crate::guards::*;
@@ -48,7 +48,13 @@ async fn prepare(operation: Operation, root: &dyn Root, is_there: bool) {
 }
 
 /// Cuts the operation at the n-th call, then fences, checks and retries. Returns `false` if it has fewer calls.
-async fn cut_at(calls: usize, operation: Operation, is_there: bool, durability: Durability, without: Without) -> bool {
+async fn cut_at(
+    calls: usize,
+    operation: Operation,
+    is_there: bool,
+    durability: Durability,
+    without: DisabledFeatures,
+) -> bool {
     let context = format!("{operation:?} there={is_there} {durability:?} {without:?} cut before call {calls}");
     let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     let root = &*fixture.root;
@@ -79,7 +85,7 @@ async fn cut_at(calls: usize, operation: Operation, is_there: bool, durability: 
     guard.has_stopped()
 }
 
-async fn cut_everywhere(operation: Operation, is_there: bool, without: Without) {
+async fn cut_everywhere(operation: Operation, is_there: bool, without: DisabledFeatures) {
     for durability in [Durability::Close, Durability::None] {
         let mut calls = 0;
         while cut_at(calls, operation, is_there, durability, without).await {
@@ -90,8 +96,8 @@ async fn cut_everywhere(operation: Operation, is_there: bool, without: Without) 
     }
 }
 
-const ALL: Without = Without { exchange: false, no_replace: false, hard_links: false };
-const NO_FLAGS: Without = Without { exchange: true, no_replace: true, hard_links: false };
+const ALL: DisabledFeatures = DisabledFeatures { exchange: false, no_replace: false, hard_links: false };
+const NO_FLAGS: DisabledFeatures = DisabledFeatures { exchange: true, no_replace: true, hard_links: false };
 
 #[tokio::test]
 async fn an_upload_that_replaces_is_whole_at_every_cut() {

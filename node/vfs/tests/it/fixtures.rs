@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_vfs::{
-    Caught, CreditClaim, Durability, File, GuardRef, LocalOptions, LocalStorage, Marker, NoGuard, OpenHow, Root,
-    Staged, Storage, VfsError, VfsResult,
+    CapturedFile, CreditClaim, Durability, File, GuardRef, LocalOptions, LocalStorage, Marker, NoGuard, OpenHow, Root,
+    StagedUpload, Storage, VfsError, VfsResult,
 };
 use tempfile::TempDir;
 
@@ -72,7 +72,7 @@ pub async fn storage_at(path: &Path, options: LocalOptions) -> Arc<dyn Storage> 
     storage
 }
 
-pub async fn stage(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Arc<dyn Staged>> {
+pub async fn stage(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Arc<dyn StagedUpload>> {
     let staged = root.stage(path.as_bytes(), 0o644, EPOCH, &free()).await?;
     staged.write(0, Bytes::copy_from_slice(data), &free()).await?;
     Ok(staged)
@@ -82,7 +82,7 @@ pub async fn put(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Option<C
     settle(stage(root, path, data).await?.publish(Durability::Close, &free()).await?).await
 }
 
-pub async fn settle(caught: Option<Box<dyn Caught>>) -> VfsResult<Option<CreditClaim>> {
+pub async fn settle(caught: Option<Box<dyn CapturedFile>>) -> VfsResult<Option<CreditClaim>> {
     match caught {
         Some(caught) => caught.measure_and_unlink(&free()).await,
         None => Ok(None),

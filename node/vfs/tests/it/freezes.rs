@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{Durability, LocalOptions, Root, Storage, local::Without};
+use flotilla_vfs::{Durability, LocalOptions, Root, Storage, local::DisabledFeatures};
 
 use crate::fixtures::*;
 use crate::guards::*;
@@ -32,7 +32,7 @@ enum Late {
     RenameOver,
 }
 
-async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) -> bool {
+async fn freeze_at(call: usize, late: Late, is_there: bool, without: DisabledFeatures) -> bool {
     let frozen = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     let live = storage_at(frozen.folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
     let live_root = live.open_root("home", ACCOUNT).await.unwrap();
@@ -65,8 +65,8 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: Without) ->
 
 #[tokio::test]
 async fn a_late_call_replaces_nothing_that_was_acknowledged() {
-    let no_flags = Without { exchange: true, no_replace: true, hard_links: false };
-    for without in [Without::default(), no_flags] {
+    let no_flags = DisabledFeatures { exchange: true, no_replace: true, hard_links: false };
+    for without in [DisabledFeatures::default(), no_flags] {
         for (late, is_there) in
             [(Late::Publish, true), (Late::Publish, false), (Late::Remove, true), (Late::RenameOver, true)]
         {

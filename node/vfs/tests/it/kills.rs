@@ -33,7 +33,7 @@ async fn the_child_that_is_killed() {
     }
 }
 
-async fn publish(root: &dyn flotilla_vfs::Root, name: &str, byte: u8) -> Option<Box<dyn flotilla_vfs::Caught>> {
+async fn publish(root: &dyn flotilla_vfs::Root, name: &str, byte: u8) -> Option<Box<dyn flotilla_vfs::CapturedFile>> {
     let staged = stage(root, name, &[byte; CHUNK]).await.unwrap();
     staged.write(CHUNK as u64, vec![byte; CHUNK].into(), &free()).await.unwrap();
     staged.publish(Durability::Close, &free()).await.unwrap()

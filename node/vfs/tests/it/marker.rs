@@ -71,16 +71,16 @@ async fn a_storage_that_was_not_there_or_has_lost_its_place_is_opened_anew() {
     assert_fails!(missing.read_marker().await, VfsError::StorageRefused(_));
     std::fs::create_dir(&path).unwrap();
     assert_fails!(missing.read_marker().await, VfsError::StorageRefused(_));
-    let storage = missing.anew().expect("it could not be opened");
+    let storage = missing.reopen().expect("it could not be opened");
     storage.write_marker(&marker()).await.unwrap();
-    assert!(storage.anew().is_none(), "it is where it was");
+    assert!(storage.reopen().is_none(), "it is where it was");
 
     std::fs::rename(&path, above.path().join("elsewhere")).unwrap();
     assert_fails!(storage.read_marker().await, VfsError::StorageRefused(_));
-    assert!(storage.anew().is_none(), "nothing has its place");
+    assert!(storage.reopen().is_none(), "nothing has its place");
     std::fs::create_dir(&path).unwrap();
     assert_fails!(storage.read_marker().await, VfsError::StorageRefused(_));
-    let other = storage.anew().expect("another folder has its place");
+    let other = storage.reopen().expect("another folder has its place");
     assert_eq!(other.read_marker().await.unwrap(), None);
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_vfs::{
-    Caught, CreditClaim, Durability, InodeName, LocalOptions, NoGuard, Root, VfsError, VfsResult, local::Without,
+    CapturedFile, CreditClaim, Durability, InodeName, LocalOptions, NoGuard, Root, VfsError, VfsResult,
+    local::DisabledFeatures,
 };
 use tempfile::TempDir;
 
@@ -24,7 +25,7 @@ struct Ledger {
 }
 
 impl Ledger {
-    async fn settle(&mut self, caught: Option<Box<dyn Caught>>) {
+    async fn settle(&mut self, caught: Option<Box<dyn CapturedFile>>) {
         if let Some(caught) = caught {
             self.claims.extend(caught.measure_and_unlink(&free()).await.unwrap());
         }
@@ -90,7 +91,7 @@ struct Outcome {
 }
 
 /// Two nodes with two sessions each.
-async fn race(without: Without, mix: Mix) -> Outcome {
+async fn race(without: DisabledFeatures, mix: Mix) -> Outcome {
     let folder = TempDir::new().unwrap();
     let mut sessions = Vec::new();
     for node in 0..2 {
@@ -135,7 +136,7 @@ impl Outcome {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn uploads_and_removes_of_one_name_on_two_nodes_are_counted_exactly() {
     for removes in [false, true] {
-        let outcome = race(Without::default(), Mix { removes, renames: false }).await;
+        let outcome = race(DisabledFeatures::default(), Mix { removes, renames: false }).await;
         outcome.assert_each_claim_is_of_another_file();
         assert_eq!(outcome.used(), (outcome.stored, outcome.files));
         let credited: HashSet<_> = outcome.ledger.claims.iter().map(|claim| claim.inode).collect();
@@ -147,7 +148,7 @@ async fn uploads_and_removes_of_one_name_on_two_nodes_are_counted_exactly() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn with_posix_renames_in_between_nothing_is_counted_short() {
-    let outcome = race(Without::default(), Mix { removes: true, renames: true }).await;
+    let outcome = race(DisabledFeatures::default(), Mix { removes: true, renames: true }).await;
     outcome.assert_each_claim_is_of_another_file();
     let (bytes, files) = outcome.used();
     assert!(bytes >= outcome.stored && files >= outcome.files, "{bytes} {files} < stored");
@@ -155,7 +156,7 @@ async fn with_posix_renames_in_between_nothing_is_counted_short() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn without_rename_flags_nothing_is_counted_short() {
-    let without = Without { exchange: true, no_replace: true, hard_links: false };
+    let without = DisabledFeatures { exchange: true, no_replace: true, hard_links: false };
     let outcome = race(without, Mix { removes: true, renames: true }).await;
     outcome.assert_each_claim_is_of_another_file();
     let (bytes, files) = outcome.used();

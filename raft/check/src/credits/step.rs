@@ -231,7 +231,7 @@ fn publish(
     }
 }
 
-/// Stats and unlinks a captured file, and credits it if that was its last link. Mirrors `CaughtFile::measure`.
+/// Stats and unlinks a captured file, and credits it if that was its last link. Mirrors `LocalCapture::measure`.
 fn measure(model: &CreditsModel, s: &mut ModelState, at: usize, (captured, token, index): (u64, u64, u64)) {
     let Operation { process, seen, .. } = s.operations[at];
     let links = s.disk.links(model.storage, process, captured);

@@ -1,6 +1,6 @@
 //! The guard under which an upload is published.
 
-use flotilla_vfs::{Guard, GuardRef, RealPath, Stopped, Use, VfsResult};
+use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsResult};
 
 use crate::ledger::AccountHandle;
 use crate::mount::settle;
@@ -21,7 +21,7 @@ impl Guard for PublishGuard {
         self.rights.check_lease()
     }
 
-    fn may_use(&self, name: &[u8], how: Use, real: RealPath<'_>) -> VfsResult<()> {
+    fn may_use(&self, name: &[u8], how: NameUse, real: RealPath<'_>) -> VfsResult<()> {
         self.rights.may_use(name, how, real)
     }
 

@@ -1,12 +1,12 @@
 //! Tests that a frozen thread of an ended epoch cannot undo an acknowledged change.
 
-use flotilla_vfs::{Durability, NoGuard, Staged};
+use flotilla_vfs::{Durability, NoGuard, StagedUpload};
 
 use super::*;
 
 impl Town {
     /// Returns a staged upload, as held by a thread of this node that froze after its last lease check.
-    async fn frozen_upload(&self, node: usize) -> Arc<dyn Staged> {
+    async fn frozen_upload(&self, node: usize) -> Arc<dyn StagedUpload> {
         let storage = LocalStorage::open("files", self.folder.path(), LocalOptions::default()).await.unwrap();
         let root = storage.open_root("demo", self.account().id.0).await.unwrap();
         let epoch = self.fleet.nodes[node].lease().unwrap().epoch().0;

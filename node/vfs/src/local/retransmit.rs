@@ -7,40 +7,40 @@ use rustix::fs::{AtFlags, Statx};
 
 use crate::{GuardRef, VfsError, VfsResult};
 
-use super::keeper::Keeper;
-use super::place::Place;
-use super::system::{by_lease, guarded, identity};
+use super::fs_kind::FsKind;
+use super::place::EntryRef;
+use super::system::{guarded, identity, lease_only};
 
-impl Keeper {
+impl FsKind {
     /// Runs `call`, which must move `from` to `to`. Ignores its error if the move did happen on a share.
     pub fn rename(
         self,
         guard: &GuardRef,
-        from: Place<'_>,
-        to: Place<'_>,
+        from: EntryRef<'_>,
+        to: EntryRef<'_>,
         call: impl FnMut() -> rustix::io::Result<()>,
     ) -> VfsResult<()> {
         if !self.is_remote() {
             return guarded(guard, call);
         }
-        let moved = self.look(guard, from.0, from.1)?;
-        let (done, guard) = (guarded(guard, call), &by_lease(guard));
+        let moved = self.lstat(guard, from.0, from.1)?;
+        let (done, guard) = (guarded(guard, call), &lease_only(guard));
         self.unless_done(done, || {
-            let is_gone = !is_same(&moved, &self.look(guard, from.0, from.1)?);
-            Ok(is_gone && is_same(&moved, &self.look(guard, to.0, to.1)?))
+            let is_gone = !is_same(&moved, &self.lstat(guard, from.0, from.1)?);
+            Ok(is_gone && is_same(&moved, &self.lstat(guard, to.0, to.1)?))
         })
     }
 
     /// Creates `to` as a hard link of `from`.
-    pub fn link(self, guard: &GuardRef, from: Place<'_>, to: Place<'_>) -> VfsResult<()> {
+    pub fn link(self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
         let call = || rustix::fs::linkat(from.0, from.1, to.0, to.1, AtFlags::empty());
         if !self.is_remote() {
             return guarded(guard, call);
         }
-        let was_free = self.look(guard, to.0, to.1)?.is_none();
-        let (done, guard) = (guarded(guard, call), &by_lease(guard));
+        let was_free = self.lstat(guard, to.0, to.1)?.is_none();
+        let (done, guard) = (guarded(guard, call), &lease_only(guard));
         self.unless_done(done, || {
-            Ok(was_free && is_same(&self.look(guard, from.0, from.1)?, &self.look(guard, to.0, to.1)?))
+            Ok(was_free && is_same(&self.lstat(guard, from.0, from.1)?, &self.lstat(guard, to.0, to.1)?))
         })
     }
 

@@ -10,12 +10,12 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 /// The thread limit for all storages together. tokio's blocking pool has 512 threads.
-const ALL: usize = 384;
+const MAX_TOTAL_THREADS: usize = 384;
 /// The thread limit for one storage, however few storages there are.
-const MOST: usize = 128;
+const MAX_THREADS_PER_STORAGE: usize = 128;
 
 /// The number of open storages in this process.
-static OPEN: AtomicUsize = AtomicUsize::new(0);
+static OPEN_STORAGES: AtomicUsize = AtomicUsize::new(0);
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -27,19 +27,19 @@ struct Queue {
 }
 
 /// One storage's share of tokio's blocking pool.
-pub(super) struct Lane(Arc<Mutex<Queue>>);
+pub(super) struct BlockingPool(Arc<Mutex<Queue>>);
 
-impl Lane {
+impl BlockingPool {
     pub fn new() -> Self {
-        OPEN.fetch_add(1, Ordering::Relaxed);
+        OPEN_STORAGES.fetch_add(1, Ordering::Relaxed);
         Self(Arc::default())
     }
 
     /// Runs blocking work. Dropping the future does not cancel it, even before it starts. Only its guard stops it.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let (tell, told) = oneshot::channel();
-        self.submit(Box::new(move || drop(tell.send(catch_unwind(AssertUnwindSafe(work))))));
-        match told.await {
+        let (sender, receiver) = oneshot::channel();
+        self.submit(Box::new(move || drop(sender.send(catch_unwind(AssertUnwindSafe(work))))));
+        match receiver.await {
             Ok(Ok(done)) => done,
             Ok(Err(panic)) => resume_unwind(panic),
             // The runtime is shutting down and dropped the job before it started, so the result is no longer needed.
@@ -50,10 +50,11 @@ impl Lane {
     /// Queues a job. Outside a runtime, runs it immediately.
     pub fn submit(&self, job: Job) {
         let Ok(runtime) = Handle::try_current() else { return job() };
-        let most = MOST.min(ALL / OPEN.load(Ordering::Relaxed).max(1)).max(1);
+        let max_threads =
+            MAX_THREADS_PER_STORAGE.min(MAX_TOTAL_THREADS / OPEN_STORAGES.load(Ordering::Relaxed).max(1)).max(1);
         let mut queue = lock(&self.0);
         queue.waiting.push_back(job);
-        if queue.threads < most {
+        if queue.threads < max_threads {
             queue.threads += 1;
             let thread = Thread { queue: Arc::clone(&self.0), is_over: false };
             drop(queue);
@@ -62,9 +63,9 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for BlockingPool {
     fn drop(&mut self) {
-        OPEN.fetch_sub(1, Ordering::Relaxed);
+        OPEN_STORAGES.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -112,30 +113,30 @@ mod tests {
 
     use super::*;
 
-    fn submitted(lane: &Lane) -> usize {
-        let queue = lock(&lane.0);
+    fn submitted(pool: &BlockingPool) -> usize {
+        let queue = lock(&pool.0);
         queue.waiting.len() + queue.threads
     }
 
     #[tokio::test]
     async fn a_storage_that_hangs_leaves_threads_to_others_and_goes_on_when_it_answers() {
-        let (hangs, healthy) = (Arc::new(Lane::new()), Lane::new());
+        let (hangs, healthy) = (Arc::new(BlockingPool::new()), BlockingPool::new());
         let (thaw, frozen) = mpsc::channel::<()>();
         let frozen = Arc::new(Mutex::new(frozen));
         // Submit more jobs than the whole pool has threads.
         let stuck: Vec<_> = (0..600)
             .map(|number| {
-                let (lane, frozen) = (Arc::clone(&hangs), Arc::clone(&frozen));
+                let (pool, frozen) = (Arc::clone(&hangs), Arc::clone(&frozen));
                 tokio::spawn(async move {
                     let answer = move || frozen.lock().recv().map_or(number, |()| number);
-                    lane.run(answer).await
+                    pool.run(answer).await
                 })
             })
             .collect();
         while submitted(&hangs) < 600 {
             tokio::task::yield_now().await;
         }
-        assert!(lock(&hangs.0).threads <= MOST);
+        assert!(lock(&hangs.0).threads <= MAX_THREADS_PER_STORAGE);
         assert_eq!(healthy.run(|| 7).await, 7);
         assert_eq!(tokio::task::spawn_blocking(|| 8).await.unwrap(), 8);
         drop(thaw);
@@ -146,13 +147,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_job_is_done_although_nobody_waits_for_it() {
-        let lane = Lane::new();
-        let ((go_on, held), (tell, told)) = (mpsc::channel(), oneshot::channel());
+        let pool = BlockingPool::new();
+        let ((go_on, held), (sender, receiver)) = (mpsc::channel(), oneshot::channel());
         // Block the job until its future is dropped. Otherwise it could finish before the first poll returns.
-        let mut given_up = Box::pin(lane.run(move || held.recv().map(|number| tell.send(number))));
+        let mut given_up = Box::pin(pool.run(move || held.recv().map(|number| sender.send(number))));
         assert!(futures::poll!(&mut given_up).is_pending());
         drop(given_up);
         go_on.send(7).unwrap();
-        assert_eq!(told.await, Ok(7));
+        assert_eq!(receiver.await, Ok(7));
     }
 }

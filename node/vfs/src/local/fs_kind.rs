@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{Durability, GuardRef, Stopped, VfsResult};
 
-use super::system::{attempt, fact, guarded, wanted_stat};
+use super::system::{attempt, guarded, statx_mask, vfs_error};
 
 /// The `statfs` types of file systems whose metadata and page cache are local: ext4, XFS, Btrfs, F2FS and overlayfs.
 const LOCAL: [u64; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x794c_7630];
@@ -20,43 +20,43 @@ const TMPFS: u64 = 0x0102_1994;
 const NFS: u64 = 0x6969;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Keeper {
+pub(super) enum FsKind {
     /// tmpfs, where reads never block.
     Memory,
     /// A local disk.
     Disk,
     Nfs,
     /// SMB, Ceph, FUSE or an unknown file system.
-    Elsewhere,
+    OtherRemote,
 }
 
-impl Keeper {
+impl FsKind {
     pub fn of(folder: &OwnedFd) -> Self {
         match rustix::fs::fstatfs(folder).map(|fs| fs.f_type as u64) {
-            Ok(TMPFS) => Keeper::Memory,
-            Ok(NFS) => Keeper::Nfs,
-            Ok(kind) if LOCAL.contains(&kind) => Keeper::Disk,
-            _ => Keeper::Elsewhere,
+            Ok(TMPFS) => FsKind::Memory,
+            Ok(NFS) => FsKind::Nfs,
+            Ok(kind) if LOCAL.contains(&kind) => FsKind::Disk,
+            _ => FsKind::OtherRemote,
         }
     }
 
     pub fn is_remote(self) -> bool {
-        matches!(self, Keeper::Nfs | Keeper::Elsewhere)
+        matches!(self, FsKind::Nfs | FsKind::OtherRemote)
     }
 
     /// Returns whether a file must be synced before it is published and when it is closed. A remote server reports
     /// failed writes only at a sync.
-    pub fn is_synced(self, durability: Durability) -> bool {
+    pub fn needs_sync(self, durability: Durability) -> bool {
         durability == Durability::Close || self.is_remote()
     }
 
     /// Makes the kernel revalidate its cache entry for a name, including a negative entry.
-    pub fn ask(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> Result<(), Stopped> {
+    pub fn revalidate(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> Result<(), Stopped> {
         match self {
-            Keeper::Memory | Keeper::Disk => Ok(()),
-            Keeper::Nfs => self.refresh(guard, folder),
+            FsKind::Memory | FsKind::Disk => Ok(()),
+            FsKind::Nfs => self.refresh(guard, folder),
             // Linking a folder always fails, but the kernel first checks with the server whether the new name is free.
-            Keeper::Elsewhere => {
+            FsKind::OtherRemote => {
                 attempt(guard, || rustix::fs::linkat(&folder, c".", &folder, name, AtFlags::empty())).map(drop)
             }
         }
@@ -70,24 +70,24 @@ impl Keeper {
         }
         // Ignore a failure. The next call will fail too and report it.
         let how = AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC;
-        attempt(guard, || rustix::fs::statx(&folder, c"", how, wanted_stat())).map(drop)
+        attempt(guard, || rustix::fs::statx(&folder, c"", how, statx_mask())).map(drop)
     }
 
     /// Runs an uncached `lstat` on a name in a folder. Returns `None` if the name does not exist.
-    pub fn look(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
-        self.ask(guard, &folder, name)?;
+    pub fn lstat(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
+        self.revalidate(guard, &folder, name)?;
         let how = AtFlags::SYMLINK_NOFOLLOW | AtFlags::STATX_FORCE_SYNC;
-        match attempt(guard, || rustix::fs::statx(&folder, name, how, wanted_stat()))? {
+        match attempt(guard, || rustix::fs::statx(&folder, name, how, statx_mask()))? {
             Ok(stat) => Ok(Some(stat)),
             Err(Errno::NOENT | Errno::STALE) => Ok(None),
-            Err(errno) => Err(fact(errno)),
+            Err(errno) => Err(vfs_error(errno)),
         }
     }
 
     /// Returns a digest of a file's NFS handle, which no later file gets (RFC 8881, 4.2.2). Returns `None` on other
     /// file systems, or if the system call is forbidden.
     pub fn handle(self, guard: &GuardRef, folder: impl AsFd, name: &str) -> Result<Option<u64>, Stopped> {
-        if self != Keeper::Nfs {
+        if self != FsKind::Nfs {
             return Ok(None);
         }
         let ask = || name_to_handle_at::name_to_handle_at(&folder, name.as_ref(), 0).map_err(|_| Errno::NOTSUP);
@@ -104,14 +104,14 @@ impl Keeper {
         flags: OFlags,
         mode: Mode,
     ) -> Result<rustix::io::Result<OwnedFd>, Stopped> {
-        self.ask(guard, &folder, name)?;
+        self.revalidate(guard, &folder, name)?;
         let resolve = ResolveFlags::NO_XDEV | ResolveFlags::NO_SYMLINKS | ResolveFlags::BENEATH;
         attempt(guard, || rustix::fs::openat2(&folder, name, flags | OFlags::CLOEXEC, mode, resolve))
     }
 }
 
 /// Runs an uncached `fstat`, for a current size and link count. Local file systems ignore the flag that forces this.
-pub(super) fn measure(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
+pub(super) fn fstat_fresh(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     let how = AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC;
-    guarded(guard, || rustix::fs::statx(&file, c"", how, wanted_stat()))
+    guarded(guard, || rustix::fs::statx(&file, c"", how, statx_mask()))
 }

@@ -10,72 +10,72 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use super::keeper::Keeper;
-use super::lane::Lane;
+use super::blocking_pool::BlockingPool;
+use super::fs_kind::FsKind;
 
 /// The duration above which an inline call indicates a busy file system.
 const SLOW: Duration = Duration::from_millis(5);
 /// How long the pool is used after a slow call.
-const REST: Duration = Duration::from_secs(1);
+const COOLDOWN: Duration = Duration::from_secs(1);
 
 /// The number of inline calls in progress. It covers all storages, because they share the runtime's workers.
-static INSIDE: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+static INLINE_CALLS: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
-/// Runs one storage's system calls, inline or on its [`Lane`].
-pub(super) struct Prompt {
+/// Runs one storage's system calls, inline or on its [`BlockingPool`].
+pub(super) struct InlineIo {
     /// The limit on concurrent inline calls across all storages. It is at most half of the runtime's workers, so that a
     /// hung disk leaves the rest free.
-    places: usize,
-    inside: Arc<AtomicUsize>,
+    max_inline: usize,
+    inline_calls: Arc<AtomicUsize>,
     opened: Instant,
     /// Milliseconds after `opened` until which the pool is used.
-    rests_until: AtomicU64,
+    cooldown_until: AtomicU64,
     is_remote: bool,
-    lane: Lane,
+    pool: BlockingPool,
 }
 
 /// A permit for one inline call.
-struct Place<'a>(&'a Prompt);
+struct InlinePermit<'a>(&'a InlineIo);
 
-impl Prompt {
+impl InlineIo {
     /// Creates the runner for a storage. Call it within the runtime that will use the storage.
-    pub fn of(keeper: Keeper) -> Self {
+    pub fn of(fs_kind: FsKind) -> Self {
         let workers = tokio::runtime::Handle::try_current().map_or(0, |runtime| runtime.metrics().num_workers());
-        let is_remote = keeper.is_remote();
-        Self { is_remote, ..Self::with_places(if is_remote { 0 } else { workers / 2 }, INSIDE.clone()) }
+        let is_remote = fs_kind.is_remote();
+        Self { is_remote, ..Self::with_max_inline(if is_remote { 0 } else { workers / 2 }, INLINE_CALLS.clone()) }
     }
 
-    fn with_places(places: usize, inside: Arc<AtomicUsize>) -> Self {
-        let (opened, rests_until) = (Instant::now(), AtomicU64::new(0));
-        Self { places, inside, opened, rests_until, is_remote: false, lane: Lane::new() }
+    fn with_max_inline(max_inline: usize, inline_calls: Arc<AtomicUsize>) -> Self {
+        let (opened, cooldown_until) = (Instant::now(), AtomicU64::new(0));
+        Self { max_inline, inline_calls, opened, cooldown_until, is_remote: false, pool: BlockingPool::new() }
     }
 
     /// Runs a short call inline if permitted, or else on the pool.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match self.enter() {
-            Some(place) => place.run(work),
-            None => self.wait_for(work).await,
+            Some(permit) => permit.run(work),
+            None => self.run_blocking(work).await,
         }
     }
 
     /// Runs a call that is expected to block, on the storage's share of the pool.
-    pub async fn wait_for<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        self.lane.run(work).await
+    pub async fn run_blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        self.pool.run(work).await
     }
 
     /// Drops a value that holds a descriptor. On a remote file system this runs on the pool, because closing may block.
     pub fn dispose(&self, last: impl Send + 'static) {
         if self.is_remote {
-            self.lane.submit(Box::new(move || drop(last)));
+            self.pool.submit(Box::new(move || drop(last)));
         }
     }
 
-    fn enter(&self) -> Option<Place<'_>> {
-        if self.places == 0 || self.now_ms() < self.rests_until.load(Ordering::Relaxed) {
+    fn enter(&self) -> Option<InlinePermit<'_>> {
+        if self.max_inline == 0 || self.now_ms() < self.cooldown_until.load(Ordering::Relaxed) {
             return None;
         }
-        let place = Place(self);
-        (self.inside.fetch_add(1, Ordering::AcqRel) < self.places).then_some(place)
+        let permit = InlinePermit(self);
+        (self.inline_calls.fetch_add(1, Ordering::AcqRel) < self.max_inline).then_some(permit)
     }
 
     fn now_ms(&self) -> u64 {
@@ -83,21 +83,21 @@ impl Prompt {
     }
 }
 
-impl Place<'_> {
+impl InlinePermit<'_> {
     fn run<T>(self, work: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let done = work();
         if begun.elapsed() > SLOW {
-            let until = self.0.now_ms() + u64::try_from(REST.as_millis()).unwrap_or(u64::MAX);
-            self.0.rests_until.fetch_max(until, Ordering::Relaxed);
+            let until = self.0.now_ms() + u64::try_from(COOLDOWN.as_millis()).unwrap_or(u64::MAX);
+            self.0.cooldown_until.fetch_max(until, Ordering::Relaxed);
         }
         done
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for InlinePermit<'_> {
     fn drop(&mut self) {
-        self.0.inside.fetch_sub(1, Ordering::AcqRel);
+        self.0.inline_calls.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
@@ -111,51 +111,52 @@ mod tests {
 
     #[tokio::test]
     async fn calls_run_on_the_callers_thread_while_there_is_a_place() {
-        let prompt = Prompt::with_places(1, Arc::default());
-        assert_eq!(prompt.run(here).await, here());
-        let held = prompt.enter().expect("the only place");
-        assert_ne!(prompt.run(here).await, here(), "the place is taken");
+        let io = InlineIo::with_max_inline(1, Arc::default());
+        assert_eq!(io.run(here).await, here());
+        let held = io.enter().expect("the only place");
+        assert_ne!(io.run(here).await, here(), "the place is taken");
         drop(held);
-        assert_eq!(prompt.run(here).await, here());
-        assert_ne!(Prompt::with_places(0, Arc::default()).run(here).await, here());
+        assert_eq!(io.run(here).await, here());
+        assert_ne!(InlineIo::with_max_inline(0, Arc::default()).run(here).await, here());
     }
 
     #[tokio::test]
     async fn storages_share_the_workers_and_rest_each_for_itself() {
-        assert!(Arc::ptr_eq(&Prompt::of(Keeper::Disk).inside, &Prompt::of(Keeper::Memory).inside));
-        let inside = Arc::default();
-        let (one, other) = (Prompt::with_places(1, Arc::clone(&inside)), Prompt::with_places(1, inside));
+        assert!(Arc::ptr_eq(&InlineIo::of(FsKind::Disk).inline_calls, &InlineIo::of(FsKind::Memory).inline_calls));
+        let inline_calls = Arc::default();
+        let (one, other) =
+            (InlineIo::with_max_inline(1, Arc::clone(&inline_calls)), InlineIo::with_max_inline(1, inline_calls));
         let held = one.enter().expect("the only place");
         assert_ne!(other.run(here).await, here(), "the place is taken, by a call to another storage");
         drop(held);
-        one.rests_until.store(u64::MAX, Ordering::Relaxed);
+        one.cooldown_until.store(u64::MAX, Ordering::Relaxed);
         assert_eq!(other.run(here).await, here());
         assert_ne!(one.run(here).await, here());
     }
 
     #[tokio::test]
     async fn a_slow_call_sends_the_next_ones_to_the_pool() {
-        let prompt = Prompt::with_places(1, Arc::default());
+        let io = InlineIo::with_max_inline(1, Arc::default());
         let slow = || {
             let begun = Instant::now();
             while begun.elapsed() <= SLOW {
                 std::hint::spin_loop();
             }
         };
-        prompt.run(slow).await;
-        assert_ne!(prompt.run(here).await, here());
+        io.run(slow).await;
+        assert_ne!(io.run(here).await, here());
     }
 
     #[tokio::test]
     async fn a_call_that_panics_gives_its_place_back() {
-        let prompt = Arc::new(Prompt::with_places(1, Arc::default()));
-        let shared = prompt.clone();
+        let io = Arc::new(InlineIo::with_max_inline(1, Arc::default()));
+        let shared = io.clone();
         assert!(tokio::spawn(async move { shared.run(|| panic!("in a call")).await }).await.is_err());
-        assert_eq!(prompt.run(here).await, here());
+        assert_eq!(io.run(here).await, here());
     }
 
     #[tokio::test]
     async fn a_runtime_with_one_worker_keeps_it_free() {
-        assert_eq!(Prompt::of(Keeper::Disk).places, 0);
+        assert_eq!(InlineIo::of(FsKind::Disk).max_inline, 0);
     }
 }
