@@ -23,7 +23,7 @@ pub use of_users::UsersStores;
 /// Opens storages that share the node's memory budget and HTTP clients.
 pub struct Stores {
     section: StoresSection,
-    memory: Arc<Memory>,
+    memory: Arc<MemoryBudget>,
     /// The HTTP clients. They are created on first use, so that a node without stores needs no CA certificates.
     clients: OnceLock<std::io::Result<Clients>>,
 }
@@ -38,7 +38,7 @@ impl Stores {
     pub fn new(section: &StoresSection) -> Self {
         Stores {
             section: section.clone(),
-            memory: Memory::new((section.memory_mib as usize) << 20),
+            memory: MemoryBudget::new((section.memory_mib as usize) << 20),
             clients: OnceLock::new(),
         }
     }
@@ -64,7 +64,7 @@ impl Stores {
                 LocalStorage::begin(&section.name, &section.path, LocalOptions { umask, counted, ..Default::default() })
                     as _
             };
-            Ok(Encrypted::open(passphrase_of(section)?, &self.memory, open))
+            Ok(EncryptedStorage::open(passphrase_of(section)?, &self.memory, open))
         };
         each(sections, StorageSection::is_folder, folder)
     }
@@ -109,7 +109,7 @@ impl Stores {
         let options = Options {
             prefix: key_prefix(prefix)?.to_owned(),
             part_size: part_size(part_mib)?,
-            late: self.section.late_seconds.map(|seconds| Duration::from_secs(seconds.into())),
+            max_lag: self.section.late_seconds.map(|seconds| Duration::from_secs(seconds.into())),
             rename_folders: self.section.rename_folders,
             counted: Default::default(),
             is_encrypted: passphrase.is_some(),
@@ -117,7 +117,7 @@ impl Stores {
         };
         let open =
             |counted| ObjectStorage::new(name, store, Options { counted, ..options }, Arc::clone(&self.memory)) as _;
-        Ok(Encrypted::open(passphrase, &self.memory, open))
+        Ok(EncryptedStorage::open(passphrase, &self.memory, open))
     }
 }
 

@@ -10,13 +10,13 @@ use http::{Method, Request, Response};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, sleep};
 
-use crate::http::{Http, LONGEST_ANSWER, unsure};
+use crate::http::{Http, MAX_RESPONSE_BYTES, unknown_outcome};
 use crate::store::{Attributes, CHANGED, Draft, Object};
 
 /// The maximum number of attempts. The pauses between them total about 3 s.
 const ATTEMPTS: u32 = 7;
 /// The time since the first attempt after which a request is no longer retried.
-const REPEATED_FOR: Duration = Duration::from_secs(90);
+const RETRY_WINDOW: Duration = Duration::from_secs(90);
 const IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_PATHS: &AsciiSet = &IN_VALUES.remove(b'/');
 
@@ -26,31 +26,38 @@ pub fn escaped(path: &str) -> String {
     utf8_percent_encode(path, IN_PATHS).to_string()
 }
 
-/// The store-specific steps of sending a [`Call`].
+/// The store-specific steps of sending a [`StoreRequest`].
 #[async_trait]
 pub trait Server: Sync {
     fn http(&self) -> &Http;
     /// Builds the HTTP request, with the base URL and credentials.
-    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>>;
+    async fn build_request(&self, call: &StoreRequest) -> VfsResult<Request<Bytes>>;
     /// Inspects a response and may correct its status. Returns `true` if the credentials have expired. The next attempt
     /// then gets new ones.
-    async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool>;
+    async fn inspect_response(&self, method: &Method, answer: &mut StoreResponse) -> VfsResult<bool>;
 }
 
 /// A request to a store, without the base URL and credentials.
-pub struct Call {
+pub struct StoreRequest {
     method: Method,
     target: String,
     headers: Vec<(String, String)>,
     body: Bytes,
     is_once: bool,
-    longest: usize,
+    max_response_bytes: usize,
 }
 
-impl Call {
+impl StoreRequest {
     pub fn new(method: Method, key: &str) -> Self {
         let target = if key.is_empty() { String::new() } else { format!("/{}", escaped(key)) };
-        Call { method, target, headers: Vec::new(), body: Bytes::new(), is_once: false, longest: LONGEST_ANSWER }
+        StoreRequest {
+            method,
+            target,
+            headers: Vec::new(),
+            body: Bytes::new(),
+            is_once: false,
+            max_response_bytes: MAX_RESPONSE_BYTES,
+        }
     }
 
     pub fn query(mut self, name: &str, value: impl ToString) -> Self {
@@ -70,8 +77,8 @@ impl Call {
         self
     }
 
-    /// Adds the draft's metadata headers, which [`Answer::object`] reads back.
-    pub fn describe(mut self, draft: &Draft, meta: &str) -> Self {
+    /// Adds the draft's metadata headers, which [`StoreResponse::object`] reads back.
+    pub fn with_metadata(mut self, draft: &Draft, meta: &str) -> Self {
         self = draft.attributes.foreign.iter().fold(self, |call, (name, value)| call.header(name, value));
         let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
         self.header(&[meta, "flotilla"].concat(), &draft.stamp).header(&[meta, "mtime"].concat(), &time)
@@ -83,16 +90,17 @@ impl Call {
 
     /// Requests a byte range, and limits the size of the response accordingly.
     pub fn reading(self, range: &Range<u64>) -> Self {
-        Call { longest: ((range.end - range.start) as usize).max(1 << 16), ..self }.range("range", range)
+        StoreRequest { max_response_bytes: ((range.end - range.start) as usize).max(1 << 16), ..self }
+            .range("range", range)
     }
 
     pub fn body(self, body: impl Into<Bytes>) -> Self {
-        Call { body: body.into(), ..self }
+        StoreRequest { body: body.into(), ..self }
     }
 
     /// Disables retries after an attempt that may have taken effect.
     pub fn once(self) -> Self {
-        Call { is_once: true, ..self }
+        StoreRequest { is_once: true, ..self }
     }
 
     pub fn at(&self, base: &str) -> VfsResult<Request<Bytes>> {
@@ -106,25 +114,25 @@ impl Call {
         request.body(self.body.clone()).map_err(|_| VfsError::Invalid("a setting of the store cannot be sent in HTTP"))
     }
 
-    pub async fn send(self, server: &dyn Server, guard: &GuardRef) -> VfsResult<Answer> {
+    pub async fn send(self, server: &dyn Server, guard: &GuardRef) -> VfsResult<StoreResponse> {
         let (begun, mut attempts) = (Instant::now(), 0);
         loop {
             attempts += 1;
             let mut outcome = self.attempt(server, guard).await?;
             let is_renewed = match &mut outcome {
-                Ok(answer) => server.review(&self.method, answer).await? && attempts < 3,
+                Ok(response) => server.inspect_response(&self.method, response).await? && attempts < 3,
                 Err(_) => false,
             };
-            let (result, again) = match outcome.as_ref().map(|answer| answer.status) {
+            let (result, again) = match outcome.as_ref().map(|response| response.status) {
                 Ok(429 | 498) | Err(VfsError::StorageRefused(_)) => ("refused", true),
                 Ok(408 | 500 | 502..=504) | Err(_) => ("unknown", !self.is_once),
                 Ok(_) => ("answered", is_renewed),
             };
             metrics::counter!("flotilla_store_requests_total", "result" => result).increment(1);
-            if !again || attempts == ATTEMPTS || begun.elapsed() > REPEATED_FOR {
+            if !again || attempts == ATTEMPTS || begun.elapsed() > RETRY_WINDOW {
                 if result != "answered" {
                     // Log the reason, because clients do not see it.
-                    let error = outcome.as_ref().map_or_else(ToString::to_string, Answer::said);
+                    let error = outcome.as_ref().map_or_else(ToString::to_string, StoreResponse::error_text);
                     tracing::warn!(sender = "storage", method = %self.method, attempts, error, "request to a store failed");
                 }
                 return outcome;
@@ -134,14 +142,14 @@ impl Call {
     }
 
     /// Sends the request once. The outer error is final, and the inner one may be retried.
-    async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<Answer>> {
-        let request = server.address(self).await?;
+    async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<StoreResponse>> {
+        let request = server.build_request(self).await?;
         guard.check()?;
         // Wait for a change even after a cut, or it might arrive after its session has cleaned up.
         let check = || if self.method.is_safe() { guard.check() } else { guard.check_lease() };
-        match unless_stopped(check, server.http().send(request, self.longest)).await {
-            Err(stopped) if self.is_once => Err(unsure(stopped)),
-            answer => Ok(answer?.map(Answer::from)),
+        match unless_stopped(check, server.http().send(request, self.max_response_bytes)).await {
+            Err(stopped) if self.is_once => Err(unknown_outcome(stopped)),
+            response => Ok(response?.map(StoreResponse::from)),
         }
     }
 
@@ -155,13 +163,14 @@ impl Call {
         guard: &GuardRef,
     ) -> VfsResult<Bytes> {
         let length = (range.end - range.start) as usize;
-        let answer = self.reading(&range).send(server, guard).await?;
-        let is_same =
-            |answer: &Answer| tag.is_none_or(|tag| tag.trim_matches('"') == answer.header("etag").trim_matches('"'));
-        answer
+        let response = self.reading(&range).send(server, guard).await?;
+        let is_same = |response: &StoreResponse| {
+            tag.is_none_or(|tag| tag.trim_matches('"') == response.header("etag").trim_matches('"'))
+        };
+        response
             .unless(&[404, 416])?
             .filter(is_same)
-            .map(|answer| answer.body)
+            .map(|response| response.body)
             .filter(|data| data.len() == length)
             .ok_or(CHANGED)
     }
@@ -185,7 +194,7 @@ pub async fn unless_stopped<T>(
 }
 
 /// A store's response, with its body in memory.
-pub struct Answer {
+pub struct StoreResponse {
     pub status: u16,
     /// The store's error code.
     pub code: String,
@@ -193,19 +202,19 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl From<Response<Bytes>> for Answer {
-    fn from(answer: Response<Bytes>) -> Self {
-        let (head, body) = answer.into_parts();
-        Answer { status: head.status.as_u16(), code: String::new(), headers: head.headers, body }
+impl From<Response<Bytes>> for StoreResponse {
+    fn from(response: Response<Bytes>) -> Self {
+        let (head, body) = response.into_parts();
+        StoreResponse { status: head.status.as_u16(), code: String::new(), headers: head.headers, body }
     }
 }
 
-impl Answer {
-    fn said(&self) -> String {
+impl StoreResponse {
+    fn error_text(&self) -> String {
         format!("the store answered {} {}", self.status, self.code).trim_end().to_owned()
     }
 
-    pub fn ok(self) -> VfsResult<Answer> {
+    pub fn ok(self) -> VfsResult<StoreResponse> {
         Err(match self.status {
             200..300 => return Ok(self),
             401 | 403 => VfsError::Denied,
@@ -214,13 +223,13 @@ impl Answer {
                 VfsError::StorageRefused("this port speaks TLS: begin the endpoint with https://".into())
             }
             413 | 507 => VfsError::NoSpace,
-            408 | 500 | 502.. => unsure(self.said()),
-            _ => VfsError::StorageRefused(self.said()),
+            408 | 500 | 502.. => unknown_outcome(self.error_text()),
+            _ => VfsError::StorageRefused(self.error_text()),
         })
     }
 
     /// Like [`Self::ok`], but returns `None` for these statuses.
-    pub fn unless(self, statuses: &[u16]) -> VfsResult<Option<Answer>> {
+    pub fn unless(self, statuses: &[u16]) -> VfsResult<Option<StoreResponse>> {
         if statuses.contains(&self.status) { Ok(None) } else { self.ok().map(Some) }
     }
 
@@ -229,16 +238,16 @@ impl Answer {
     }
 
     /// Returns the ETag of a stored object. A 2xx without one is an error, because it may come from a proxy.
-    pub fn stored(self) -> VfsResult<String> {
+    pub fn confirmed_etag(self) -> VfsResult<String> {
         Some(self.ok()?.header("etag").to_owned()).filter(|tag| !tag.is_empty()).ok_or_else(unconfirmed)
     }
 
     pub fn size(&self) -> VfsResult<u64> {
-        self.header("content-length").parse().map_err(|_| unsure("the store does not tell the file's size"))
+        self.header("content-length").parse().map_err(|_| unknown_outcome("the store does not tell the file's size"))
     }
 
     pub fn json<T: serde::de::DeserializeOwned>(&self) -> VfsResult<T> {
-        serde_json::from_slice(&self.body).map_err(|_| unsure("the store's answer is not the expected JSON"))
+        serde_json::from_slice(&self.body).map_err(|_| unknown_outcome("the store's answer is not the expected JSON"))
     }
 
     /// Builds an [`Object`] from the response headers. `meta` is the prefix of the store's metadata headers.
@@ -283,7 +292,7 @@ impl Answer {
 }
 
 pub fn unconfirmed() -> VfsError {
-    unsure("the store's answer does not confirm the change")
+    unknown_outcome("the store's answer does not confirm the change")
 }
 
 pub fn is_folder_type(content_type: &str) -> bool {

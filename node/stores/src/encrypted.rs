@@ -15,32 +15,36 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flotilla_vfs::*;
 
-use crate::memory::Memory;
+use crate::memory::MemoryBudget;
 pub use format::Passphrase;
 use root::EncryptedRoot;
 
 /// A [`Storage`] that encrypts the files of an inner storage.
 #[derive(Clone)]
-pub struct Encrypted {
+pub struct EncryptedStorage {
     inner: Arc<dyn Storage>,
     passphrase: Passphrase,
-    memory: Arc<Memory>,
+    memory: Arc<MemoryBudget>,
 }
 
-impl Encrypted {
+impl EncryptedStorage {
     /// Calls `open`, and wraps the storage in the encryption layer if there is a passphrase.
     pub fn open(
         passphrase: Option<Passphrase>,
-        memory: &Arc<Memory>,
+        memory: &Arc<MemoryBudget>,
         open: impl FnOnce(CountedSize) -> Arc<dyn Storage>,
     ) -> Arc<dyn Storage> {
         let Some(passphrase) = passphrase else { return open(CountedSize::default()) };
-        Arc::new(Encrypted { inner: open(CountedSize(format::content_size)), passphrase, memory: Arc::clone(memory) })
+        Arc::new(EncryptedStorage {
+            inner: open(CountedSize(format::content_size)),
+            passphrase,
+            memory: Arc::clone(memory),
+        })
     }
 }
 
 #[async_trait]
-impl Storage for Encrypted {
+impl Storage for EncryptedStorage {
     fn name(&self) -> &str {
         self.inner.name()
     }
@@ -50,7 +54,7 @@ impl Storage for Encrypted {
     }
 
     fn reopen(&self) -> Option<Arc<dyn Storage>> {
-        Some(Arc::new(Encrypted { inner: self.inner.reopen()?, ..self.clone() }))
+        Some(Arc::new(EncryptedStorage { inner: self.inner.reopen()?, ..self.clone() }))
     }
 
     fn max_lag(&self) -> Duration {

@@ -23,12 +23,12 @@ use tokio::time::timeout;
 
 use self::connector::Connector;
 
-const SILENCE: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The idle timeout of pooled connections. It is shorter than the servers' timeouts, because a request on a connection
 /// that has just closed has an unknown outcome.
-const IDLE: Duration = Duration::from_secs(4);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The size limit of responses other than file ranges. Tahoe-LAFS lists a whole folder in one response.
-pub const LONGEST_ANSWER: usize = 64 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
@@ -57,42 +57,46 @@ impl Http {
     fn with(connector: Connector, tls: ClientConfig) -> Self {
         let tls = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
         let mut client = Client::builder(TokioExecutor::new());
-        client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(64);
+        client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT).pool_max_idle_per_host(64);
         Http { client: client.build(tls.wrap_connector(connector.clone())), connector }
     }
 
     /// Sends a request and reads the whole response. [`VfsError::StorageRefused`] means that nothing was sent.
-    pub(crate) async fn send(&self, request: Request<Bytes>, longest: usize) -> VfsResult<Response<Bytes>> {
+    pub(crate) async fn send(&self, request: Request<Bytes>, max_response_bytes: usize) -> VfsResult<Response<Bytes>> {
         // Allow one more second per 64 KiB.
-        let patience = SILENCE + Duration::from_secs(request.body().len() as u64 >> 16);
-        collect(timeout(patience, self.begin(request.map(whole))).await.map_err(broken)??, longest).await
+        let time_limit = READ_TIMEOUT + Duration::from_secs(request.body().len() as u64 >> 16);
+        collect(
+            timeout(time_limit, self.begin(request.map(full_body))).await.map_err(incomplete_response)??,
+            max_response_bytes,
+        )
+        .await
     }
 
     /// Sends a request and waits for the response headers. The caller must apply a timeout.
     pub(crate) async fn begin(&self, request: Request<Body>) -> VfsResult<Response<Incoming>> {
         let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
-        let answer = self.client.request(request).await;
-        answer.map_err(|error| if error.is_connect() { unreached(cause(&error)) } else { broken(error) })
+        let response = self.client.request(request).await;
+        response.map_err(|error| if error.is_connect() { unreached(cause(&error)) } else { incomplete_response(error) })
     }
 }
 
-pub fn whole(data: Bytes) -> Body {
+pub fn full_body(data: Bytes) -> Body {
     Full::new(data).map_err(|never| match never {}).boxed_unsync()
 }
 
-pub async fn collect(answer: Response<Incoming>, longest: usize) -> VfsResult<Response<Bytes>> {
-    let (head, mut body) = answer.into_parts();
-    let mut data = Buffer::with_capacity(longest.min(body.size_hint().lower() as usize));
+pub async fn collect(response: Response<Incoming>, max_response_bytes: usize) -> VfsResult<Response<Bytes>> {
+    let (head, mut body) = response.into_parts();
+    let mut data = Buffer::with_capacity(max_response_bytes.min(body.size_hint().lower() as usize));
     let all = async {
-        while let Some(frame) = timeout(SILENCE, body.frame()).await.map_err(broken)? {
-            data.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
-            if data.len() > longest {
-                return Err(unsure("the store's answer is too long"));
+        while let Some(frame) = timeout(READ_TIMEOUT, body.frame()).await.map_err(incomplete_response)? {
+            data.extend_from_slice(&frame.map_err(incomplete_response)?.into_data().unwrap_or_default());
+            if data.len() > max_response_bytes {
+                return Err(unknown_outcome("the store's answer is too long"));
             }
         }
         Ok(())
     };
-    timeout(15 * SILENCE, all).await.map_err(broken)??;
+    timeout(15 * READ_TIMEOUT, all).await.map_err(incomplete_response)??;
     Ok(Response::from_parts(head, Bytes::from_owner(data)))
 }
 
@@ -104,12 +108,12 @@ pub fn base_url(key: &str, text: &str) -> Result<String, String> {
 }
 
 /// Returns the error for a request that may have taken effect.
-pub fn unsure(text: impl ToString) -> VfsError {
+pub fn unknown_outcome(text: impl ToString) -> VfsError {
     io::Error::other(text.to_string()).into()
 }
 
-pub fn broken(error: impl std::error::Error) -> VfsError {
-    unsure(format!("no whole answer from the store: {}", cause(&error)))
+pub fn incomplete_response(error: impl std::error::Error) -> VfsError {
+    unknown_outcome(format!("no whole answer from the store: {}", cause(&error)))
 }
 
 fn cause(error: &dyn std::error::Error) -> String {

@@ -1,6 +1,6 @@
 //! Storage on S3, Swift and Tahoe-LAFS (protocol section 13).
 //!
-//! [`ObjectStorage`] implements the protocol's rules on top of the [`Store`] trait. [`Encrypted`] adds encryption to
+//! [`ObjectStorage`] implements the protocol's rules on top of the [`Store`] trait. [`EncryptedStorage`] adds encryption to
 //! any storage, including local folders.
 
 mod call;
@@ -16,9 +16,9 @@ mod tahoe;
 #[cfg(test)]
 mod tests;
 
-pub use encrypted::{Encrypted, Passphrase};
+pub use encrypted::{EncryptedStorage, Passphrase};
 pub use http::Http;
-pub use memory::Memory;
+pub use memory::MemoryBudget;
 pub use objects::{ObjectStorage, Options};
 pub use s3::{Credentials, S3, S3Secrets, S3Settings};
 pub use store::Store;

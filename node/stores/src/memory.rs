@@ -6,48 +6,48 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, oneshot};
 
-/// The longest time that a slow upload can hold the [`Turn`].
-const TURN: Duration = Duration::from_millis(250);
+/// The longest time that a slow upload can hold the [`OverBudgetPermit`].
+const PERMIT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Counts the bytes that a node's transfers buffer, against a soft limit.
-pub struct Memory {
+pub struct MemoryBudget {
     budget: usize,
     held: AtomicUsize,
     turn: Arc<Mutex<()>>,
 }
 
 /// A number of bytes that count against the budget until this is dropped.
-pub struct Held {
-    memory: Arc<Memory>,
+pub struct MemoryReservation {
+    memory: Arc<MemoryBudget>,
     bytes: usize,
 }
 
 /// A permit to exceed the budget. The channel closes when the permit expires.
-pub type Turn = oneshot::Sender<()>;
+pub type OverBudgetPermit = oneshot::Sender<()>;
 
-impl Memory {
+impl MemoryBudget {
     pub fn new(budget: usize) -> Arc<Self> {
-        Arc::new(Memory { budget, held: AtomicUsize::new(0), turn: Arc::default() })
+        Arc::new(MemoryBudget { budget, held: AtomicUsize::new(0), turn: Arc::default() })
     }
 
     pub(crate) fn is_full(&self) -> bool {
         self.held.load(Ordering::Relaxed) >= self.budget
     }
 
-    pub(crate) fn hold(self: &Arc<Self>, bytes: usize) -> Held {
-        let mut held = Held { memory: Arc::clone(self), bytes: 0 };
-        held.raise_to(bytes);
-        held
+    pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> MemoryReservation {
+        let mut reservation = MemoryReservation { memory: Arc::clone(self), bytes: 0 };
+        reservation.raise_to(bytes);
+        reservation
     }
 
     /// Waits for the permit to exceed the budget. Returns `None` if the budget is no longer full.
     ///
     /// Only a full part can be sent, so one upload at a time must proceed or all would deadlock.
-    pub(crate) async fn take_turn(&self) -> Option<Turn> {
+    pub(crate) async fn acquire_permit(&self) -> Option<OverBudgetPermit> {
         let (alone, (turn, ended)) = (Arc::clone(&self.turn).lock_owned().await, oneshot::channel());
         self.is_full().then(|| {
             tokio::spawn(async move {
-                let _ = tokio::time::timeout(TURN, ended).await;
+                let _ = tokio::time::timeout(PERMIT_TIMEOUT, ended).await;
                 drop(alone);
             });
             turn
@@ -55,7 +55,7 @@ impl Memory {
     }
 }
 
-impl Held {
+impl MemoryReservation {
     pub fn raise_to(&mut self, bytes: usize) {
         let more = bytes.saturating_sub(self.bytes);
         self.bytes += more;
@@ -64,7 +64,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.memory.held.fetch_sub(self.bytes, Ordering::Relaxed);
         metrics::gauge!("flotilla_store_memory_bytes").decrement(self.bytes as f64);

@@ -19,17 +19,17 @@ use flotilla_vfs::*;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::memory::Memory;
-use crate::store::{Draft, OURS, Store};
+use crate::memory::MemoryBudget;
+use crate::store::{Draft, INTERNAL_DIR, Store};
 pub use home::Options;
-use home::{Home, Shared};
-pub(crate) use remove::Gone;
+use home::{ObjectRoot, Shared};
+pub(crate) use remove::RemovedObject;
 
 /// How long the marker is cached. The node polls it every 1.5 s, and requests cost money.
-const MARKER_KEPT: Duration = Duration::from_secs(30);
+const MARKER_CACHE_TTL: Duration = Duration::from_secs(30);
 
 /// How often the marker is rewritten, so that a lifecycle rule never finds it a day old.
-const MARKER_RENEWED: Duration = Duration::from_secs(6 * 3_600);
+const MARKER_RENEWAL_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// A [`Storage`] in an object store.
 pub struct ObjectStorage {
@@ -41,8 +41,8 @@ pub struct ObjectStorage {
 
 impl ObjectStorage {
     /// Creates the storage without sending any request.
-    pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<Memory>) -> Arc<Self> {
-        let shared = Arc::new(Shared { store, options, memory, unsure_since: Mutex::default() });
+    pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<MemoryBudget>) -> Arc<Self> {
+        let shared = Arc::new(Shared { store, options, memory, unconditional_since: Mutex::default() });
         Arc::new(ObjectStorage {
             name: name.to_owned(),
             shared,
@@ -51,17 +51,17 @@ impl ObjectStorage {
         })
     }
 
-    fn home(&self, path: &str, account: u64) -> VfsResult<Home> {
-        Home::new(Arc::clone(&self.shared), path, account)
+    fn home(&self, path: &str, account: u64) -> VfsResult<ObjectRoot> {
+        ObjectRoot::new(Arc::clone(&self.shared), path, account)
     }
 
     fn is_renewal_due(&self) -> bool {
         let mut renewed = self.marker_renewed.lock();
-        (renewed.elapsed() > MARKER_RENEWED).then(|| *renewed = Instant::now()).is_some()
+        (renewed.elapsed() > MARKER_RENEWAL_INTERVAL).then(|| *renewed = Instant::now()).is_some()
     }
 
     fn marker_key(&self) -> VfsResult<String> {
-        Ok(format!("{}{OURS}/marker", self.home("", 0)?.prefix))
+        Ok(format!("{}{INTERNAL_DIR}/marker", self.home("", 0)?.prefix))
     }
 }
 
@@ -76,16 +76,16 @@ impl Storage for ObjectStorage {
     }
 
     fn max_lag(&self) -> Duration {
-        self.shared.options.late.unwrap_or(self.shared.store.nature().late)
+        self.shared.options.max_lag.unwrap_or(self.shared.store.capabilities().max_lag)
     }
 
     async fn location_of(&self, path: &str) -> PathBuf {
-        PathBuf::from_iter([&self.shared.store.place(), &self.shared.options.prefix, path])
+        PathBuf::from_iter([&self.shared.store.location(), &self.shared.options.prefix, path])
     }
 
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
         let kept = || self.marker.lock();
-        if let Some((_, marker)) = kept().as_ref().filter(|(read, _)| read.elapsed() < MARKER_KEPT) {
+        if let Some((_, marker)) = kept().as_ref().filter(|(read, _)| read.elapsed() < MARKER_CACHE_TTL) {
             return Ok(Some(marker.clone()));
         }
         let Some(text) = self.shared.store.load(&self.marker_key()?, &NoGuard::shared()).await? else {
@@ -114,7 +114,7 @@ impl Storage for ObjectStorage {
 
     async fn check_writable(&self, path: &str) -> VfsResult<()> {
         let (home, guard) = (self.home(path, 0)?, &NoGuard::shared());
-        let mut draft = Draft { key: format!("{}{OURS}/probe-write", home.prefix), ..Draft::default() };
+        let mut draft = Draft { key: format!("{}{INTERNAL_DIR}/probe-write", home.prefix), ..Draft::default() };
         home.store.check_key(&draft.key, guard).await?;
         draft.id = home.store.begin(&draft, guard).await?;
         if draft.id.is_empty() { Ok(()) } else { home.store.abort(&draft, guard).await }

@@ -5,24 +5,24 @@ use std::ops::Range;
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
 
-use crate::memory::Held;
+use crate::memory::MemoryReservation;
 
-pub const GAP: VfsError = VfsError::Unsupported("so many writes out of order");
+pub const TOO_MANY_GAPS: VfsError = VfsError::Unsupported("so many writes out of order");
 /// The size up to which an upload never waits for memory and may be stored by one request.
-pub const SMALL: u64 = 1 << 20;
-const MOST_GAPS: usize = 1024;
+pub const SMALL_UPLOAD_BYTES: u64 = 1 << 20;
+const MAX_GAPS: usize = 1024;
 
 pub struct Part {
     data: Buffer,
     capacity: usize,
     /// The unwritten ranges of `data`.
     gaps: Vec<Range<usize>>,
-    held: Held,
+    reservation: MemoryReservation,
 }
 
 impl Part {
-    pub fn new(capacity: usize, held: Held) -> Self {
-        Part { data: Buffer::default(), capacity, gaps: Vec::new(), held }
+    pub fn new(capacity: usize, reservation: MemoryReservation) -> Self {
+        Part { data: Buffer::default(), capacity, gaps: Vec::new(), reservation }
     }
 
     /// Allocates the part's full capacity.
@@ -32,7 +32,7 @@ impl Part {
 
     pub fn write(&mut self, at: usize, data: &[u8]) -> VfsResult<()> {
         let end = at + data.len();
-        if end as u64 > SMALL {
+        if end as u64 > SMALL_UPLOAD_BYTES {
             self.reserve();
         }
         if at > self.data.len() {
@@ -42,9 +42,9 @@ impl Part {
         let (over, beyond) = data.split_at(data.len().min(self.data.len() - at));
         self.data[at..at + over.len()].copy_from_slice(over);
         self.data.extend_from_slice(beyond);
-        self.held.raise_to(self.data.len());
+        self.reservation.raise_to(self.data.len());
         self.close_gaps(at..end);
-        if self.gaps.len() > MOST_GAPS { Err(GAP) } else { Ok(()) }
+        if self.gaps.len() > MAX_GAPS { Err(TOO_MANY_GAPS) } else { Ok(()) }
     }
 
     pub fn truncate(&mut self, length: usize) {
@@ -56,7 +56,7 @@ impl Part {
     pub fn fill(&mut self, length: usize) {
         if self.data.len() < length {
             self.data.resize(length, 0);
-            self.held.raise_to(length);
+            self.reservation.raise_to(length);
         }
         self.gaps.clear();
     }

@@ -20,18 +20,18 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use futures::{StreamExt, TryStreamExt};
 use http::Method;
 
-use crate::call::{Call, escaped};
-use crate::store::{CHANGED, Conditions, Created, Draft, Listing, Nature, Object, Page, Store};
+use crate::call::{StoreRequest, escaped};
+use crate::store::{CHANGED, Conditions, CreateOutcome, Draft, Listing, Object, Page, Store, StoreCapabilities};
 pub use client::S3;
 pub use settings::{Credentials, S3Secrets, S3Settings};
 
 #[async_trait]
 impl Store for S3 {
-    fn nature(&self) -> Nature {
-        Nature {
-            late: Duration::from_secs(60),
-            most_parts: 10_000,
-            lanes: 4,
+    fn capabilities(&self) -> StoreCapabilities {
+        StoreCapabilities {
+            max_lag: Duration::from_secs(60),
+            max_parts: 10_000,
+            max_concurrent_parts: 4,
             equal_parts: self.settings.equal_parts,
             commits_once: true,
             // SeaweedFS copies parts under a customer's key without an error, and garbles them.
@@ -42,7 +42,7 @@ impl Store for S3 {
         }
     }
 
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         format!("objects/{}", self.settings.bucket)
     }
 
@@ -56,34 +56,34 @@ impl Store for S3 {
     }
 
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
-        let answer = self.keyed(Method::HEAD, key).send(self, guard).await?;
+        let response = self.keyed_request(Method::HEAD, key).send(self, guard).await?;
         // Credentials that cannot list the whole bucket may get 403 for a missing object.
-        let first = Listing { prefix: key, is_deep: true, after: "", most: 1 };
-        if answer.status == 403 && self.list(first, guard).await?.objects.iter().all(|found| found.key != key) {
+        let first = Listing { prefix: key, is_recursive: true, after: "", limit: 1 };
+        if response.status == 403 && self.list(first, guard).await?.objects.iter().all(|found| found.key != key) {
             return Ok(None);
         }
-        answer.unless(&[404])?.map(|answer| answer.object(key, "x-amz-meta-")).transpose()
+        response.unless(&[404])?.map(|response| response.object(key, "x-amz-meta-")).transpose()
     }
 
-    async fn head_with(&self, key: &str, most: u64, guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
-        let answer = self.keyed(Method::GET, key).reading(&(0..most)).send(self, guard).await?;
-        let Some(answer) = answer.unless(&[403, 404, 416])? else { return Ok(None) };
-        let size = answer.header("content-range").rsplit_once('/').and_then(|(_, size)| size.parse::<u64>().ok());
-        let Some(size) = size.filter(|size| most.min(*size) == answer.body.len() as u64) else { return Ok(None) };
-        Ok(Some((Object { size, ..answer.object(key, "x-amz-meta-")? }, answer.body)))
+    async fn head_with(&self, key: &str, limit: u64, guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
+        let response = self.keyed_request(Method::GET, key).reading(&(0..limit)).send(self, guard).await?;
+        let Some(response) = response.unless(&[403, 404, 416])? else { return Ok(None) };
+        let size = response.header("content-range").rsplit_once('/').and_then(|(_, size)| size.parse::<u64>().ok());
+        let Some(size) = size.filter(|size| limit.min(*size) == response.body.len() as u64) else { return Ok(None) };
+        Ok(Some((Object { size, ..response.object(key, "x-amz-meta-")? }, response.body)))
     }
 
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
-        let call = Call::new(Method::GET, "").query("list-type", 2).query("encoding-type", "url");
-        let call = call.query("max-keys", listing.most).query("prefix", listing.prefix);
-        let call = if listing.is_deep { call } else { call.query("delimiter", "/") };
-        let answer = call.query_unless_empty("continuation-token", listing.after).send(self, guard).await?;
-        let mut page = xml::page(&answer.ok()?)?;
-        page.objects.retain(|object| !(listing.is_deep && object.is_folder));
+        let call = StoreRequest::new(Method::GET, "").query("list-type", 2).query("encoding-type", "url");
+        let call = call.query("max-keys", listing.limit).query("prefix", listing.prefix);
+        let call = if listing.is_recursive { call } else { call.query("delimiter", "/") };
+        let response = call.query_unless_empty("continuation-token", listing.after).send(self, guard).await?;
+        let mut page = xml::page(&response.ok()?)?;
+        page.objects.retain(|object| !(listing.is_recursive && object.is_folder));
         Ok(page)
     }
 
-    async fn show(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+    async fn complete_listing(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let with_time = |listed: Object| async move {
             let is_asked = self.settings.keep_times && !listed.is_folder;
             Ok(if is_asked { self.head(&listed.key, guard).await?.unwrap_or(listed) } else { listed })
@@ -92,20 +92,20 @@ impl Store for S3 {
     }
 
     async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
-        self.keyed(Method::GET, &object.key).read(range, Some(&object.tag), self, guard).await
+        self.keyed_request(Method::GET, &object.key).read(range, Some(&object.tag), self, guard).await
     }
 
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
-        match self.keyed(Method::GET, key).send(self, guard).await? {
-            answer if answer.status == 403 && self.head(key, guard).await?.is_none() => Ok(None),
-            answer => Ok(answer.unless(&[404])?.map(|answer| answer.body)),
+        match self.keyed_request(Method::GET, key).send(self, guard).await? {
+            response if response.status == 403 && self.head(key, guard).await?.is_none() => Ok(None),
+            response => Ok(response.unless(&[404])?.map(|response| response.body)),
         }
     }
 
     async fn with_tags(&self, mut object: Object, guard: &GuardRef) -> VfsResult<Object> {
         if object.has_tags {
-            let answer = Call::new(Method::GET, &object.key).query("tagging", "").send(self, guard).await?;
-            object.attributes.foreign.push(("x-amz-tagging".into(), xml::tags(&answer.ok()?)?));
+            let response = StoreRequest::new(Method::GET, &object.key).query("tagging", "").send(self, guard).await?;
+            object.attributes.foreign.push(("x-amz-tagging".into(), xml::tags(&response.ok()?)?));
         }
         Ok(object)
     }
@@ -116,15 +116,16 @@ impl Store for S3 {
     }
 
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        self.storing(Method::PUT, key).body(data).send(self, guard).await?.stored().map(drop)
+        self.write_request(Method::PUT, key).body(data).send(self, guard).await?.confirmed_etag().map(drop)
     }
 
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
-        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[404]).map(drop)
+        StoreRequest::new(Method::DELETE, key).send(self, guard).await?.unless(&[404]).map(drop)
     }
 
     async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
-        let marker = self.storing(Method::PUT, &format!("{key}/")).header("content-type", "application/x-directory");
+        let marker =
+            self.write_request(Method::PUT, &format!("{key}/")).header("content-type", "application/x-directory");
         marker.send(self, guard).await?.ok().map(drop)
     }
 
@@ -132,23 +133,23 @@ impl Store for S3 {
         self.erase_markers(key, guard).await
     }
 
-    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<Created> {
-        let call = self.describing(Method::PUT, draft).header("if-none-match", "*").body(data).once();
-        let answer = call.send(self, guard).await?;
-        match (answer.status, answer.stored()) {
-            (409 | 412, _) => Ok(Created::No),
-            (200 | 500 | 503, Err(error)) => Ok(Created::Perhaps(error)),
-            (_, stored) => stored.map(|_| Created::Yes),
+    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<CreateOutcome> {
+        let call = self.draft_request(Method::PUT, draft).header("if-none-match", "*").body(data).once();
+        let response = call.send(self, guard).await?;
+        match (response.status, response.confirmed_etag()) {
+            (409 | 412, _) => Ok(CreateOutcome::No),
+            (200 | 500 | 503, Err(error)) => Ok(CreateOutcome::Unknown(error)),
+            (_, stored) => stored.map(|_| CreateOutcome::Yes),
         }
     }
 
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
-        let answer = self.describing(Method::POST, draft).query("uploads", "").send(self, guard).await?;
-        xml::said(&answer.ok()?).upload_id.ok_or_else(xml::unexpected)
+        let response = self.draft_request(Method::POST, draft).query("uploads", "").send(self, guard).await?;
+        xml::response_fields(&response.ok()?).upload_id.ok_or_else(xml::unexpected)
     }
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
-        self.part(draft, number).body(data).send(self, guard).await?.stored()
+        self.part(draft, number).body(data).send(self, guard).await?.confirmed_etag()
     }
 
     async fn copy_part(
@@ -163,23 +164,23 @@ impl Store for S3 {
         let call = call.header("x-amz-copy-source", &escaped(&format!("/{}/{}", self.settings.bucket, source.key)));
         let call = if range == (0..source.size) { call } else { call.range("x-amz-copy-source-range", &range) };
         // Send no condition, because SeaweedFS fails it for every source that was uploaded in parts.
-        let answer = call.send(self, guard).await?;
-        if matches!(answer.status, 405 | 501) || answer.code == "NotImplemented" {
+        let response = call.send(self, guard).await?;
+        if matches!(response.status, 405 | 501) || response.code == "NotImplemented" {
             self.copies_parts.store(false, Ordering::Relaxed);
             return Err(VfsError::Unsupported("copying within the store"));
         }
-        xml::e_tag(answer.unless(&[404, 416])?.ok_or(CHANGED)?)
+        xml::e_tag(response.unless(&[404, 416])?.ok_or(CHANGED)?)
     }
 
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
-        let call = match (self.completing(draft, tags).once(), old) {
-            (call, None) if self.checks().free => call.header("if-none-match", "*"),
-            (call, Some(old)) if self.checks().same => call.header("if-match", &old.tag),
+        let call = match (self.complete_request(draft, tags).once(), old) {
+            (call, None) if self.probed_conditions().free => call.header("if-none-match", "*"),
+            (call, Some(old)) if self.probed_conditions().same => call.header("if-match", &old.tag),
             (call, _) => call,
         };
         match call.send(self, guard).await? {
-            answer if answer.code == "NoSuchUpload" => Err(VfsError::Fenced),
-            answer => Ok(answer.unless(&[404, 409, 412])?.map(xml::e_tag).transpose()?.is_some()),
+            response if response.code == "NoSuchUpload" => Err(VfsError::Fenced),
+            response => Ok(response.unless(&[404, 409, 412])?.map(xml::e_tag).transpose()?.is_some()),
         }
     }
 
@@ -188,7 +189,7 @@ impl Store for S3 {
         if draft.id.is_empty() {
             return Ok(());
         }
-        Call::new(Method::DELETE, &draft.key)
+        StoreRequest::new(Method::DELETE, &draft.key)
             .query("uploadId", &draft.id)
             .send(self, guard)
             .await?
@@ -197,8 +198,8 @@ impl Store for S3 {
     }
 
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
-        let call = Call::new(Method::DELETE, &object.key)
-            .header("if-match", if self.checks().delete { &object.tag } else { "" });
+        let call = StoreRequest::new(Method::DELETE, &object.key)
+            .header("if-match", if self.probed_conditions().delete { &object.tag } else { "" });
         Ok(call.once().send(self, guard).await?.unless(&[404, 409, 412])?.is_some())
     }
 }

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// The internal folder for markers, drafts and segments. Client paths must not contain this name.
-pub const OURS: &str = ".flotilla";
+pub const INTERNAL_DIR: &str = ".flotilla";
 pub const CHANGED: VfsError = VfsError::Invalid("the file was changed by another meanwhile");
-pub const OVER: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
+pub const UPLOAD_ENDED: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
 
 /// The metadata of a file or folder at one moment. It has no `Debug`, because a tag may be a secret Tahoe capability.
 #[derive(Clone, Default)]
@@ -68,7 +68,7 @@ impl Object {
         name_of(if self.is_folder { &self.key } else { &self.stamp })
     }
 
-    pub fn is(&self, other: &Object) -> bool {
+    pub fn is_same_version(&self, other: &Object) -> bool {
         (&self.stamp, &self.tag) == (&other.stamp, &other.tag)
     }
 }
@@ -93,10 +93,10 @@ pub fn split(key: &str) -> (&str, &str) {
 pub struct Listing<'a> {
     pub prefix: &'a str,
     /// Whether to list recursively. A recursive listing returns only those folders that it does not descend into.
-    pub is_deep: bool,
+    pub is_recursive: bool,
     /// The previous page's `next`, or empty for the first page.
     pub after: &'a str,
-    pub most: usize,
+    pub limit: usize,
 }
 
 #[derive(Default)]
@@ -136,22 +136,22 @@ impl Draft {
 }
 
 /// The outcome of [`Store::create`].
-pub enum Created {
+pub enum CreateOutcome {
     Yes,
     /// Nothing was stored.
     No,
     /// The store reported a retryable error. It may have stored the file anyway.
-    Perhaps(VfsError),
+    Unknown(VfsError),
 }
 
 /// The limits and features of a kind of store.
 #[derive(Clone, Copy)]
-pub struct Nature {
+pub struct StoreCapabilities {
     /// How long an unanswered request may still take effect, or a listing may lag.
-    pub late: Duration,
-    pub most_parts: usize,
+    pub max_lag: Duration,
+    pub max_parts: usize,
     /// The number of parts of one upload that may be in flight.
-    pub lanes: usize,
+    pub max_concurrent_parts: usize,
     pub equal_parts: bool,
     /// Whether a commit consumes its draft, so that a retry cannot publish twice.
     pub commits_once: bool,
@@ -177,9 +177,9 @@ pub struct Conditions {
 /// The primitive operations of an object store.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
-    fn nature(&self) -> Nature;
+    fn capabilities(&self) -> StoreCapabilities;
     /// Returns a name for the store's key space, without the server's address.
-    fn place(&self) -> String;
+    fn location(&self) -> String;
     /// Returns the conditions that the server enforces. Call it before any change. It may write probes below `scratch`.
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions>;
     /// Creates any container or folders needed to store files below the prefix.
@@ -200,7 +200,7 @@ pub trait Store: Send + Sync + 'static {
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>>;
     /// Returns a file's metadata and first bytes, if one request can fetch both. `None` does not mean that it is
     /// missing.
-    async fn head_with(&self, _key: &str, _most: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
+    async fn head_with(&self, _key: &str, _limit: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
         Ok(None)
     }
     /// Adds the attributes that a copy must preserve and a HEAD does not return.
@@ -215,7 +215,7 @@ pub trait Store: Send + Sync + 'static {
 
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page>;
     /// Adds the details that a listing lacks, before a client sees the page.
-    async fn show(&self, objects: Vec<Object>, _guard: &GuardRef) -> VfsResult<Vec<Object>> {
+    async fn complete_listing(&self, objects: Vec<Object>, _guard: &GuardRef) -> VfsResult<Vec<Object>> {
         Ok(objects)
     }
     /// Reads exactly this range of this version of the object.
@@ -241,8 +241,8 @@ pub trait Store: Send + Sync + 'static {
     }
 
     /// Stores a file at a free name, in one request.
-    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<Created> {
-        Ok(Created::No)
+    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<CreateOutcome> {
+        Ok(CreateOutcome::No)
     }
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String>;
     /// Uploads a part and returns its tag. Parts are numbered from 0.

@@ -16,8 +16,8 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::Method;
 use serde_json::json;
 
-use crate::call::{Answer, Call, escaped};
-use crate::store::{CHANGED, Conditions, Draft, Layout, Listing, Nature, Object, Page, Store};
+use crate::call::{StoreRequest, StoreResponse, escaped};
+use crate::store::{CHANGED, Conditions, Draft, Layout, Listing, Object, Page, Store, StoreCapabilities};
 pub use client::Swift;
 use segments::{part_key, segments_of};
 pub use settings::SwiftSettings;
@@ -25,17 +25,17 @@ pub use settings::SwiftSettings;
 const META: &str = "x-object-meta-";
 
 /// Builds a request for the newest replica. By default any replica may respond, even a stale one.
-fn newest(method: Method, key: &str) -> Call {
-    Call::new(method, key).header("x-newest", "true")
+fn newest(method: Method, key: &str) -> StoreRequest {
+    StoreRequest::new(method, key).header("x-newest", "true")
 }
 
 #[async_trait]
 impl Store for Swift {
-    fn nature(&self) -> Nature {
-        Nature {
-            late: Duration::from_secs(600),
-            most_parts: 1_000,
-            lanes: 4,
+    fn capabilities(&self) -> StoreCapabilities {
+        StoreCapabilities {
+            max_lag: Duration::from_secs(600),
+            max_parts: 1_000,
+            max_concurrent_parts: 4,
             equal_parts: false,
             commits_once: false,
             copies: true,
@@ -46,7 +46,7 @@ impl Store for Swift {
     }
 
     /// Uses the same name as S3, because Swift also serves a container as an S3 bucket.
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         "objects".into()
     }
 
@@ -67,7 +67,8 @@ impl Store for Swift {
     /// DELETE may restore an old version.
     async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         let (container, _) = key.split_once('/').ok_or(VfsError::Unsupported("a file outside a container"))?;
-        let Some(head) = Call::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])? else {
+        let Some(head) = StoreRequest::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])?
+        else {
             return Ok(());
         };
         let has_archive =
@@ -79,19 +80,21 @@ impl Store for Swift {
     }
 
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
-        let Some(answer) = newest(Method::HEAD, key).send(self, guard).await?.unless(&[404])? else { return Ok(None) };
+        let Some(response) = newest(Method::HEAD, key).send(self, guard).await?.unless(&[404])? else {
+            return Ok(None);
+        };
         if !key.contains('/') {
-            return Ok(self.has_policy(&answer).then(|| Object::folder(key)));
+            return Ok(self.has_policy(&response).then(|| Object::folder(key)));
         }
-        let (layout, is_shared) = segments::layout(&answer);
-        Ok(Some(Object { layout, is_shared, ..answer.object(key, META)? }))
+        let (layout, is_shared) = segments::layout(&response);
+        Ok(Some(Object { layout, is_shared, ..response.object(key, META)? }))
     }
 
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
         self.page(listing, guard).await
     }
 
-    async fn show(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+    async fn complete_listing(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         self.with_manifests(objects, guard).await
     }
 
@@ -101,11 +104,11 @@ impl Store for Swift {
     }
 
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
-        Ok(newest(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+        Ok(newest(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|response| response.body))
     }
 
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        let put = || Call::new(Method::PUT, key).body(data.clone()).send(self, guard);
+        let put = || StoreRequest::new(Method::PUT, key).body(data.clone()).send(self, guard);
         if put().await?.unless(&[404])?.is_none() {
             self.prepare(key, guard).await?;
             put().await?.ok()?;
@@ -114,13 +117,13 @@ impl Store for Swift {
     }
 
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
-        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[404, 409]).map(drop)
+        StoreRequest::new(Method::DELETE, key).send(self, guard).await?.unless(&[404, 409]).map(drop)
     }
 
     async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         let call = match key.contains('/') {
-            true => Call::new(Method::PUT, &format!("{key}/")).header("content-type", "application/directory"),
-            false => Call::new(Method::PUT, key).header("x-storage-policy", &self.settings.storage_policy),
+            true => StoreRequest::new(Method::PUT, &format!("{key}/")).header("content-type", "application/directory"),
+            false => StoreRequest::new(Method::PUT, key).header("x-storage-policy", &self.settings.storage_policy),
         };
         call.send(self, guard).await?.unless(&[409])?.map(drop).ok_or(VfsError::Exists)
     }
@@ -129,7 +132,12 @@ impl Store for Swift {
         if key.contains('/') {
             return self.erase_markers(key, guard).await;
         }
-        Call::new(Method::DELETE, key).send(self, guard).await?.unless(&[409])?.map(drop).ok_or(VfsError::NotEmpty)
+        StoreRequest::new(Method::DELETE, key)
+            .send(self, guard)
+            .await?
+            .unless(&[409])?
+            .map(drop)
+            .ok_or(VfsError::NotEmpty)
     }
 
     /// Refuses a container with another storage policy, because scans skip those.
@@ -138,8 +146,8 @@ impl Store for Swift {
     }
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
-        let answer = Call::new(Method::PUT, &part_key(draft, number)).body(data).send(self, guard).await?;
-        answer.stored()
+        let response = StoreRequest::new(Method::PUT, &part_key(draft, number)).body(data).send(self, guard).await?;
+        response.confirmed_etag()
     }
 
     async fn copy_part(
@@ -152,7 +160,7 @@ impl Store for Swift {
     ) -> VfsResult<String> {
         let call = newest(Method::PUT, &part_key(draft, number)).header("x-copy-from", &escaped(&source.key));
         let call = call.header("x-fresh-metadata", "true").range("range", &range);
-        call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.stored()
+        call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.confirmed_etag()
     }
 
     async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
@@ -162,19 +170,19 @@ impl Store for Swift {
         let segment =
             |(number, tag): (usize, &String)| json!({"path": part_key(draft, number), "etag": tag.trim_matches('"')});
         let manifest = json!(tags.iter().enumerate().map(segment).collect::<Vec<_>>()).to_string();
-        let call = Call::new(Method::PUT, &draft.staged()).query("multipart-manifest", "put").body(manifest);
-        call.send(self, guard).await?.stored().map(drop)
+        let call = StoreRequest::new(Method::PUT, &draft.staged()).query("multipart-manifest", "put").body(manifest);
+        call.send(self, guard).await?.confirmed_etag().map(drop)
     }
 
     async fn commit(&self, draft: &Draft, _tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
         let mut spent = self.segments(old, guard).await?;
-        let call = newest(Method::PUT, &draft.key).query("multipart-manifest", "get").describe(draft, META);
+        let call = newest(Method::PUT, &draft.key).query("multipart-manifest", "get").with_metadata(draft, META);
         // A manifest must keep its content type, which holds the size that listings show and scans count.
         let detects = draft.is_single && draft.attributes.foreign.is_empty();
         let call = call.header("x-detect-content-type", if detects { "true" } else { "" });
-        let answer = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
+        let response = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
         // 202 means that nothing was stored, because the existing object has a later timestamp.
-        if answer.unless(&[202])?.map(Answer::stored).transpose()?.is_none() {
+        if response.unless(&[202])?.map(StoreResponse::confirmed_etag).transpose()?.is_none() {
             return Ok(false);
         }
         spent.push(draft.staged());
@@ -196,8 +204,12 @@ impl Store for Swift {
         self.check_policy(&object.key, guard).await?;
         self.check_key(&object.key, guard).await?;
         let spent = self.segments(Some(object), guard).await?;
-        let is_gone =
-            Call::new(Method::DELETE, &object.key).once().send(self, guard).await?.unless(&[404, 409])?.is_some();
+        let is_gone = StoreRequest::new(Method::DELETE, &object.key)
+            .once()
+            .send(self, guard)
+            .await?
+            .unless(&[404, 409])?
+            .is_some();
         if is_gone {
             self.clear(spent).await;
         }

@@ -14,18 +14,18 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::Method;
 
-use crate::call::{Call, unconfirmed};
-use crate::store::{Conditions, Draft, Layout, Listing, Nature, Object, Page, Store, split};
+use crate::call::{StoreRequest, unconfirmed};
+use crate::store::{Conditions, Draft, Layout, Listing, Object, Page, Store, StoreCapabilities, split};
 pub use gateway::{Tahoe, TahoeSettings};
 use stream::Stream;
 
 #[async_trait]
 impl Store for Tahoe {
-    fn nature(&self) -> Nature {
-        Nature {
-            late: Duration::from_secs(60),
-            most_parts: 1 << 24,
-            lanes: 1,
+    fn capabilities(&self) -> StoreCapabilities {
+        StoreCapabilities {
+            max_lag: Duration::from_secs(60),
+            max_parts: 1 << 24,
+            max_concurrent_parts: 1,
             equal_parts: true,
             commits_once: false,
             copies: false,
@@ -36,7 +36,7 @@ impl Store for Tahoe {
     }
 
     /// Uses the root's fingerprint, which its read and write capabilities share.
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         format!("tahoe/{}", self.path("").rsplit(':').next().unwrap_or_default())
     }
 
@@ -76,11 +76,11 @@ impl Store for Tahoe {
     }
 
     async fn read(&self, object: &Object, range: Range<u64>, guard: &GuardRef) -> VfsResult<Bytes> {
-        Call::new(Method::GET, &object.tag).read(range, None, self, guard).await
+        StoreRequest::new(Method::GET, &object.tag).read(range, None, self, guard).await
     }
 
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>> {
-        Ok(self.call(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|answer| answer.body))
+        Ok(self.call(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|response| response.body))
     }
 
     /// Creates missing folders first. The PUT would create them too, but concurrent PUTs would replace each other's.
@@ -114,10 +114,10 @@ impl Store for Tahoe {
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
         if draft.is_single {
-            return node::capability(Call::new(Method::PUT, "").body(data).send(self, guard).await?);
+            return node::capability(StoreRequest::new(Method::PUT, "").body(data).send(self, guard).await?);
         }
         let stream = match self.streams().remove(&draft.stamp) {
-            None if number == 0 => Stream::open(&self.http, Call::new(Method::PUT, "").at(&self.url)?),
+            None if number == 0 => Stream::open(&self.http, StoreRequest::new(Method::PUT, "").at(&self.url)?),
             open => open.ok_or(VfsError::Fenced)?,
         };
         stream.send(data, guard).await?;
@@ -154,7 +154,7 @@ impl Store for Tahoe {
     }
 
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
-        let call = Call::new(Method::DELETE, &format!("{}/{}", folder_of(object)?, split(&object.key).1));
+        let call = StoreRequest::new(Method::DELETE, &format!("{}/{}", folder_of(object)?, split(&object.key).1));
         Ok(call.once().send(self, guard).await?.unless(&[404])?.is_some())
     }
 }
@@ -175,8 +175,8 @@ impl Tahoe {
             None => call.query("to_dir", self.path(to_folder)).query("replace", "false"),
         };
         match call.query("to_name", to_name).once().send(self, guard).await?.unless(&[409])? {
-            Some(answer) if answer.body != "thing moved" => Err(unconfirmed()),
-            answer => Ok(answer.is_some()),
+            Some(response) if response.body != "thing moved" => Err(unconfirmed()),
+            response => Ok(response.is_some()),
         }
     }
 
@@ -189,7 +189,7 @@ impl Tahoe {
     async fn overwrite(&self, mutable: &Object, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         const STEP: u64 = 8 << 20;
         let staged = self.head(&draft.staged(), guard).await?.ok_or(VfsError::Fenced)?;
-        let stream = Stream::open(&self.http, Call::new(Method::PUT, &mutable.tag).at(&self.url)?);
+        let stream = Stream::open(&self.http, StoreRequest::new(Method::PUT, &mutable.tag).at(&self.url)?);
         for start in (0..staged.size).step_by(STEP as usize) {
             stream.send(self.read(&staged, start..staged.size.min(start + STEP), guard).await?, guard).await?;
         }

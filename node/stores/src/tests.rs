@@ -14,7 +14,7 @@ use std::sync::Arc;
 use flotilla_vfs::*;
 
 use self::memory_store::{Fault, MemoryStore, Request};
-use crate::{Memory, ObjectStorage, Options};
+use crate::{MemoryBudget, ObjectStorage, Options};
 
 const ACCOUNT: u64 = 7;
 const EPOCH: u64 = 1;
@@ -34,13 +34,13 @@ impl Fixture {
         let options = Options {
             prefix: String::new(),
             part_size: PART_SIZE as u64,
-            late: None,
+            max_lag: None,
             rename_folders: false,
             counted: CountedSize::default(),
             is_encrypted: false,
             serves_ciphertext: false,
         };
-        let storage = ObjectStorage::new("memory", Box::new(store.clone()), options, Memory::new(1 << 30));
+        let storage = ObjectStorage::new("memory", Box::new(store.clone()), options, MemoryBudget::new(1 << 30));
         let root = storage.open_root("home", ACCOUNT).await.unwrap();
         Fixture { store, storage, root, guard: NoGuard::shared() }
     }

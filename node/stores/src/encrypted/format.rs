@@ -11,10 +11,10 @@ use flotilla_vfs::{VfsError, VfsResult};
 pub const BLOCK: u64 = 64 << 10;
 pub const HEADER: usize = 40;
 const TAG: u64 = 16;
-const SEALED: u64 = BLOCK + TAG;
+const SEALED_BLOCK: u64 = BLOCK + TAG;
 const MAGIC: &[u8] = flotilla_vfs::sample::ENCRYPTED_MAGIC;
 /// The minimum passphrase length. HKDF does not slow down guessing, so the passphrase itself must be strong.
-const SHORTEST: usize = 16;
+const MIN_PASSPHRASE_LEN: usize = 16;
 
 const NOT_ENCRYPTED: VfsError = VfsError::Invalid("the stored file is not encrypted");
 pub const DAMAGED: VfsError = VfsError::Undecryptable("the stored file is damaged, or has another passphrase");
@@ -26,12 +26,12 @@ pub fn stored_size(content: u64) -> u64 {
 
 pub fn content_size(stored: u64) -> u64 {
     let blocks = stored.saturating_sub(HEADER as u64);
-    blocks / SEALED * BLOCK + (blocks % SEALED).saturating_sub(TAG)
+    blocks / SEALED_BLOCK * BLOCK + (blocks % SEALED_BLOCK).saturating_sub(TAG)
 }
 
 /// Returns a block's offset in the stored file.
 pub fn start_of(number: u64) -> u64 {
-    HEADER as u64 + number * SEALED
+    HEADER as u64 + number * SEALED_BLOCK
 }
 
 /// The secret from which each file's key is derived.
@@ -40,8 +40,10 @@ pub struct Passphrase(Arc<[u8]>);
 
 impl Passphrase {
     pub fn new(text: &str) -> Result<Self, String> {
-        if text.len() < SHORTEST {
-            return Err(format!("give at least {SHORTEST} characters, such as those of `openssl rand -base64 32`"));
+        if text.len() < MIN_PASSPHRASE_LEN {
+            return Err(format!(
+                "give at least {MIN_PASSPHRASE_LEN} characters, such as those of `openssl rand -base64 32`"
+            ));
         }
         Ok(Passphrase(text.as_bytes().into()))
     }
@@ -62,9 +64,9 @@ impl Passphrase {
         if header.is_empty() {
             return Ok(());
         }
-        let (key, mut sealed) = (FileKey::of(self, &header)?, next(SEALED)?);
+        let (key, mut sealed) = (FileKey::of(self, &header)?, next(SEALED_BLOCK)?);
         for number in 0.. {
-            let following = next(SEALED)?;
+            let following = next(SEALED_BLOCK)?;
             content.write_all(key.open(number, following.is_empty(), &mut sealed)?)?;
             if following.is_empty() {
                 break;
@@ -108,7 +110,7 @@ impl FileKey {
     /// Decrypts consecutive blocks, starting at block `first`. `size` is the file's plaintext size.
     pub fn open_all(&self, first: u64, size: u64, sealed: &mut [u8]) -> VfsResult<Vec<u8>> {
         let mut content = Vec::with_capacity(sealed.len());
-        for (number, sealed) in (first..).zip(sealed.chunks_mut(SEALED as usize)) {
+        for (number, sealed) in (first..).zip(sealed.chunks_mut(SEALED_BLOCK as usize)) {
             content.extend_from_slice(self.open(number, is_last(number, size), sealed)?);
         }
         Ok(content)

@@ -20,15 +20,15 @@ pub struct Reader {
 }
 
 /// A plaintext range in a file of a known size, and the blocks that cover it.
-pub struct Wanted {
+pub struct BlockRange {
     content: Range<u64>,
     size: u64,
 }
 
-impl Wanted {
+impl BlockRange {
     pub fn new(offset: u64, len: usize, size: u64) -> Option<Self> {
         let content = offset..offset.saturating_add(len as u64).min(size);
-        (!content.is_empty()).then_some(Wanted { content, size })
+        (!content.is_empty()).then_some(BlockRange { content, size })
     }
 
     pub fn blocks(&self) -> Range<u64> {
@@ -79,7 +79,7 @@ impl File for Reader {
     }
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
-        let Some((wanted, key)) = Wanted::new(offset, len, self.size).zip(self.key.as_ref()) else {
+        let Some((wanted, key)) = BlockRange::new(offset, len, self.size).zip(self.key.as_ref()) else {
             return Some(Ok(0));
         };
         let ((offset, len), mut sealed) = (wanted.stored(), Vec::new());
@@ -89,7 +89,7 @@ impl File for Reader {
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
-        match Wanted::new(offset, len, self.size).zip(self.key.as_ref()) {
+        match BlockRange::new(offset, len, self.size).zip(self.key.as_ref()) {
             // Copy the bytes, so that a queued reply does not retain whole blocks.
             Some((wanted, key)) => Ok(Bytes::copy_from_slice(&wanted.read(&*self.inner, key, guard).await?)),
             None => Ok(Bytes::new()),

@@ -7,19 +7,19 @@ use flotilla_vfs::*;
 
 use super::format::{Passphrase, stored_size};
 use super::reader::{IN_PLACE, Reader};
-use super::sizes::{self, Stored};
+use super::sizes::{self, PlaintextSizes};
 use super::staged::Upload;
 use super::writer::Writer;
-use crate::memory::Memory;
+use crate::memory::MemoryBudget;
 use crate::store::CHANGED;
 
 pub struct EncryptedRoot {
     pub inner: Arc<dyn Root>,
     pub passphrase: Passphrase,
-    pub memory: Arc<Memory>,
+    pub memory: Arc<MemoryBudget>,
 }
 
-type Replaced = VfsResult<Option<Box<dyn CapturedFile>>>;
+type ReplaceResult = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl EncryptedRoot {
     /// Wraps an upload in the encryption layer. `base` provides its initial content.
@@ -66,7 +66,7 @@ impl Root for EncryptedRoot {
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
-        Ok(Box::new(Stored(self.inner.open_dir(path, guard).await?)))
+        Ok(Box::new(PlaintextSizes(self.inner.open_dir(path, guard).await?)))
     }
 
     async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
@@ -134,14 +134,21 @@ impl Root for EncryptedRoot {
         how: Durability,
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn CapturedFile>> {
-        self.inner.remove(path, epoch, how, guard).await.map(sizes::caught).map_err(sizes::error)
+        self.inner.remove(path, epoch, how, guard).await.map(sizes::captured).map_err(sizes::error)
     }
 
     async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         self.inner.rename(from, to, durability, guard).await
     }
 
-    async fn rename_over(&self, from: &[u8], to: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> Replaced {
+    async fn rename_over(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        epoch: u64,
+        how: Durability,
+        guard: &GuardRef,
+    ) -> ReplaceResult {
         sizes::replaced(self.inner.rename_over(from, to, epoch, how, guard).await)
     }
 

@@ -9,26 +9,26 @@ pub fn stat(stored: FileStat) -> FileStat {
     if stored.kind == FileKind::File { FileStat { size: content_size(stored.size), ..stored } } else { stored }
 }
 
-pub fn caught(stored: Box<dyn CapturedFile>) -> Box<dyn CapturedFile> {
-    Box::new(Stored(stored))
+pub fn captured(stored: Box<dyn CapturedFile>) -> Box<dyn CapturedFile> {
+    Box::new(PlaintextSizes(stored))
 }
 
 /// Converts the captured file that an error may carry.
 pub fn error(error: VfsError) -> VfsError {
     match error {
-        VfsError::Taken { caught: stored, after } => VfsError::Taken { caught: caught(stored), after },
+        VfsError::Taken { caught: stored, after } => VfsError::Taken { caught: captured(stored), after },
         other => other,
     }
 }
 
 pub fn replaced(stored: VfsResult<Option<Box<dyn CapturedFile>>>) -> VfsResult<Option<Box<dyn CapturedFile>>> {
-    Ok(stored.map_err(error)?.map(caught))
+    Ok(stored.map_err(error)?.map(captured))
 }
 
-pub struct Stored<T>(pub T);
+pub struct PlaintextSizes<T>(pub T);
 
 #[async_trait]
-impl CapturedFile for Stored<Box<dyn CapturedFile>> {
+impl CapturedFile for PlaintextSizes<Box<dyn CapturedFile>> {
     fn is_foreign(&self) -> bool {
         self.0.is_foreign()
     }
@@ -44,7 +44,7 @@ impl CapturedFile for Stored<Box<dyn CapturedFile>> {
 }
 
 #[async_trait]
-impl Dir for Stored<Box<dyn Dir>> {
+impl Dir for PlaintextSizes<Box<dyn Dir>> {
     async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
         let entries = self.0.next(max, guard).await?.into_iter();
         Ok(entries.map(|entry| DirEntry { stat: stat(entry.stat), ..entry }).collect())

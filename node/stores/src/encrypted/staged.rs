@@ -11,8 +11,8 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use super::sizes;
 use super::writer::Writer;
-use crate::objects::Gone;
-use crate::store::{CHANGED, OVER};
+use crate::objects::RemovedObject;
+use crate::store::{CHANGED, UPLOAD_ENDED};
 
 pub struct Upload {
     inner: Arc<dyn StagedUpload>,
@@ -35,9 +35,9 @@ struct State {
 
 /// A guard that lets a version replace its base, as authorized at OPEN. Replacing a file that the OPEN has just created
 /// needs no overwrite permission.
-struct OverBase(GuardRef);
+struct ReplaceBaseGuard(GuardRef);
 
-impl Guard for OverBase {
+impl Guard for ReplaceBaseGuard {
     fn check(&self) -> Result<(), Stopped> {
         self.0.check()
     }
@@ -47,7 +47,7 @@ impl Guard for OverBase {
     }
 }
 
-type Replaced = VfsResult<Option<Box<dyn CapturedFile>>>;
+type ReplaceResult = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl Upload {
     pub fn new(inner: Arc<dyn StagedUpload>, writer: Writer, is_version_in_folder: bool) -> Arc<Self> {
@@ -56,7 +56,7 @@ impl Upload {
     }
 
     async fn state(&self) -> VfsResult<MutexGuard<'_, State>> {
-        Some(self.state.lock().await).filter(|state| !state.is_over).ok_or(OVER)
+        Some(self.state.lock().await).filter(|state| !state.is_over).ok_or(UPLOAD_ENDED)
     }
 
     /// Seals the last blocks. A second call writes nothing.
@@ -70,20 +70,22 @@ impl Upload {
         Ok(())
     }
 
-    async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> Replaced {
+    async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> ReplaceResult {
         let base = state.writer.base.as_ref().ok_or(CHANGED)?;
         if !state.writer.is_changed {
             base.set_stat(state.wanted, guard).await?;
             self.inner.discard().await?;
             self.is_dropped.store(true, Ordering::Release);
-            return Ok(Some(Gone::unstored(base.size)));
+            return Ok(Some(RemovedObject::unstored(base.size)));
         }
         // Sync first, to keep the time between the check and the rename short.
         self.inner.sync(guard).await?;
         if self.inner.stat_target(guard).await?.is_none_or(|found| found.inode != base.inode()) {
             return Err(CHANGED);
         }
-        sizes::replaced(self.inner.publish(durability, &(Arc::new(OverBase(Arc::clone(guard))) as GuardRef)).await)
+        sizes::replaced(
+            self.inner.publish(durability, &(Arc::new(ReplaceBaseGuard(Arc::clone(guard))) as GuardRef)).await,
+        )
     }
 }
 
@@ -159,7 +161,7 @@ impl StagedUpload for Upload {
         self.inner.retarget(path, guard).await
     }
 
-    async fn publish(&self, durability: Durability, guard: &GuardRef) -> Replaced {
+    async fn publish(&self, durability: Durability, guard: &GuardRef) -> ReplaceResult {
         let mut state = self.state().await?;
         state.is_over = true;
         self.finish(&mut state, guard).await?;
@@ -186,7 +188,7 @@ impl StagedUpload for Upload {
         self.is_dropped.load(Ordering::Acquire) || self.inner.is_published()
     }
 
-    async fn remove_source(&self, guard: &GuardRef) -> Replaced {
+    async fn remove_source(&self, guard: &GuardRef) -> ReplaceResult {
         sizes::replaced(self.inner.remove_source(guard).await)
     }
 

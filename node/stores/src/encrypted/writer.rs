@@ -8,18 +8,18 @@ use bytes::Bytes;
 use flotilla_vfs::{File, GuardRef, SetStat, StagedUpload, VfsError, VfsResult};
 
 use super::format::{BLOCK, FileKey, Passphrase, is_last, start_of};
-use super::reader::{Reader, Wanted};
+use super::reader::{BlockRange, Reader};
 use super::runs::Runs;
-use crate::memory::Memory;
-use crate::part::{GAP, Part};
+use crate::memory::MemoryBudget;
+use crate::part::{Part, TOO_MANY_GAPS};
 
-const SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
-/// The maximum number of partly written blocks (16 MiB). [`FEW_OPEN`] (1 MiB) applies while the memory budget is full.
-const MOST_OPEN: usize = 256;
-const FEW_OPEN: usize = 16;
-const MOST_RUNS: usize = 1024;
+const ALREADY_SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
+/// The maximum number of partly written blocks (16 MiB). [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB) applies while the memory budget is full.
+const MAX_OPEN_BLOCKS: usize = 256;
+const MAX_OPEN_BLOCKS_LOW_MEMORY: usize = 16;
+const MAX_RUNS: usize = 1024;
 /// How many blocks the WRITEs may run ahead before a block of the base is sealed. These 8 MiB fit in a store's window.
-const BEHIND: u64 = 128;
+const BASE_WINDOW: u64 = 128;
 /// How many blocks the WRITEs may run ahead before a hole is sealed. Any later, a store would fill it with unencrypted
 /// zeros.
 const STORE_WINDOW: u64 = 255;
@@ -29,7 +29,7 @@ const BATCH: usize = 1 << 20;
 pub struct Writer {
     inner: Arc<dyn StagedUpload>,
     passphrase: Passphrase,
-    memory: Arc<Memory>,
+    memory: Arc<MemoryBudget>,
     key: FileKey,
     pub size: u64,
     pub base: Option<Reader>,
@@ -50,7 +50,7 @@ impl Writer {
     pub fn new(
         inner: Arc<dyn StagedUpload>,
         passphrase: Passphrase,
-        memory: Arc<Memory>,
+        memory: Arc<MemoryBudget>,
         base: Option<Reader>,
         is_in_store: bool,
     ) -> Self {
@@ -75,32 +75,32 @@ impl Writer {
 
     pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
         if !self.is_changed {
-            self.begin_anew(guard).await?;
+            self.restart(guard).await?;
         }
         while !data.is_empty() {
             let (number, at) = (offset / BLOCK, (offset % BLOCK) as usize);
             let (here, rest) = data.split_at(data.len().min(BLOCK as usize - at));
             if self.sealed.contains(number) {
-                return Err(SEALED);
+                return Err(ALREADY_SEALED);
             }
             self.open
                 .entry(number)
-                .or_insert_with(|| Part::new(BLOCK as usize, self.memory.hold(0)))
+                .or_insert_with(|| Part::new(BLOCK as usize, self.memory.reserve(0)))
                 .write(at, here)?;
             (offset, data) = (offset + here.len() as u64, rest);
             self.size = self.size.max(offset);
         }
         self.seal_whole_blocks(guard).await?;
-        let most_open = if self.memory.is_full() { FEW_OPEN } else { MOST_OPEN };
-        if self.open.len() > most_open || self.sealed.count() > MOST_RUNS { Err(GAP) } else { Ok(()) }
+        let most_open = if self.memory.is_full() { MAX_OPEN_BLOCKS_LOW_MEMORY } else { MAX_OPEN_BLOCKS };
+        if self.open.len() > most_open || self.sealed.count() > MAX_RUNS { Err(TOO_MANY_GAPS) } else { Ok(()) }
     }
 
     /// Sets the file's size. Unwritten growth reads as zeros.
     pub async fn resize(&mut self, size: u64, guard: &GuardRef) -> VfsResult<()> {
         if size == 0 || !self.is_changed {
-            self.begin_anew(guard).await?;
+            self.restart(guard).await?;
         } else if size <= self.sealed.end() * BLOCK {
-            return Err(SEALED);
+            return Err(ALREADY_SEALED);
         }
         self.open.retain(|number, part| {
             part.truncate(size.saturating_sub(number * BLOCK) as usize);
@@ -112,7 +112,7 @@ impl Writer {
 
     /// Empties the stored file and takes a new key. In a store, a version starts with the base's bytes, which have
     /// another key.
-    async fn begin_anew(&mut self, guard: &GuardRef) -> VfsResult<()> {
+    async fn restart(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.inner.set_stat(SetStat { size: Some(0), ..SetStat::default() }, guard).await?;
         (self.key, self.sealed, self.is_changed) = (FileKey::new(&self.passphrase), Runs::default(), true);
         Ok(())
@@ -133,7 +133,7 @@ impl Writer {
         let is_ready = |(number, part): &(&u64, &Part)| part.is_whole(BLOCK) && !is_last(**number, self.size);
         let ready: Vec<u64> = self.open.iter().filter(is_ready).map(|(number, _)| *number).collect();
         for number in ready {
-            self.seal_below(number.saturating_sub(BEHIND).min(self.inherited.div_ceil(BLOCK)), guard).await?;
+            self.seal_below(number.saturating_sub(BASE_WINDOW).min(self.inherited.div_ceil(BLOCK)), guard).await?;
             if self.is_in_store {
                 self.seal_below(number.saturating_sub(STORE_WINDOW), guard).await?;
             }
@@ -151,7 +151,7 @@ impl Writer {
 
     async fn seal(&mut self, number: u64, guard: &GuardRef) -> VfsResult<()> {
         let block = match self.open.get(&number) {
-            Some(part) if part.is_whole(share(self.size, number) as u64) => None,
+            Some(part) if part.is_whole(bytes_in_block(self.size, number) as u64) => None,
             _ => Some(self.unsealed(number, guard).await?),
         };
         let at = if number == 0 { 0 } else { start_of(number) };
@@ -177,10 +177,10 @@ impl Writer {
     /// Returns the plaintext of an unsealed block. Unwritten bytes come from the base, or else are zero.
     async fn unsealed(&self, number: u64, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let mut block = match &self.base {
-            Some(base) => base.read(number * BLOCK, share(self.inherited, number), guard).await?.into(),
+            Some(base) => base.read(number * BLOCK, bytes_in_block(self.inherited, number), guard).await?.into(),
             None => Vec::new(),
         };
-        block.resize(share(self.size, number), 0);
+        block.resize(bytes_in_block(self.size, number), 0);
         if let Some(part) = self.open.get(&number) {
             part.lay_over(&mut block);
         }
@@ -188,10 +188,10 @@ impl Writer {
     }
 
     pub async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
-        let Some(wanted) = Wanted::new(offset, len, self.size) else { return Ok(Bytes::new()) };
+        let Some(wanted) = BlockRange::new(offset, len, self.size) else { return Ok(Bytes::new()) };
         let mut content = Vec::new();
         for number in wanted.blocks() {
-            match Wanted::new(number * BLOCK, BLOCK as usize, self.size).filter(|_| self.sealed.contains(number)) {
+            match BlockRange::new(number * BLOCK, BLOCK as usize, self.size).filter(|_| self.sealed.contains(number)) {
                 Some(block) => content.extend_from_slice(&block.read(&*self.inner, &self.key, guard).await?),
                 None => content.extend(self.unsealed(number, guard).await?),
             }
@@ -201,6 +201,6 @@ impl Writer {
 }
 
 /// Returns how many of a file's first `bytes` fall in block `number`.
-fn share(bytes: u64, number: u64) -> usize {
+fn bytes_in_block(bytes: u64, number: u64) -> usize {
     bytes.saturating_sub(number * BLOCK).min(BLOCK) as usize
 }

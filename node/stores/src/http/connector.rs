@@ -62,7 +62,7 @@ fn tuned<R>(mut tcp: HttpConnector<R>) -> HttpConnector<R> {
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT));
-    tcp.set_tcp_user_timeout(Some(super::SILENCE / 2));
+    tcp.set_tcp_user_timeout(Some(super::READ_TIMEOUT / 2));
     tcp
 }
 

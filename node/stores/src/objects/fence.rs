@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use flotilla_vfs::{GuardRef, VfsResult};
 
-use super::home::Home;
+use super::home::ObjectRoot;
 use super::listing::Pages;
 use crate::store::{Draft, is_older, split};
 
 /// The margin for clock skew between this node and the store.
 const STALE_AFTER: Duration = Duration::from_secs(3_600);
 
-impl Home {
+impl ObjectRoot {
     /// Returns the keys in the account's staging folder, grouped by epoch.
     pub async fn staged_keys(&self, guard: &GuardRef) -> VfsResult<BTreeMap<u64, Vec<String>>> {
         let (mut pages, mut found) = (Pages::new(self, self.staging(), true), BTreeMap::<_, Vec<_>>::new());
@@ -36,7 +36,7 @@ impl Home {
     async fn destroy(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         if let Some(draft) = self.load_draft(key, guard).await? {
             self.store.abort(&draft, guard).await?;
-            if draft.source.is_some() && self.stands(&draft, guard).await? {
+            if draft.source.is_some() && self.is_published(&draft, guard).await? {
                 self.remove_source(&draft, guard).await?;
             }
         }
@@ -66,7 +66,7 @@ impl Home {
         Ok(counts.then(|| Draft { record: key.to_owned(), ..draft }))
     }
 
-    pub async fn stands(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<bool> {
+    pub async fn is_published(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<bool> {
         Ok(self.store.head(&draft.key, guard).await?.is_some_and(|found| found.stamp == draft.stamp))
     }
 }

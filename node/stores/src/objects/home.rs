@@ -8,13 +8,13 @@ use flotilla_vfs::{CountedSize, FileKind, FileStat, GuardRef, NameUse, VfsError,
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::memory::Memory;
-use crate::store::{Conditions, Listing, OURS, Object, Store, split};
+use crate::memory::MemoryBudget;
+use crate::store::{Conditions, INTERNAL_DIR, Listing, Object, Store, split};
 
-const LONGEST_KEY: usize = 1024;
-/// The maximum number of pages that [`Home::peek`] reads. A bucket with many deleted versions may return empty pages
+const MAX_KEY_BYTES: usize = 1024;
+/// The maximum number of pages that [`ObjectRoot::peek`] reads. A bucket with many deleted versions may return empty pages
 /// before the last one.
-const SHORT_PAGES: usize = 100;
+const MAX_PEEK_PAGES: usize = 100;
 
 /// The settings that all kinds of store have in common.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct Options {
     pub prefix: String,
     pub part_size: u64,
     /// How long an unanswered request may still take effect, or a listing may lag. `None` uses the store's default.
-    pub late: Option<Duration>,
+    pub max_lag: Option<Duration>,
     pub rename_folders: bool,
     pub counted: CountedSize,
     /// Whether the encryption layer wraps this storage.
@@ -35,19 +35,19 @@ pub struct Options {
 pub struct Shared {
     pub store: Box<dyn Store>,
     pub options: Options,
-    pub memory: Arc<Memory>,
+    pub memory: Arc<MemoryBudget>,
     /// Per account, the time since which this node has published without conditions and requested no scan.
-    pub unsure_since: Mutex<HashMap<u64, Instant>>,
+    pub unconditional_since: Mutex<HashMap<u64, Instant>>,
 }
 
 #[derive(Clone)]
-pub struct Home {
+pub struct ObjectRoot {
     shared: Arc<Shared>,
     pub prefix: String,
     pub account: u64,
 }
 
-impl std::ops::Deref for Home {
+impl std::ops::Deref for ObjectRoot {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
@@ -55,27 +55,27 @@ impl std::ops::Deref for Home {
     }
 }
 
-/// Returns whether any component of the path is [`OURS`]. All depths count, because roots may be nested.
-pub fn is_ours(path: &str) -> bool {
-    path.split('/').any(|name| name.eq_ignore_ascii_case(OURS))
+/// Returns whether any component of the path is [`INTERNAL_DIR`]. All depths count, because roots may be nested.
+pub fn is_internal(path: &str) -> bool {
+    path.split('/').any(|name| name.eq_ignore_ascii_case(INTERNAL_DIR))
 }
 
-pub fn below(key: &str) -> String {
+pub fn child_prefix(key: &str) -> String {
     if key.is_empty() { String::new() } else { format!("{key}/") }
 }
 
-impl Home {
+impl ObjectRoot {
     pub fn new(shared: Arc<Shared>, path: &str, account: u64) -> VfsResult<Self> {
-        let prefix = below(&shared.options.prefix) + &below(path);
-        if is_ours(&prefix) { Err(VfsError::Denied) } else { Ok(Home { shared, prefix, account }) }
+        let prefix = child_prefix(&shared.options.prefix) + &child_prefix(path);
+        if is_internal(&prefix) { Err(VfsError::Denied) } else { Ok(ObjectRoot { shared, prefix, account }) }
     }
 
     pub fn key(&self, path: &[u8]) -> VfsResult<String> {
         let path = str::from_utf8(path).map_err(|_| VfsError::Invalid("this storage takes only names in UTF-8"))?;
         self.store.check_spelling(path)?;
         match [&self.prefix, path].concat().trim_end_matches('/') {
-            _ if is_ours(path) => Err(VfsError::Denied),
-            key if key.len() >= LONGEST_KEY => Err(VfsError::NameTooLong),
+            _ if is_internal(path) => Err(VfsError::Denied),
+            key if key.len() >= MAX_KEY_BYTES => Err(VfsError::NameTooLong),
             key => Ok(key.to_owned()),
         }
     }
@@ -84,44 +84,44 @@ impl Home {
         key.strip_prefix(&self.prefix).unwrap_or_default()
     }
 
-    pub fn judge(&self, key: &str, how: NameUse, guard: &GuardRef) -> VfsResult<()> {
+    pub fn authorize(&self, key: &str, how: NameUse, guard: &GuardRef) -> VfsResult<()> {
         let (folder, name) = split(self.path(key));
         guard.may_use(name.as_bytes(), how, &mut || Ok(folder.into()))
     }
 
     /// Authorizes a path with the guard and returns its key.
-    pub fn reach(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
+    pub fn authorized_key(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.key(path)?;
-        self.judge(&key, NameUse::Operate, guard).map(|()| key)
+        self.authorize(&key, NameUse::Operate, guard).map(|()| key)
     }
 
     pub fn staging(&self) -> String {
-        format!("{}{OURS}/{}/", self.prefix, self.account)
+        format!("{}{INTERNAL_DIR}/{}/", self.prefix, self.account)
     }
 
     pub async fn conditions(&self, guard: &GuardRef) -> VfsResult<Conditions> {
-        self.store.conditions(&format!("{}{OURS}/", self.prefix), guard).await
+        self.store.conditions(&format!("{}{INTERNAL_DIR}/", self.prefix), guard).await
     }
 
     /// Returns the first entries of a folder, including its own marker.
     pub async fn peek(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let (mut found, mut after) = (Vec::new(), String::new());
-        for _ in 0..SHORT_PAGES {
-            let page = self.store.list(Listing { prefix, is_deep: false, after: &after, most: 2 }, guard).await?;
+        for _ in 0..MAX_PEEK_PAGES {
+            let page = self.store.list(Listing { prefix, is_recursive: false, after: &after, limit: 2 }, guard).await?;
             found.extend(page.objects);
             let Some(next) = page.next.filter(|_| found.len() < 2) else { return Ok(found) };
             after = next;
         }
-        Err(crate::http::unsure("the store lists only empty pages"))
+        Err(crate::http::unknown_outcome("the store lists only empty pages"))
     }
 
     pub async fn is_empty(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
-        Ok(self.peek(&below(key), guard).await?.iter().all(|entry| entry.key == key))
+        Ok(self.peek(&child_prefix(key), guard).await?.iter().all(|entry| entry.key == key))
     }
 
     /// Looks up a file or folder. If both have this name, returns the folder.
     pub async fn find(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
-        let prefix = below(key);
+        let prefix = child_prefix(key);
         if prefix == self.prefix {
             return Ok(Some(Object::folder(key)));
         }
@@ -141,8 +141,8 @@ impl Home {
     }
 
     /// Checks that a file may be stored at the path, and returns its key.
-    pub async fn reach_file(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
-        let key = self.reach(path, guard)?;
+    pub async fn authorized_file_key(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
+        let key = self.authorized_key(path, guard)?;
         self.store.check_key(&key, guard).await?;
         self.check_parents(&key, guard).await.map(|()| key)
     }
@@ -166,7 +166,8 @@ impl Home {
             (false, true) => (FileKind::File, 0o100_444),
             (false, false) => (FileKind::File, 0o100_644),
         };
-        let time = (object.attributes.time.filter(|_| self.store.nature().keeps_times).unwrap_or(object.modified), 0);
+        let time =
+            (object.attributes.time.filter(|_| self.store.capabilities().keeps_times).unwrap_or(object.modified), 0);
         let (size, links) = (object.size, 1 + u64::from(object.is_shared));
         let ctime = (object.modified, 0);
         FileStat { kind, size, mode, uid: 0, gid: 0, atime: time, mtime: time, ctime, links, inode: object.name() }

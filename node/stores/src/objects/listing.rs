@@ -5,32 +5,32 @@ use std::collections::HashSet;
 use async_trait::async_trait;
 use flotilla_vfs::{Dir, DirEntry, GuardRef, Usage, VfsResult};
 
-use super::home::{Home, below, is_ours};
-use crate::http::unsure;
+use super::home::{ObjectRoot, child_prefix, is_internal};
+use crate::http::unknown_outcome;
 use crate::store::{Listing, Object};
 
 /// The number of entries per request. This is S3's maximum.
 pub const PAGE: usize = 1_000;
 
 pub struct Pages {
-    home: Home,
+    home: ObjectRoot,
     prefix: String,
-    is_deep: bool,
+    is_recursive: bool,
     /// The continuation token, or `None` after the last page.
     after: Option<String>,
 }
 
 impl Pages {
-    pub fn new(home: &Home, prefix: String, is_deep: bool) -> Self {
-        Pages { home: home.clone(), prefix, is_deep, after: Some(String::new()) }
+    pub fn new(home: &ObjectRoot, prefix: String, is_recursive: bool) -> Self {
+        Pages { home: home.clone(), prefix, is_recursive, after: Some(String::new()) }
     }
 
     pub async fn next(&mut self, guard: &GuardRef) -> VfsResult<Option<Vec<Object>>> {
         let Some(after) = &self.after else { return Ok(None) };
-        let listing = Listing { prefix: &self.prefix, is_deep: self.is_deep, after, most: PAGE };
+        let listing = Listing { prefix: &self.prefix, is_recursive: self.is_recursive, after, limit: PAGE };
         let mut page = self.home.store.list(listing, guard).await?;
         if page.next == self.after {
-            return Err(unsure("the store's listing does not advance"));
+            return Err(unknown_outcome("the store's listing does not advance"));
         }
         self.after = page.next;
         page.objects.retain(|object| object.key.starts_with(&self.prefix));
@@ -51,30 +51,31 @@ impl Dir for Folder {
             let (home, start) = (&self.pages.home, self.pages.prefix.len());
             // Other programs may store any key. Skip names that would make a client write outside its download folder.
             let is_name =
-                |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && !is_ours(name);
+                |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && !is_internal(name);
             objects.retain(|object| is_name(&object.key[start..]));
             objects.sort_by(|one, other| (&one.key, !one.is_folder).cmp(&(&other.key, !other.is_folder)));
             objects.dedup_by(|later, first| later.key == first.key);
             let entry = |object: &Object| DirEntry { name: object.key[start..].into(), stat: home.stat_of(object) };
-            self.ready = home.store.show(objects, guard).await?.iter().map(entry).collect::<Vec<_>>().into_iter();
+            self.ready =
+                home.store.complete_listing(objects, guard).await?.iter().map(entry).collect::<Vec<_>>().into_iter();
         }
         Ok(self.ready.by_ref().take(max).collect())
     }
 }
 
-impl Home {
+impl ObjectRoot {
     pub async fn count(&self, guard: &GuardRef) -> VfsResult<Usage> {
         // Tahoe-LAFS folders can form cycles.
         let (mut usage, mut open, mut visited) = (Usage::default(), vec![self.prefix.clone()], HashSet::new());
         while let Some(prefix) = open.pop() {
             let mut pages = Pages::new(self, prefix, true);
             while let Some(objects) = pages.next(guard).await? {
-                for object in objects.into_iter().filter(|object| !is_ours(&object.key)) {
+                for object in objects.into_iter().filter(|object| !is_internal(&object.key)) {
                     if !object.is_folder {
                         let bytes = usage.bytes.saturating_add(self.options.counted.0(object.size));
                         usage = Usage { bytes, files: usage.files + 1 };
                     } else if object.tag.is_empty() || visited.insert(object.tag) {
-                        open.push(below(&object.key));
+                        open.push(child_prefix(&object.key));
                     }
                 }
             }

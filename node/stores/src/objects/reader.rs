@@ -11,27 +11,27 @@ use flotilla_vfs::{File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsRe
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-use super::home::Home;
-use crate::memory::Held;
+use super::home::ObjectRoot;
+use crate::memory::MemoryReservation;
 use crate::store::Object;
 
 /// The size of the first block. It is small because OPEN fetches it, and many clients read only the start of a file.
-const FIRST: u64 = 256 << 10;
+const FIRST_BLOCK: u64 = 256 << 10;
 const BLOCK: u64 = 4 << 20;
-const AHEAD: u64 = 3;
+const READ_AHEAD_BLOCKS: u64 = 3;
 /// The number of cached blocks. It includes the previous block, because a client's requests can be reordered.
-const KEPT: usize = AHEAD as usize + 2;
+const MAX_CACHED_BLOCKS: usize = READ_AHEAD_BLOCKS as usize + 2;
 
 pub struct Reader {
-    source: Arc<(Home, Object)>,
+    source: Arc<(ObjectRoot, Object)>,
     blocks: Mutex<BTreeMap<u64, Arc<Block>>>,
 }
 
 struct Block {
-    source: Arc<(Home, Object)>,
+    source: Arc<(ObjectRoot, Object)>,
     range: Range<u64>,
     data: OnceCell<Bytes>,
-    _held: Held,
+    _held: MemoryReservation,
 }
 
 impl Block {
@@ -50,28 +50,28 @@ impl Block {
 }
 
 /// Refuses data that begins an encrypted file, unless the storage decrypts files or serves ciphertext.
-fn check_plain(home: &Home, offset: u64, data: Bytes) -> VfsResult<Bytes> {
+fn check_plain(home: &ObjectRoot, offset: u64, data: Bytes) -> VfsResult<Bytes> {
     let is_served = home.options.is_encrypted || home.options.serves_ciphertext;
     if offset == 0 && data.starts_with(ENCRYPTED_MAGIC) && !is_served { Err(CIPHERTEXT) } else { Ok(data) }
 }
 
 fn number_at(offset: u64) -> u64 {
-    offset.saturating_add(BLOCK - FIRST) / BLOCK
+    offset.saturating_add(BLOCK - FIRST_BLOCK) / BLOCK
 }
 
 impl Reader {
-    pub fn new(home: &Home, object: Object) -> Self {
+    pub fn new(home: &ObjectRoot, object: Object) -> Self {
         Reader { source: Arc::new((home.clone(), object)), blocks: Mutex::default() }
     }
 
     /// Opens an object. Where possible the same request fetches the first block, so a small file costs one request.
-    pub async fn open(home: &Home, key: &str, guard: &GuardRef) -> VfsResult<Self> {
+    pub async fn open(home: &ObjectRoot, key: &str, guard: &GuardRef) -> VfsResult<Self> {
         let reads_ahead = !home.path(key).is_empty() && !home.memory.is_full();
-        let found = if reads_ahead { home.store.head_with(key, FIRST, guard).await? } else { None };
+        let found = if reads_ahead { home.store.head_with(key, FIRST_BLOCK, guard).await? } else { None };
         let Some((object, data)) = found.filter(|(object, _)| !object.is_folder) else {
             return Ok(Reader::new(home, home.file(key, guard).await?));
         };
-        let (source, _held) = (Arc::new((home.clone(), object)), home.memory.hold(data.len()));
+        let (source, _held) = (Arc::new((home.clone(), object)), home.memory.reserve(data.len()));
         let first = Block {
             source: Arc::clone(&source),
             range: 0..data.len() as u64,
@@ -81,7 +81,7 @@ impl Reader {
         Ok(Reader { source, blocks: Mutex::new([(0, Arc::new(first))].into()) })
     }
 
-    fn wanted(&self, offset: u64, len: usize) -> Range<u64> {
+    fn clamp_range(&self, offset: u64, len: usize) -> Range<u64> {
         offset..offset.saturating_add(len as u64).min(self.source.1.size)
     }
 
@@ -89,15 +89,15 @@ impl Reader {
     /// and the memory budget is full.
     fn block(&self, number: u64, guard: &GuardRef) -> Option<Arc<Block>> {
         let ((home, object), mut blocks) = (&*self.source, self.blocks.lock());
-        let ahead = if number > 0 && blocks.contains_key(&(number - 1)) { AHEAD } else { 0 };
+        let ahead = if number > 0 && blocks.contains_key(&(number - 1)) { READ_AHEAD_BLOCKS } else { 0 };
         if home.memory.is_full() {
             blocks.retain(|kept, _| *kept >= number);
         }
         for next in number..=number + ahead {
-            let end = FIRST + next * BLOCK;
+            let end = FIRST_BLOCK + next * BLOCK;
             let range = end.saturating_sub(BLOCK)..end.min(object.size);
             if !range.is_empty() && !blocks.contains_key(&next) && !home.memory.is_full() {
-                let _held = home.memory.hold((range.end - range.start) as usize);
+                let _held = home.memory.reserve((range.end - range.start) as usize);
                 let block = Arc::new(Block { source: Arc::clone(&self.source), range, data: OnceCell::new(), _held });
                 blocks.insert(next, Arc::clone(&block));
                 if next > number {
@@ -106,8 +106,8 @@ impl Reader {
                 }
             }
         }
-        let middle = number + AHEAD / 2;
-        while blocks.len() > KEPT {
+        let middle = number + READ_AHEAD_BLOCKS / 2;
+        while blocks.len() > MAX_CACHED_BLOCKS {
             let farthest = *blocks.keys().max_by_key(|kept| kept.abs_diff(middle))?;
             blocks.remove(&farthest);
         }
@@ -123,7 +123,7 @@ impl File for Reader {
 
     /// Reads from cached blocks. The first read of each later block is left to `read`, which starts the read-ahead.
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
-        let wanted = self.wanted(offset, len);
+        let wanted = self.clamp_range(offset, len);
         if wanted.is_empty() {
             return Some(Ok(0));
         }
@@ -137,7 +137,7 @@ impl File for Reader {
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
-        let ((home, object), mut wanted, mut pieces) = (&*self.source, self.wanted(offset, len), Vec::new());
+        let ((home, object), mut wanted, mut pieces) = (&*self.source, self.clamp_range(offset, len), Vec::new());
         while !wanted.is_empty() {
             let piece = match self.block(number_at(wanted.start), guard) {
                 Some(block) => block.fetch(guard).await?.slice(block.within(&wanted)),

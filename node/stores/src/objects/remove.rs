@@ -3,37 +3,37 @@
 use async_trait::async_trait;
 use flotilla_vfs::{CapturedFile, CreditClaim, GuardRef, VfsError, VfsResult};
 
-use super::home::Home;
+use super::home::ObjectRoot;
 use crate::call::pause;
 use crate::store::{Draft, Object};
 
 const ATTEMPTS: u32 = 5;
 
 /// An object that was removed or replaced, with the credit that it earns.
-pub struct Gone {
+pub struct RemovedObject {
     claim: Option<CreditClaim>,
     is_foreign: bool,
 }
 
-impl Gone {
+impl RemovedObject {
     pub fn of(object: &Object) -> Box<dyn CapturedFile> {
         let claim = CreditClaim { bytes: object.size, files: 1, inode: object.name(), handle: None };
-        Box::new(Gone { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
+        Box::new(RemovedObject { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
     }
 
     /// Returns the credit for an unchanged version. It was charged like any upload, but leaves its base in place.
     pub fn unstored(size: u64) -> Box<dyn CapturedFile> {
-        Gone::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
+        RemovedObject::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
     }
 
     /// Returns a removal with an unknown outcome. It earns no credit and marks the account.
     pub fn unknown() -> Box<dyn CapturedFile> {
-        Box::new(Gone { claim: None, is_foreign: false })
+        Box::new(RemovedObject { claim: None, is_foreign: false })
     }
 }
 
 #[async_trait]
-impl CapturedFile for Gone {
+impl CapturedFile for RemovedObject {
     fn is_foreign(&self) -> bool {
         self.is_foreign
     }
@@ -47,22 +47,22 @@ impl CapturedFile for Gone {
     }
 }
 
-impl Home {
+impl ObjectRoot {
     /// Removes an object. Returns `None` if it was removed or replaced concurrently.
     pub async fn remove_file(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         match self.store.delete(object, guard).await {
             Err(VfsError::Io(_)) => match self.remove_again(object, guard).await {
-                Ok(()) => Ok(Some(Gone::unknown())),
-                Err(after) => Err(VfsError::Taken { caught: Gone::unknown(), after: Box::new(after) }),
+                Ok(()) => Ok(Some(RemovedObject::unknown())),
+                Err(after) => Err(VfsError::Taken { caught: RemovedObject::unknown(), after: Box::new(after) }),
             },
-            done => Ok(done?.then(|| Gone::of(object))),
+            done => Ok(done?.then(|| RemovedObject::of(object))),
         }
     }
 
     /// Retries an unanswered DELETE while the same object is still there. A blind retry could remove a newer file.
     async fn remove_again(&self, object: &Object, guard: &GuardRef) -> VfsResult<()> {
         let mut attempts = 1;
-        while self.store.head(&object.key, guard).await?.is_some_and(|now| now.is(object)) {
+        while self.store.head(&object.key, guard).await?.is_some_and(|now| now.is_same_version(object)) {
             attempts += 1;
             match self.store.delete(object, guard).await {
                 Err(VfsError::Io(_)) if attempts < ATTEMPTS => pause(attempts).await,

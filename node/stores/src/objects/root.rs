@@ -5,40 +5,40 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flotilla_vfs::*;
 
-use super::home::{Home, below};
+use super::home::{ObjectRoot, child_prefix};
 use super::listing::{Folder, PAGE, Pages};
-use super::publish::{ATTEMPTS, Over};
+use super::publish::{ATTEMPTS, ReplacePolicy};
 use super::reader::Reader;
 use super::staged::Upload;
 use crate::store::{CHANGED, Listing, Object, name_of};
 
 /// The reported capacity, 1 PiB. Stores report none, and this is large enough for the quota to be the visible limit.
-const ENDLESS: u64 = 1 << 50;
+const REPORTED_CAPACITY: u64 = 1 << 50;
 
 #[async_trait]
-impl Root for Home {
+impl Root for ObjectRoot {
     fn objects(&self) -> Option<&dyn ObjectOps> {
         Some(self)
     }
 
     async fn stat(&self, path: &[u8], _follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
-        Ok(self.stat_of(&self.find(&self.reach(path, guard)?, guard).await?.ok_or(VfsError::NotFound)?))
+        Ok(self.stat_of(&self.find(&self.authorized_key(path, guard)?, guard).await?.ok_or(VfsError::NotFound)?))
     }
 
     /// Authorizes the path and ignores the attributes. Clients would treat an error here as a failed upload.
     async fn set_stat(&self, path: &[u8], _wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-        self.reach(path, guard).map(drop)
+        self.authorized_key(path, guard).map(drop)
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
         let key = self.key(path)?;
         guard.may_use(b"", NameUse::Operate, &mut || Ok(path.to_vec()))?;
         self.folder(&key, guard).await?;
-        Ok(Box::new(Folder { pages: Pages::new(self, below(&key), false), ready: Default::default() }))
+        Ok(Box::new(Folder { pages: Pages::new(self, child_prefix(&key), false), ready: Default::default() }))
     }
 
     async fn make_dir(&self, path: &[u8], _mode: u32, _durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let key = self.reach(path, guard)?;
+        let key = self.authorized_key(path, guard)?;
         self.check_parents(&key, guard).await?;
         match self.find(&key, guard).await? {
             Some(_) => Err(VfsError::Exists),
@@ -47,7 +47,7 @@ impl Root for Home {
     }
 
     async fn remove_dir(&self, path: &[u8], _durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let key = self.reach(path, guard)?;
+        let key = self.authorized_key(path, guard)?;
         self.folder(&key, guard).await?;
         if self.is_empty(&key, guard).await? {
             self.store.remove_folder(&key, guard).await
@@ -64,16 +64,16 @@ impl Root for Home {
         if how.write {
             return Err(VfsError::Unsupported("writing in place"));
         }
-        Ok(Arc::new(Reader::open(self, &self.reach(path, guard)?, guard).await?))
+        Ok(Arc::new(Reader::open(self, &self.authorized_key(path, guard)?, guard).await?))
     }
 
     async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
-        let key = self.reach_file(path, guard).await?;
+        let key = self.authorized_file_key(path, guard).await?;
         let is_protected = |found: Object| found.attributes.no_write;
-        if self.store.nature().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
+        if self.store.capabilities().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
             return Err(VfsError::Denied);
         }
-        Ok(Arc::new(Upload::new(self, key, epoch, Over::AnyFile, None)))
+        Ok(Arc::new(Upload::new(self, key, epoch, ReplacePolicy::AnyFile, None)))
     }
 
     async fn stage_as(
@@ -83,17 +83,17 @@ impl Root for Home {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<dyn StagedUpload>> {
-        let key = self.reach_file(path, guard).await?;
+        let key = self.authorized_file_key(path, guard).await?;
         let (over, base) = match begin {
             UploadStart::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
-            UploadStart::Exclusive => (Over::Nothing, None),
+            UploadStart::Exclusive => (ReplacePolicy::Nothing, None),
             UploadStart::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
                 return Err(VfsError::Unsupported("changing a stored file: upload it whole"));
             }
-            UploadStart::Version(of) => (Over::ItsBase, Some(self.still(&key, of, guard).await?)),
+            UploadStart::Version(of) => (ReplacePolicy::Base, Some(self.require_unchanged(&key, of, guard).await?)),
             UploadStart::Move { from, of, replaces } => (
-                if replaces { Over::AnyFile } else { Over::Nothing },
-                Some(self.still(&self.key(from)?, of, guard).await?),
+                if replaces { ReplacePolicy::AnyFile } else { ReplacePolicy::Nothing },
+                Some(self.require_unchanged(&self.key(from)?, of, guard).await?),
             ),
         };
         Ok(Arc::new(Upload::new(self, key, epoch, over, base)))
@@ -106,7 +106,7 @@ impl Root for Home {
         _: Durability,
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn CapturedFile>> {
-        let key = self.reach(path, guard)?;
+        let key = self.authorized_key(path, guard)?;
         self.conditions(guard).await?;
         for _ in 0..ATTEMPTS {
             let file = self.file(&key, guard).await?;
@@ -119,36 +119,36 @@ impl Root for Home {
     }
 
     async fn space(&self, _guard: &GuardRef) -> VfsResult<Space> {
-        let [total_bytes, free_bytes, available_bytes, total_files, free_files] = [ENDLESS; 5];
+        let [total_bytes, free_bytes, available_bytes, total_files, free_files] = [REPORTED_CAPACITY; 5];
         Ok(Space { block_size: 4096, total_bytes, free_bytes, available_bytes, total_files, free_files, name_max: 255 })
     }
 }
 
 #[async_trait]
-impl ObjectOps for Home {
+impl ObjectOps for ObjectRoot {
     fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName> {
         Ok(name_of(&self.key(path)?))
     }
 
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
-        let prefix = &below(&self.key(path)?);
-        let page = self.store.list(Listing { prefix, is_deep: false, after: "", most: PAGE }, guard).await?;
+        let prefix = &child_prefix(&self.key(path)?);
+        let page = self.store.list(Listing { prefix, is_recursive: false, after: "", limit: PAGE }, guard).await?;
         let names = page.objects.iter().filter_map(|object| object.key.strip_prefix(prefix)).map(Vec::from);
         Ok((page.next.is_none() && page.objects.len() <= PAGE).then(|| names.collect()))
     }
 
     fn stores_attributes(&self, wanted: &SetStat) -> bool {
-        let nature = self.store.nature();
-        (nature.keeps_times && wanted.times.is_some()) || (nature.keeps_no_write && wanted.mode.is_some())
+        let capabilities = self.store.capabilities();
+        (capabilities.keeps_times && wanted.times.is_some()) || (capabilities.keeps_no_write && wanted.mode.is_some())
     }
 
     async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
-        let (from, to) = (self.reach(from, guard)?, self.reach(to, guard)?);
+        let (from, to) = (self.authorized_key(from, guard)?, self.authorized_key(to, guard)?);
         let (source, target) = tokio::try_join!(self.find(&from, guard), self.find(&to, guard))?;
         let source = self.stat_of(&source.ok_or(VfsError::NotFound)?);
-        [&from, &to].into_iter().try_for_each(|key| self.judge(key, NameUse::Move(source.kind), guard))?;
+        [&from, &to].into_iter().try_for_each(|key| self.authorize(key, NameUse::Move(source.kind), guard))?;
         match target {
-            _ if to.starts_with(&below(&from)) => Err(VfsError::Invalid("nothing can be moved into itself")),
+            _ if to.starts_with(&child_prefix(&from)) => Err(VfsError::Invalid("nothing can be moved into itself")),
             Some(_) if !replaces || source.kind == FileKind::Directory => Err(VfsError::Exists),
             Some(target) if target.is_folder => Err(VfsError::IsDirectory),
             _ => Ok(source),
@@ -156,11 +156,11 @@ impl ObjectOps for Home {
     }
 
     fn links_folders(&self) -> bool {
-        self.store.nature().links_folders
+        self.store.capabilities().links_folders
     }
 
     async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        self.store.remove_folder(&self.reach(path, guard)?, guard).await
+        self.store.remove_folder(&self.authorized_key(path, guard)?, guard).await
     }
 
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool> {
@@ -176,9 +176,9 @@ impl ObjectOps for Home {
     }
 }
 
-impl Home {
+impl ObjectRoot {
     /// Returns the object at `key`. Fails if it is no longer the file `seen`, which the caller has charged for.
-    async fn still(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
+    async fn require_unchanged(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
         let found = Some(self.file(key, guard).await?)
             .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))
             .ok_or(CHANGED)?;

@@ -11,18 +11,18 @@ use flotilla_vfs::ReviewOutcome;
 use flotilla_vfs::*;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::home::Home;
-use super::publish::{Over, Publishing};
+use super::home::ObjectRoot;
+use super::publish::{Publisher, ReplacePolicy};
 use super::reader::Reader;
 use super::writer::Writer;
-use crate::store::{Draft, OVER, Object, name_of, split};
+use crate::store::{Draft, Object, UPLOAD_ENDED, name_of, split};
 
 pub struct Upload {
-    home: Home,
+    home: ObjectRoot,
     stamp: String,
-    over: Over,
+    replace_policy: ReplacePolicy,
     /// The file as the uploading session sees it.
-    shown: Mutex<Object>,
+    visible: Mutex<Object>,
     writer: tokio::sync::Mutex<Writer>,
     base: Option<Reader>,
     /// Whether the upload has failed, or was published or discarded.
@@ -34,7 +34,13 @@ pub struct Upload {
 
 impl Upload {
     /// Creates an upload. If `base` has a different key, the upload is a rename of it.
-    pub fn new(home: &Home, key: String, epoch: u64, over: Over, base: Option<Object>) -> Self {
+    pub fn new(
+        home: &ObjectRoot,
+        key: String,
+        epoch: u64,
+        replace_policy: ReplacePolicy,
+        base: Option<Object>,
+    ) -> Self {
         let stamp = format!("{epoch}.{:032x}", rand::random::<u128>());
         let Object { size, attributes, .. } = base.clone().unwrap_or_default();
         let draft = Draft {
@@ -49,9 +55,9 @@ impl Upload {
         let modified = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
         Upload {
             home: home.clone(),
-            shown: Mutex::new(Object { key, size, modified, stamp: stamp.clone(), attributes, ..Object::default() }),
+            visible: Mutex::new(Object { key, size, modified, stamp: stamp.clone(), attributes, ..Object::default() }),
             stamp,
-            over,
+            replace_policy,
             writer: Writer::new(home.clone(), draft, base.clone()).into(),
             base: base.map(|base| Reader::new(home, base)),
             is_over: AtomicBool::new(false),
@@ -60,21 +66,21 @@ impl Upload {
         }
     }
 
-    fn shown(&self) -> MutexGuard<'_, Object> {
-        self.shown.lock()
+    fn visible(&self) -> MutexGuard<'_, Object> {
+        self.visible.lock()
     }
 
     async fn writer(&self) -> VfsResult<tokio::sync::MutexGuard<'_, Writer>> {
-        Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(OVER)
+        Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(UPLOAD_ENDED)
     }
 
     /// Changes the visible attributes, and the draft's if it has not begun. A store accepts attributes only at that
     /// point.
     fn change(&self, writer: &mut Writer, change: impl FnOnce(&mut Object)) {
-        let mut shown = self.shown();
-        change(&mut shown);
+        let mut visible = self.visible();
+        change(&mut visible);
         if !writer.is_begun {
-            writer.draft.attributes.clone_from(&shown.attributes);
+            writer.draft.attributes.clone_from(&visible.attributes);
         }
     }
 
@@ -83,7 +89,7 @@ impl Upload {
     fn touch(&self, writer: &mut Writer) -> VfsResult<()> {
         match writer.unchanged() {
             Some(base) if base.attributes.no_write => return Err(VfsError::Denied),
-            Some(_) => self.change(writer, |shown| shown.attributes.time = None),
+            Some(_) => self.change(writer, |visible| visible.attributes.time = None),
             None => {}
         }
         Ok(())
@@ -122,26 +128,26 @@ impl File for Upload {
         let mut writer = self.writer().await?;
         self.touch(&mut writer)?;
         writer.write(offset, &data, guard).await.inspect_err(|_| self.is_over.store(true, Ordering::Release))?;
-        self.shown().size = writer.size;
+        self.visible().size = writer.size;
         Ok(())
     }
 
     async fn stat(&self, _guard: &GuardRef) -> VfsResult<FileStat> {
-        Ok(self.home.stat_of(&self.shown()))
+        Ok(self.home.stat_of(&self.visible()))
     }
 
     async fn set_stat(&self, wanted: SetStat, _guard: &GuardRef) -> VfsResult<()> {
-        let (mut writer, nature) = (self.writer().await?, self.home.store.nature());
+        let (mut writer, capabilities) = (self.writer().await?, self.home.store.capabilities());
         if let Some(size) = wanted.size.filter(|size| *size != writer.size) {
             self.touch(&mut writer)?;
             writer.resize(size)?;
-            self.shown().size = size;
+            self.visible().size = size;
         }
-        if let Some((_, time)) = wanted.times.filter(|_| nature.keeps_times) {
-            self.change(&mut writer, |shown| shown.attributes.time = Some(time));
+        if let Some((_, time)) = wanted.times.filter(|_| capabilities.keeps_times) {
+            self.change(&mut writer, |visible| visible.attributes.time = Some(time));
         }
-        if let Some(mode) = wanted.mode.filter(|_| nature.keeps_no_write) {
-            self.change(&mut writer, |shown| shown.attributes.no_write = mode & 0o200 == 0);
+        if let Some(mode) = wanted.mode.filter(|_| capabilities.keeps_no_write) {
+            self.change(&mut writer, |visible| visible.attributes.no_write = mode & 0o200 == 0);
         }
         Ok(())
     }
@@ -154,7 +160,7 @@ impl File for Upload {
 #[async_trait]
 impl StagedUpload for Upload {
     fn target(&self) -> (InodeName, Vec<u8>) {
-        let key = &self.shown().key;
+        let key = &self.visible().key;
         (name_of(split(key).0), self.home.path(key).into())
     }
 
@@ -163,12 +169,12 @@ impl StagedUpload for Upload {
     }
 
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
-        let key = self.shown().key.clone();
+        let key = self.visible().key.clone();
         Ok(self.home.store.head(&key, guard).await?.map(|found| self.home.stat_of(&found)))
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
-        let (mut writer, key) = (self.writer().await?, self.home.reach_file(path, guard).await?);
+        let (mut writer, key) = (self.writer().await?, self.home.authorized_file_key(path, guard).await?);
         if writer.is_begun || writer.base.is_some() {
             return Err(VfsError::Unsupported("renaming this file before its CLOSE"));
         }
@@ -178,7 +184,7 @@ impl StagedUpload for Upload {
         if writer.draft.stamp == self.stamp {
             writer.draft.key.clone_from(&key);
         }
-        self.shown().key = key;
+        self.visible().key = key;
         Ok(())
     }
 
@@ -190,8 +196,8 @@ impl StagedUpload for Upload {
             writer.draft = self.final_draft();
         }
         let reviewed_base = self.base.as_ref().filter(|_| self.is_reviewed.load(Ordering::Acquire));
-        let over = reviewed_base.map_or(self.over, |base| Over::File(base.inode()));
-        let mut publishing = Publishing { writer: &mut writer, over, guard, unanswered: 0 };
+        let replace_policy = reviewed_base.map_or(self.replace_policy, |base| ReplacePolicy::File(base.inode()));
+        let mut publishing = Publisher { writer: &mut writer, replace_policy, guard, unanswered: 0 };
         let replaced = publishing.run().await;
         let is_sure = publishing.unanswered == 0;
         self.is_published.store(replaced.is_ok() || !is_sure, Ordering::Release);
@@ -234,9 +240,9 @@ impl StagedUpload for Upload {
     }
 
     async fn unstored_attributes(&self) -> Option<SetStat> {
-        let (writer, shown) = (self.writer.lock().await, self.shown());
-        let (times, mode) = (shown.attributes.time.map(|time| (time, time)), Some(self.home.stat_of(&shown).mode));
-        (writer.draft.attributes != shown.attributes).then_some(SetStat { times, mode, ..SetStat::default() })
+        let (writer, visible) = (self.writer.lock().await, self.visible());
+        let (times, mode) = (visible.attributes.time.map(|time| (time, time)), Some(self.home.stat_of(&visible).mode));
+        (writer.draft.attributes != visible.attributes).then_some(SetStat { times, mode, ..SetStat::default() })
     }
 
     async fn discard(&self) -> VfsResult<()> {

@@ -8,25 +8,25 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use tokio::task::JoinSet;
 
-use super::home::Home;
+use super::home::ObjectRoot;
 use crate::call::unless_stopped;
-use crate::http::unsure;
-use crate::memory::Turn;
-use crate::part::{Part, SMALL};
+use crate::http::unknown_outcome;
+use crate::memory::OverBudgetPermit;
+use crate::part::{Part, SMALL_UPLOAD_BYTES};
 use crate::store::{Draft, Object};
 
 /// How far past the first unsent part a WRITE may begin before that part is sent. OpenSSH keeps 16 MiB in flight.
 const WINDOW: u64 = 16 << 20;
 /// The limit on an upload's bytes in flight, unless two parts are larger.
-const UNDER_WAY: u64 = 16 << 20;
+const MAX_BYTES_IN_FLIGHT: u64 = 16 << 20;
 /// The size that an object must exceed for S3 to copy a range of it.
-const LEAST_FOR_RANGES: u64 = 5 << 20;
+const MIN_RANGE_COPY_SIZE: u64 = 5 << 20;
 /// The part size of a server-side copy. Such parts take no memory on the node.
 const COPIED_PART: u64 = 256 << 20;
-const SENT: VfsError = VfsError::Unsupported("going back to what an upload has sent on");
+const ALREADY_SENT: VfsError = VfsError::Unsupported("going back to what an upload has sent on");
 
 pub struct Writer {
-    pub home: Home,
+    pub home: ObjectRoot,
     pub draft: Draft,
     /// Whether the draft may exist in the store.
     pub is_begun: bool,
@@ -39,14 +39,26 @@ pub struct Writer {
     pub tags: Vec<String>,
     open: BTreeMap<usize, Part>,
     sending: JoinSet<VfsResult<(usize, String)>>,
-    turn: Option<Turn>,
+    permit: Option<OverBudgetPermit>,
 }
 
 impl Writer {
-    pub fn new(home: Home, draft: Draft, base: Option<Object>) -> Self {
+    pub fn new(home: ObjectRoot, draft: Draft, base: Option<Object>) -> Self {
         let (size, part_size) = (base.as_ref().map_or(0, |base| base.size), home.options.part_size);
         let (tags, open, sending) = Default::default();
-        Writer { home, draft, is_begun: false, size, base, inherited: size, part_size, tags, open, sending, turn: None }
+        Writer {
+            home,
+            draft,
+            is_begun: false,
+            size,
+            base,
+            inherited: size,
+            part_size,
+            tags,
+            open,
+            sending,
+            permit: None,
+        }
     }
 
     /// Returns the base if the content still equals it.
@@ -58,8 +70,9 @@ impl Writer {
     /// Returns a part's byte range. Unless parts must be equal, their size doubles after each quarter of the store's
     /// part limit.
     fn span(&self, number: usize) -> Range<u64> {
-        let nature = self.home.store.nature();
-        let (number, step) = (number as u64, if nature.equal_parts { u64::MAX } else { nature.most_parts as u64 / 4 });
+        let capabilities = self.home.store.capabilities();
+        let (number, step) =
+            (number as u64, if capabilities.equal_parts { u64::MAX } else { capabilities.max_parts as u64 / 4 });
         let size = self.part_size << (number / step);
         let start = (size - self.part_size) * step + size * (number % step);
         start..start + size
@@ -70,17 +83,20 @@ impl Writer {
     }
 
     fn check(&self, change: Range<u64>) -> VfsResult<()> {
-        if change.end > self.span(self.home.store.nature().most_parts).start {
+        if change.end > self.span(self.home.store.capabilities().max_parts).start {
             return Err(VfsError::Unsupported("a file of so many parts: raise the storage's upload_part_size"));
         }
-        if change.start < self.front().start { Err(SENT) } else { Ok(()) }
+        if change.start < self.front().start { Err(ALREADY_SENT) } else { Ok(()) }
     }
 
     pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
         let end = offset + data.len() as u64;
         self.check(offset..end.max(self.size))?;
-        if end > SMALL && self.home.memory.is_full() && self.turn.as_ref().is_none_or(Turn::is_closed) {
-            self.turn = unless_stopped(|| guard.check(), self.home.memory.take_turn()).await?;
+        if end > SMALL_UPLOAD_BYTES
+            && self.home.memory.is_full()
+            && self.permit.as_ref().is_none_or(OverBudgetPermit::is_closed)
+        {
+            self.permit = unless_stopped(|| guard.check(), self.home.memory.acquire_permit()).await?;
         }
         while offset >= self.front().end + WINDOW {
             self.send_front(guard).await?;
@@ -118,7 +134,7 @@ impl Writer {
             return Ok(part);
         }
         let Range { start, end } = self.span(number);
-        let mut part = Part::new((end - start) as usize, self.home.memory.hold(0));
+        let mut part = Part::new((end - start) as usize, self.home.memory.reserve(0));
         if number > 0 {
             part.reserve();
         }
@@ -161,7 +177,7 @@ impl Writer {
         if self.home.memory.is_full() {
             self.await_parts(0).await?;
         }
-        self.turn = None;
+        self.permit = None;
         Ok(())
     }
 
@@ -169,9 +185,9 @@ impl Writer {
         let (number, length) = (self.tags.len(), range.end - range.start);
         let is_inherited = length > 0 && range.end <= self.inherited && !self.open.contains_key(&number);
         let is_copied =
-            is_inherited && (self.home.store.nature().copies || self.part_size != self.home.options.part_size);
+            is_inherited && (self.home.store.capabilities().copies || self.part_size != self.home.options.part_size);
         let source =
-            self.base.clone().filter(|base| is_copied && (base.size == length || base.size > LEAST_FOR_RANGES));
+            self.base.clone().filter(|base| is_copied && (base.size == length || base.size > MIN_RANGE_COPY_SIZE));
         let data = match source {
             Some(_) => Bytes::new(),
             None => {
@@ -181,8 +197,10 @@ impl Writer {
             }
         };
         self.begin(guard).await?;
-        let lanes = (UNDER_WAY as usize / data.len().max(1)).max(2).min(self.home.store.nature().lanes);
-        self.await_parts(lanes - 1).await?;
+        let concurrency = (MAX_BYTES_IN_FLIGHT as usize / data.len().max(1))
+            .max(2)
+            .min(self.home.store.capabilities().max_concurrent_parts);
+        self.await_parts(concurrency - 1).await?;
         let (home, draft, guard) = (self.home.clone(), self.draft.clone(), Arc::clone(guard));
         self.tags.push(String::new());
         let fits_in_memory = self.part_size == home.options.part_size;
@@ -206,7 +224,7 @@ impl Writer {
     async fn await_parts(&mut self, left: usize) -> VfsResult<()> {
         while self.sending.len() > left {
             let Some(sent) = self.sending.join_next().await else { break };
-            let (number, tag) = sent.map_err(unsure)??;
+            let (number, tag) = sent.map_err(unknown_outcome)??;
             self.tags[number] = tag;
         }
         Ok(())
@@ -219,8 +237,8 @@ impl Writer {
             self.tags.push(link);
             return self.home.store.seal(&self.draft, &self.tags, guard).await;
         }
-        if self.unchanged().is_some() && self.home.store.nature().copies {
-            self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.nature().most_parts as u64));
+        if self.unchanged().is_some() && self.home.store.capabilities().copies {
+            self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.capabilities().max_parts as u64));
             match self.send_rest(guard).await {
                 // The store cannot copy parts, so the file passes through this node.
                 Err(VfsError::Unsupported(_)) => self.stop().await,
@@ -242,7 +260,7 @@ impl Writer {
 
     /// Frees the buffers and waits for the parts in flight, which might otherwise arrive after the draft's abort.
     pub async fn stop(&mut self) {
-        (self.open, self.turn) = Default::default();
+        (self.open, self.permit) = Default::default();
         while self.sending.join_next().await.is_some() {}
     }
 }

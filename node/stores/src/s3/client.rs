@@ -15,9 +15,9 @@ use tokio::sync::OnceCell;
 
 use super::settings::{S3Secrets, S3Settings};
 use super::{credentials, xml};
-use crate::call::{Answer, Call, STORAGE_CLASS, Server};
-use crate::http::{Http, unsure};
-use crate::part::SMALL;
+use crate::call::{STORAGE_CLASS, Server, StoreRequest, StoreResponse};
+use crate::http::{Http, unknown_outcome};
+use crate::part::SMALL_UPLOAD_BYTES;
 use crate::store::{Conditions, Draft};
 
 /// A client for one S3 bucket.
@@ -45,12 +45,12 @@ impl S3 {
         Ok(S3 { settings, probed, url, http, context, signer, customer_key, copies_parts: true.into() })
     }
 
-    pub(super) fn checks(&self) -> Conditions {
+    pub(super) fn probed_conditions(&self) -> Conditions {
         self.probed.get().copied().unwrap_or_default()
     }
 
-    pub(super) fn keyed(&self, method: Method, key: &str) -> Call {
-        let call = Call::new(method, key);
+    pub(super) fn keyed_request(&self, method: Method, key: &str) -> StoreRequest {
+        let call = StoreRequest::new(method, key);
         let Some(key) = self.customer_key else { return call };
         let name = |end| format!("x-amz-server-side-encryption-customer-{end}");
         let call = call.header(&name("algorithm"), "AES256").header(&name("key"), &BASE64_STANDARD.encode(key));
@@ -58,26 +58,26 @@ impl S3 {
     }
 
     /// Builds a request with the ACL and encryption headers. A bucket policy may require them on every object.
-    pub(super) fn storing(&self, method: Method, key: &str) -> Call {
-        self.keyed(method, key)
+    pub(super) fn write_request(&self, method: Method, key: &str) -> StoreRequest {
+        self.keyed_request(method, key)
             .header("x-amz-acl", &self.settings.acl)
             .header("x-amz-server-side-encryption", &self.settings.encryption)
             .header("x-amz-server-side-encryption-aws-kms-key-id", &self.settings.kms_key_id)
     }
 
-    pub(super) fn describing(&self, method: Method, draft: &Draft) -> Call {
-        self.storing(method, &draft.key)
+    pub(super) fn draft_request(&self, method: Method, draft: &Draft) -> StoreRequest {
+        self.write_request(method, &draft.key)
             .header(STORAGE_CLASS, &self.settings.storage_class)
-            .describe(draft, "x-amz-meta-")
+            .with_metadata(draft, "x-amz-meta-")
             .header("content-type", content_type(draft).unwrap_or_default())
     }
 
-    pub(super) fn part(&self, draft: &Draft, number: usize) -> Call {
-        self.keyed(Method::PUT, &draft.key).query("partNumber", number + 1).query("uploadId", &draft.id)
+    pub(super) fn part(&self, draft: &Draft, number: usize) -> StoreRequest {
+        self.keyed_request(Method::PUT, &draft.key).query("partNumber", number + 1).query("uploadId", &draft.id)
     }
 
-    pub(super) fn completing(&self, draft: &Draft, tags: &[String]) -> Call {
-        self.keyed(Method::POST, &draft.key).query("uploadId", &draft.id).body(xml::parts(tags))
+    pub(super) fn complete_request(&self, draft: &Draft, tags: &[String]) -> StoreRequest {
+        self.keyed_request(Method::POST, &draft.key).query("uploadId", &draft.id).body(xml::parts(tags))
     }
 }
 
@@ -94,21 +94,21 @@ fn content_type(draft: &Draft) -> Option<&'static str> {
 
 /// Computes `Content-MD5`, with which the store detects a damaged body. Object Lock requires it.
 async fn content_md5(body: Bytes) -> VfsResult<http::HeaderValue> {
-    let is_small = body.len() as u64 <= SMALL;
+    let is_small = body.len() as u64 <= SMALL_UPLOAD_BYTES;
     let digest = move || BASE64_STANDARD.encode(md5::Md5::digest(body));
-    let text = if is_small { digest() } else { tokio::task::spawn_blocking(digest).await.map_err(unsure)? };
-    text.parse().map_err(unsure)
+    let text = if is_small { digest() } else { tokio::task::spawn_blocking(digest).await.map_err(unknown_outcome)? };
+    text.parse().map_err(unknown_outcome)
 }
 
 impl S3 {
     /// Logs the store's error message, which clients do not see. Skips routine errors such as missing keys and failed
     /// conditions.
-    fn log_refusal(&self, method: &Method, answer: &Answer, said: &xml::Said) {
-        let (bucket, status, code) = (&self.settings.bucket, answer.status, &answer.code);
+    fn log_refusal(&self, method: &Method, response: &StoreResponse, fields: &xml::ResponseFields) {
+        let (bucket, status, code) = (&self.settings.bucket, response.status, &response.code);
         if !matches!(code.as_str(), "" | "NoSuchKey" | "NoSuchUpload" | "PreconditionFailed" | "InvalidRange") {
             let short = |text: &str| text.chars().take(1_000).collect::<String>();
-            let request_id = short(said.request_id.as_deref().unwrap_or(answer.header("x-amz-request-id")));
-            let error = short(said.message.as_deref().unwrap_or_default());
+            let request_id = short(fields.request_id.as_deref().unwrap_or(response.header("x-amz-request-id")));
+            let error = short(fields.message.as_deref().unwrap_or_default());
             tracing::warn!(sender = "storage", bucket, %method, status, code, error, request_id, "the store refused a request");
         }
     }
@@ -120,7 +120,7 @@ impl Server for S3 {
         &self.http
     }
 
-    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
+    async fn build_request(&self, call: &StoreRequest) -> VfsResult<Request<Bytes>> {
         let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer.lock().clone());
         if !body.is_empty() || (head.method == Method::PUT && !head.headers.contains_key("x-amz-copy-source")) {
             head.headers.insert("content-md5", content_md5(body.clone()).await?);
@@ -132,28 +132,34 @@ impl Server for S3 {
         Ok(Request::from_parts(head, body))
     }
 
-    async fn review(&self, method: &Method, answer: &mut Answer) -> VfsResult<bool> {
+    async fn inspect_response(&self, method: &Method, response: &mut StoreResponse) -> VfsResult<bool> {
         // A copy or a complete may fail after its status 200. The body of a successful GET is a user's file.
-        if answer.status >= 300 || method != Method::GET {
-            let said = xml::said(answer);
-            answer.code =
-                said.code.as_deref().unwrap_or_default().chars().filter(char::is_ascii_alphanumeric).take(64).collect();
-            self.log_refusal(method, answer, &said);
+        if response.status >= 300 || method != Method::GET {
+            let fields = xml::response_fields(response);
+            response.code = fields
+                .code
+                .as_deref()
+                .unwrap_or_default()
+                .chars()
+                .filter(char::is_ascii_alphanumeric)
+                .take(64)
+                .collect();
+            self.log_refusal(method, response, &fields);
         }
-        let refused = |why: &str| Err(VfsError::StorageRefused(format!("{why} ({})", answer.code)));
-        match answer.code.as_str() {
+        let refused = |why: &str| Err(VfsError::StorageRefused(format!("{why} ({})", response.code)));
+        match response.code.as_str() {
             "NoSuchBucket" => return refused("the bucket does not exist"),
             "InvalidAccessKeyId" | "SignatureDoesNotMatch" => return refused("the access key or its secret is wrong"),
             "RequestTimeTooSkewed" => return refused("this machine's clock and the store's differ too much"),
             "PermanentRedirect" | "AuthorizationHeaderMalformed" => return refused("the bucket is in another region"),
-            "SlowDown" => answer.status = 429,
-            "RequestTimeout" => answer.status = 408,
-            "PreconditionFailed" => answer.status = 412,
-            code if !code.is_empty() && answer.status == 200 => answer.status = 500,
+            "SlowDown" => response.status = 429,
+            "RequestTimeout" => response.status = 408,
+            "PreconditionFailed" => response.status = 412,
+            code if !code.is_empty() && response.status == 200 => response.status = 500,
             _ => {}
         }
         // A HEAD response has no error code.
-        let has_expired = answer.code == "ExpiredToken" || (answer.status == 400 && method == Method::HEAD);
+        let has_expired = response.code == "ExpiredToken" || (response.status == 400 && method == Method::HEAD);
         if let Some(signer) = self.signer.lock().as_mut().filter(|_| has_expired) {
             *signer = signer.clone().with_context(self.context.clone());
         }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use http::Method;
 
 use super::client::S3;
-use crate::call::Call;
+use crate::call::StoreRequest;
 use crate::store::{Conditions, Draft, Store};
 
 const WRONG_TAG: &str = "\"00000000000000000000000000000000\"";
@@ -32,7 +32,7 @@ impl S3 {
         let free = self.complete(key, "if-none-match", "*", guard).await? == 412;
         let same = self.complete(key, "if-match", WRONG_TAG, guard).await? == 412
             && self.complete(key, "if-match", &self.tag(key, guard).await?, guard).await? == 200;
-        let remove = |tag: &str| self.status(Call::new(Method::DELETE, key).header("if-match", tag), guard);
+        let remove = |tag: &str| self.status(StoreRequest::new(Method::DELETE, key).header("if-match", tag), guard);
         let delete = remove(WRONG_TAG).await? == 412 && remove(&self.tag(key, guard).await?).await? < 300;
         // A store that allows several winners may pass by luck. The only known one also fails `If-Match`, so require
         // both.
@@ -40,7 +40,7 @@ impl S3 {
     }
 
     async fn has_one_winner(&self, key: String, guard: &GuardRef) -> VfsResult<bool> {
-        let put = || self.status(self.storing(Method::PUT, &key).header("if-none-match", "*").body("x"), guard);
+        let put = || self.status(self.write_request(Method::PUT, &key).header("if-none-match", "*").body("x"), guard);
         let (one, other) = tokio::join!(put(), put());
         let late = put().await;
         let _ = self.erase(&key, &NoGuard::shared()).await;
@@ -55,7 +55,7 @@ impl S3 {
         let mut draft = Draft { key: key.to_owned(), ..Draft::default() };
         draft.id = self.begin(&draft, guard).await?;
         let status = match self.send_part(&draft, 0, Bytes::from_static(b"x"), guard).await {
-            Ok(tag) => self.status(self.completing(&draft, &[tag]).header(header, value), guard).await,
+            Ok(tag) => self.status(self.complete_request(&draft, &[tag]).header(header, value), guard).await,
             Err(error) => Err(error),
         };
         if !matches!(status, Ok(200)) {
@@ -66,9 +66,9 @@ impl S3 {
 
     /// Sends a probe and returns its status. Failures unrelated to the condition are errors, because they prove
     /// nothing.
-    async fn status(&self, call: Call, guard: &GuardRef) -> VfsResult<u16> {
-        let answer = call.send(self, guard).await?;
-        let status = answer.status;
-        answer.unless(&[400, 409, 412, 501]).map(|_| status)
+    async fn status(&self, call: StoreRequest, guard: &GuardRef) -> VfsResult<u16> {
+        let response = call.send(self, guard).await?;
+        let status = response.status;
+        response.unless(&[400, 409, 412, 501]).map(|_| status)
     }
 }

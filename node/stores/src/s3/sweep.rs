@@ -6,16 +6,16 @@ use flotilla_vfs::{GuardRef, VfsResult};
 use http::Method;
 
 use super::{S3, xml};
-use crate::call::{Call, listed_time};
-use crate::store::{Draft, Listing, OURS, Store, is_older};
+use crate::call::{StoreRequest, listed_time};
+use crate::store::{Draft, INTERNAL_DIR, Listing, Store, is_older};
 
 const PROBE_AGE: Duration = Duration::from_secs(3_600);
 const UPLOAD_AGE: Duration = Duration::from_secs(24 * 3_600);
 
 impl S3 {
     pub(super) async fn sweep_probes(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
-        let prefix = &format!("{home}{OURS}/probe-");
-        for probe in self.list(Listing { prefix, is_deep: true, after: "", most: 1_000 }, guard).await?.objects {
+        let prefix = &format!("{home}{INTERNAL_DIR}/probe-");
+        for probe in self.list(Listing { prefix, is_recursive: true, after: "", limit: 1_000 }, guard).await?.objects {
             if probe.key.starts_with(prefix) && is_older(probe.modified, PROBE_AGE) {
                 self.erase(&probe.key, guard).await?;
             }
@@ -26,15 +26,16 @@ impl S3 {
     /// Aborts old probes and old empty uploads, from one page of the listing. Any other upload has a record or belongs
     /// to another program.
     pub(super) async fn sweep_uploads(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
-        let listed = Call::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;
+        let listed =
+            StoreRequest::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;
         for xml::Upload { key, upload_id, initiated } in xml::uploads(&listed.ok()?)? {
-            let is_probe = key.starts_with(&format!("{home}{OURS}/probe-"));
+            let is_probe = key.starts_with(&format!("{home}{INTERNAL_DIR}/probe-"));
             if !key.starts_with(home)
                 || !is_older(listed_time(&initiated).timestamp(), if is_probe { PROBE_AGE } else { UPLOAD_AGE })
             {
                 continue;
             }
-            let parts = self.keyed(Method::GET, &key).query("uploadId", &upload_id);
+            let parts = self.keyed_request(Method::GET, &key).query("uploadId", &upload_id);
             if is_probe || !xml::has_parts(&parts.send(self, guard).await?.ok()?)? {
                 self.abort(&Draft { key, id: upload_id, ..Draft::default() }, guard).await?;
             }

@@ -5,14 +5,14 @@ use quick_xml::escape::partial_escape;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::call::{Answer, escaped, listed_time, unconfirmed};
-use crate::http::unsure;
+use crate::call::{StoreResponse, escaped, listed_time, unconfirmed};
+use crate::http::unknown_outcome;
 use crate::store::{Object, Page};
 
 /// The fields of an error response, or of a response with a single value.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Said {
+pub struct ResponseFields {
     pub code: Option<String>,
     pub message: Option<String>,
     pub request_id: Option<String>,
@@ -22,7 +22,7 @@ pub struct Said {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Listed {
+struct ListResponse {
     #[serde(default)]
     contents: Vec<Entry>,
     #[serde(default)]
@@ -80,38 +80,38 @@ pub struct Upload {
 }
 
 pub fn unexpected() -> VfsError {
-    unsure("the store's answer is not the expected XML: is the endpoint that of the S3 API?")
+    unknown_outcome("the store's answer is not the expected XML: is the endpoint that of the S3 API?")
 }
 
-pub fn said(answer: &Answer) -> Said {
-    quick_xml::de::from_reader(answer.body.trim_ascii()).unwrap_or_default()
+pub fn response_fields(response: &StoreResponse) -> ResponseFields {
+    quick_xml::de::from_reader(response.body.trim_ascii()).unwrap_or_default()
 }
 
-fn parsed<T: DeserializeOwned>(answer: &Answer) -> VfsResult<T> {
-    quick_xml::de::from_reader(&answer.body[..]).map_err(|_| unexpected())
+fn parsed<T: DeserializeOwned>(response: &StoreResponse) -> VfsResult<T> {
+    quick_xml::de::from_reader(&response.body[..]).map_err(|_| unexpected())
 }
 
 /// Returns the ETag of a copy or a completed upload. S3 sends their status 200 first, and may fail after it.
-pub fn e_tag(answer: Answer) -> VfsResult<String> {
-    said(&answer).e_tag.ok_or_else(unconfirmed)
+pub fn e_tag(response: StoreResponse) -> VfsResult<String> {
+    response_fields(&response).e_tag.ok_or_else(unconfirmed)
 }
 
 /// Converts a GetObjectTagging response to a value for the `x-amz-tagging` header.
-pub fn tags(answer: &Answer) -> VfsResult<String> {
-    let tags = parsed::<Tagging>(answer)?.tag_set.tag;
+pub fn tags(response: &StoreResponse) -> VfsResult<String> {
+    let tags = parsed::<Tagging>(response)?.tag_set.tag;
     Ok(Vec::from_iter(tags.iter().map(|tag| format!("{}={}", escaped(&tag.key), escaped(&tag.value)))).join("&"))
 }
 
-pub fn uploads(answer: &Answer) -> VfsResult<Vec<Upload>> {
-    Ok(parsed::<Multipart>(answer)?.upload)
+pub fn uploads(response: &StoreResponse) -> VfsResult<Vec<Upload>> {
+    Ok(parsed::<Multipart>(response)?.upload)
 }
 
-pub fn has_parts(answer: &Answer) -> VfsResult<bool> {
-    parsed(answer).map(|listed: Multipart| listed.is_truncated || !listed.part.is_empty())
+pub fn has_parts(response: &StoreResponse) -> VfsResult<bool> {
+    parsed(response).map(|listed: Multipart| listed.is_truncated || !listed.part.is_empty())
 }
 
-pub fn page(answer: &Answer) -> VfsResult<Page> {
-    let listed: Listed = parsed(answer)?;
+pub fn page(response: &StoreResponse) -> VfsResult<Page> {
+    let listed: ListResponse = parsed(response)?;
     let object = |Entry { mut key, size, last_modified }| {
         if listed.encoding_type.as_deref() == Some("url") {
             key = percent_encoding::percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned();

@@ -4,18 +4,18 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::settings::SwiftSettings;
-use crate::call::{Answer, Call};
+use crate::call::{StoreRequest, StoreResponse};
 
 /// The token and storage URL from a successful login.
 #[derive(Clone)]
-pub struct Pass {
+pub struct AuthToken {
     pub url: String,
     pub token: String,
     /// The username as the service spells it. Other spellings may log in as the same user.
     pub username: String,
 }
 
-pub fn request(settings: &SwiftSettings, password: &str) -> Call {
+pub fn request(settings: &SwiftSettings, password: &str) -> StoreRequest {
     let (tenant, user) = settings.names();
     let named = |text: &str| match text.rsplit_once(&settings.domain_separator) {
         Some((name, domain)) if !domain.eq_ignore_ascii_case("default") => {
@@ -38,15 +38,21 @@ pub fn request(settings: &SwiftSettings, password: &str) -> Call {
     if !tenant.is_empty() {
         auth[scope.0] = scope.1;
     }
-    Call::new(Method::POST, path).header("content-type", "application/json").body(json!({"auth": auth}).to_string())
+    StoreRequest::new(Method::POST, path)
+        .header("content-type", "application/json")
+        .body(json!({"auth": auth}).to_string())
 }
 
 /// Parses a login response. Returns `None` if it is malformed or its catalog has no matching endpoint.
-pub fn pass(settings: &SwiftSettings, answer: &Answer) -> Option<Pass> {
-    let body: Value = answer.json().ok()?;
+pub fn parse_token(settings: &SwiftSettings, response: &StoreResponse) -> Option<AuthToken> {
+    let body: Value = response.json().ok()?;
     let (token, catalog, tenant, user) = match (&body["access"], &body["token"]) {
-        (Value::Null, said) => (answer.header("x-subject-token"), &said["catalog"], &said["project"], &said["user"]),
-        (said, _) => (said["token"]["id"].as_str()?, &said["serviceCatalog"], &said["token"]["tenant"], &said["user"]),
+        (Value::Null, fields) => {
+            (response.header("x-subject-token"), &fields["catalog"], &fields["project"], &fields["user"])
+        }
+        (fields, _) => {
+            (fields["token"]["id"].as_str()?, &fields["serviceCatalog"], &fields["token"]["tenant"], &fields["user"])
+        }
     };
     let services = catalog.as_array()?.iter().filter(|service| service["type"] == settings.service_type);
     let endpoints = services.filter_map(|service| service["endpoints"].as_array()).flatten();
@@ -58,7 +64,7 @@ pub fn pass(settings: &SwiftSettings, answer: &Answer) -> Option<Pass> {
         Some(domain) => Some([one["name"].as_str()?, domain].join(&settings.domain_separator)),
         None => one["name"].as_str().map(str::to_owned),
     };
-    Some(Pass {
+    Some(AuthToken {
         url: url.into(),
         token: token.into(),
         username: [spelt(tenant)?, spelt(user)?].join(&settings.tenant_separator),

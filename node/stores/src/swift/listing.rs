@@ -6,7 +6,7 @@ use http::Method;
 use serde::Deserialize;
 
 use super::client::Swift;
-use crate::call::{Answer, Call, is_folder_type, listed_time};
+use crate::call::{StoreRequest, StoreResponse, is_folder_type, listed_time};
 use crate::store::{Layout, Listing, Object, Page, Store};
 
 #[derive(Default, Deserialize)]
@@ -32,7 +32,7 @@ impl Entry {
 }
 
 impl Swift {
-    pub(super) fn has_policy(&self, container: &Answer) -> bool {
+    pub(super) fn has_policy(&self, container: &StoreResponse) -> bool {
         let wanted = &self.settings.storage_policy;
         wanted.is_empty() || container.header("x-storage-policy").eq_ignore_ascii_case(wanted)
     }
@@ -46,18 +46,18 @@ impl Swift {
 
     pub(super) async fn page(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
         let (container, prefix) = listing.prefix.split_once('/').unwrap_or_default();
-        let call = Call::new(Method::GET, container).header("x-newest", "true").query("format", "json");
-        let call = call.query("limit", listing.most).query("prefix", prefix).query("marker", listing.after);
-        let call = if listing.is_deep { call } else { call.query("delimiter", "/") };
-        let answer = call.send(self, guard).await?.unless(&[204, 404])?;
-        let answer = answer.filter(|answer| container.is_empty() || self.has_policy(answer));
-        let entries: Vec<Entry> = answer.map_or(Ok(Vec::new()), |answer| answer.json())?;
-        let next = entries.last().filter(|_| entries.len() >= listing.most).map(|last| last.name.clone());
+        let call = StoreRequest::new(Method::GET, container).header("x-newest", "true").query("format", "json");
+        let call = call.query("limit", listing.limit).query("prefix", prefix).query("marker", listing.after);
+        let call = if listing.is_recursive { call } else { call.query("delimiter", "/") };
+        let response = call.send(self, guard).await?.unless(&[204, 404])?;
+        let response = response.filter(|response| container.is_empty() || self.has_policy(response));
+        let entries: Vec<Entry> = response.map_or(Ok(Vec::new()), |response| response.json())?;
+        let next = entries.last().filter(|_| entries.len() >= listing.limit).map(|last| last.name.clone());
         if container.is_empty() {
             return Ok(Page { objects: entries.iter().map(|entry| Object::folder(&entry.name)).collect(), next });
         }
         let objects = entries.into_iter().map(|entry| entry.object(container));
-        Ok(Page { objects: objects.filter(|object| !(listing.is_deep && object.is_folder)).collect(), next })
+        Ok(Page { objects: objects.filter(|object| !(listing.is_recursive && object.is_folder)).collect(), next })
     }
 
     /// Completes a listing with HEAD requests. Listings show dynamic manifests as empty and omit container policies.

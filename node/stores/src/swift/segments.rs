@@ -6,8 +6,8 @@ use http::Method;
 use serde_json::Value;
 
 use super::client::Swift;
-use crate::call::{Answer, Call};
-use crate::store::{Draft, Layout, Listing, OURS, Object, Store, split};
+use crate::call::{StoreRequest, StoreResponse};
+use crate::store::{Draft, INTERNAL_DIR, Layout, Listing, Object, Store, split};
 
 /// Returns the prefix of a draft's segments. It is outside the staging folder, because segments outlive the draft.
 pub fn segments_of(draft: &Draft) -> String {
@@ -19,7 +19,7 @@ pub fn part_key(draft: &Draft, number: usize) -> String {
 }
 
 /// Returns a file's layout, and whether its bytes may be counted under other names.
-pub fn layout(head: &Answer) -> (Layout, bool) {
+pub fn layout(head: &StoreResponse) -> (Layout, bool) {
     let prefix = percent_encoding::percent_decode_str(head.header("x-object-manifest")).decode_utf8_lossy();
     if !head.header("content-location").is_empty() {
         // This is a symlink. All other headers describe its target.
@@ -37,7 +37,7 @@ pub fn layout(head: &Answer) -> (Layout, bool) {
 /// be deleted.
 fn is_segment(key: &str) -> bool {
     let is_in_container = key.split('/').next().is_some_and(|container| container.ends_with("_segments"));
-    is_in_container || split(key).0.ends_with(".part") || key.contains(&format!("{OURS}/segments/"))
+    is_in_container || split(key).0.ends_with(".part") || key.contains(&format!("{INTERNAL_DIR}/segments/"))
 }
 
 impl Swift {
@@ -45,14 +45,15 @@ impl Swift {
     pub(super) async fn segments(&self, file: Option<&Object>, guard: &GuardRef) -> VfsResult<Vec<String>> {
         let mut keys: Vec<String> = match file.map(|file| (&file.layout, &file.key)) {
             Some((Layout::DynamicManifest(prefix), _)) => {
-                let page = self.page(Listing { prefix, is_deep: true, after: "", most: 10_000 }, guard).await?;
+                let page = self.page(Listing { prefix, is_recursive: true, after: "", limit: 10_000 }, guard).await?;
                 page.objects.into_iter().map(|segment| segment.key).collect()
             }
             Some((Layout::StaticManifest, key)) => {
-                let answer = Call::new(Method::GET, key).query("multipart-manifest", "get").send(self, guard).await?;
+                let response =
+                    StoreRequest::new(Method::GET, key).query("multipart-manifest", "get").send(self, guard).await?;
                 // A plain file may have just replaced the manifest. Its content must not be read as keys to delete.
                 let manifest =
-                    answer.unless(&[404])?.filter(|answer| matches!(layout(answer).0, Layout::StaticManifest));
+                    response.unless(&[404])?.filter(|response| matches!(layout(response).0, Layout::StaticManifest));
                 let listed: Vec<Value> = manifest.map_or(Ok(Vec::new()), |manifest| manifest.json())?;
                 listed.iter().filter_map(|one| Some(one["name"].as_str()?.trim_start_matches('/').to_owned())).collect()
             }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::node;
 use super::stream::Stream;
-use crate::call::{Answer, Call, Server};
+use crate::call::{Server, StoreRequest, StoreResponse};
 use crate::http::{Http, base_url};
 use crate::store::Object;
 
@@ -51,8 +51,8 @@ impl Tahoe {
         if key.is_empty() { self.root.clone() } else { format!("{}/{key}", self.root) }
     }
 
-    pub(super) fn call(&self, method: Method, key: &str) -> Call {
-        Call::new(method, &self.path(key))
+    pub(super) fn call(&self, method: Method, key: &str) -> StoreRequest {
+        StoreRequest::new(method, &self.path(key))
     }
 
     /// Returns the children of a folder whose keys pass `is_wanted`. The result is empty if `key` is not a folder.
@@ -63,12 +63,12 @@ impl Tahoe {
         guard: &GuardRef,
     ) -> VfsResult<Vec<Object>> {
         let missing: &[u16] = if key.is_empty() { &[] } else { &[400, 404] };
-        let answer = self.call(Method::GET, key).query("t", "json").send(self, guard).await?.unless(missing)?;
-        let mut children = answer.map_or(Ok(Vec::new()), |answer| node::children(key, &answer))?;
+        let response = self.call(Method::GET, key).query("t", "json").send(self, guard).await?.unless(missing)?;
+        let mut children = response.map_or(Ok(Vec::new()), |response| node::children(key, &response))?;
         children.retain(|child| is_wanted(&child.key));
         // A folder's listing omits the sizes of mutable files.
         for mutable in children.iter_mut().filter(|child| child.is_shared) {
-            mutable.size = Call::new(Method::HEAD, &mutable.tag).send(self, guard).await?.ok()?.size()?;
+            mutable.size = StoreRequest::new(Method::HEAD, &mutable.tag).send(self, guard).await?.ok()?.size()?;
         }
         Ok(children)
     }
@@ -80,14 +80,14 @@ impl Server for Tahoe {
         &self.http
     }
 
-    async fn address(&self, call: &Call) -> VfsResult<Request<Bytes>> {
+    async fn build_request(&self, call: &StoreRequest) -> VfsResult<Request<Bytes>> {
         call.at(&self.url)
     }
 
-    async fn review(&self, _method: &Method, answer: &mut Answer) -> VfsResult<bool> {
-        match answer.status {
-            410 => Err(crate::http::unsure("the grid has too few shares of it")),
-            500 if String::from_utf8_lossy(&answer.body).contains("NotWriteableError") => Err(VfsError::Denied),
+    async fn inspect_response(&self, _method: &Method, response: &mut StoreResponse) -> VfsResult<bool> {
+        match response.status {
+            410 => Err(crate::http::unknown_outcome("the grid has too few shares of it")),
+            500 if String::from_utf8_lossy(&response.body).contains("NotWriteableError") => Err(VfsError::Denied),
             _ => Ok(false),
         }
     }

@@ -6,7 +6,7 @@ use flotilla_vfs::VfsResult;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::call::{Answer, unconfirmed};
+use crate::call::{StoreResponse, unconfirmed};
 use crate::store::{Attributes, Draft, Layout, Object, split};
 
 #[derive(Default, Deserialize)]
@@ -20,8 +20,8 @@ struct Node {
     children: BTreeMap<String, (String, Node)>,
 }
 
-pub fn children(key: &str, answer: &Answer) -> VfsResult<Vec<Object>> {
-    let (_, folder): (String, Node) = answer.json()?;
+pub fn children(key: &str, response: &StoreResponse) -> VfsResult<Vec<Object>> {
+    let (_, folder): (String, Node) = response.json()?;
     let layout = folder.rw_uri.map_or(Layout::Plain, Layout::LinkIn);
     let holder = folder.ro_uri.unwrap_or_default();
     let child = |(name, (kind, mut node)): (String, (String, Node))| {
@@ -56,7 +56,7 @@ pub fn link(draft: &Draft, capability: &str) -> String {
     json!({split(&draft.staged()).1: ["filenode", {"rw_uri": capability, "metadata": metadata}]}).to_string()
 }
 
-pub fn capability(uploaded: Answer) -> VfsResult<String> {
+pub fn capability(uploaded: StoreResponse) -> VfsResult<String> {
     Some(String::from_utf8_lossy(&uploaded.ok()?.body).trim().to_owned())
         .filter(|text| text.starts_with("URI:"))
         .ok_or_else(unconfirmed)

@@ -11,17 +11,17 @@ use hyper::body::Frame;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::call::{Answer, unless_stopped};
-use crate::http::{Http, broken, collect, unsure};
+use crate::call::{StoreResponse, unless_stopped};
+use crate::http::{Http, collect, incomplete_response, unknown_outcome};
 
 /// The timeout for the response. The gateway encodes and distributes the file only after its last byte.
-const SPREADING: Duration = Duration::from_secs(6 * 3_600);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
 
 /// A streaming PUT. Dropping it aborts the request, and the gateway stores nothing.
 pub struct Stream {
     /// `None` ends the body.
     parts: mpsc::Sender<Option<Bytes>>,
-    answer: JoinSet<VfsResult<Answer>>,
+    answer: JoinSet<VfsResult<StoreResponse>>,
 }
 
 impl Stream {
@@ -34,21 +34,26 @@ impl Stream {
             })
         });
         request.headers_mut().remove("content-length");
-        let (http, request, mut answer) =
+        let (http, request, mut response) =
             (http.clone(), request.map(|_| StreamBody::new(frames).boxed_unsync()), JoinSet::new());
-        answer.spawn(async move { Ok(collect(http.begin(request).await?, 1 << 20).await?.into()) });
-        Stream { parts, answer }
+        response.spawn(async move { Ok(collect(http.begin(request).await?, 1 << 20).await?.into()) });
+        Stream { parts, answer: response }
     }
 
     pub async fn send(&self, data: impl Into<Option<Bytes>>, guard: &GuardRef) -> VfsResult<()> {
         guard.check()?;
         let sent = unless_stopped(|| guard.check(), self.parts.send(data.into())).await?;
-        sent.map_err(|_| unsure("the gateway has ended the upload"))
+        sent.map_err(|_| unknown_outcome("the gateway has ended the upload"))
     }
 
-    pub async fn finish(mut self, guard: &GuardRef) -> VfsResult<Answer> {
+    pub async fn finish(mut self, guard: &GuardRef) -> VfsResult<StoreResponse> {
         self.send(None, guard).await?;
-        let answer = unless_stopped(|| guard.check(), tokio::time::timeout(SPREADING, self.answer.join_next())).await;
-        answer.map_err(broken)?.map_err(broken)?.expect("it has one task").map_err(broken)?
+        let response =
+            unless_stopped(|| guard.check(), tokio::time::timeout(FINISH_TIMEOUT, self.answer.join_next())).await;
+        response
+            .map_err(incomplete_response)?
+            .map_err(incomplete_response)?
+            .expect("it has one task")
+            .map_err(incomplete_response)?
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use parking_lot::Mutex;
 
-use crate::store::{CHANGED, Conditions, Created, Draft, Listing, Nature, Object, Page, Store};
+use crate::store::{CHANGED, Conditions, CreateOutcome, Draft, Listing, Object, Page, Store, StoreCapabilities};
 
 /// The entries per page. It is small, so that most listings need several pages.
 const PAGE_SIZE: usize = 3;
@@ -114,11 +114,11 @@ impl MemoryStore {
 
 #[async_trait]
 impl Store for MemoryStore {
-    fn nature(&self) -> Nature {
-        Nature {
-            late: Duration::ZERO,
-            most_parts: 16,
-            lanes: 4,
+    fn capabilities(&self) -> StoreCapabilities {
+        StoreCapabilities {
+            max_lag: Duration::ZERO,
+            max_parts: 16,
+            max_concurrent_parts: 4,
             equal_parts: false,
             commits_once: true,
             copies: false,
@@ -128,7 +128,7 @@ impl Store for MemoryStore {
         }
     }
 
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         "memory".into()
     }
 
@@ -144,16 +144,16 @@ impl Store for MemoryStore {
         let mut entries = BTreeMap::new();
         for (key, (object, _)) in &self.0.lock().objects {
             let Some(rest) = key.strip_prefix(listing.prefix) else { continue };
-            let entry = match rest.find('/').filter(|_| !listing.is_deep) {
+            let entry = match rest.find('/').filter(|_| !listing.is_recursive) {
                 Some(slash) => &key[..=listing.prefix.len() + slash],
                 None => key,
             };
             let is_folder = entry.ends_with('/');
-            if entry > listing.after && !(is_folder && listing.is_deep) {
+            if entry > listing.after && !(is_folder && listing.is_recursive) {
                 entries.insert(entry.to_owned(), if is_folder { Object::folder(entry) } else { object.clone() });
             }
         }
-        let size = listing.most.min(PAGE_SIZE);
+        let size = listing.limit.min(PAGE_SIZE);
         let next = entries.keys().nth(size - 1).filter(|_| entries.len() > size).cloned();
         Ok(Page { objects: entries.into_values().take(size).collect(), next })
     }
@@ -186,13 +186,13 @@ impl Store for MemoryStore {
         self.erase_markers(key, guard).await
     }
 
-    async fn create(&self, draft: &Draft, data: Bytes, _: &GuardRef) -> VfsResult<Created> {
+    async fn create(&self, draft: &Draft, data: Bytes, _: &GuardRef) -> VfsResult<CreateOutcome> {
         self.serve(Request::Create, &draft.key, |contents| {
             if !contents.matches(&draft.key, None) {
-                return Ok(Created::No);
+                return Ok(CreateOutcome::No);
             }
             contents.put(&draft.key, Some(&draft.stamp), data);
-            Ok(Created::Yes)
+            Ok(CreateOutcome::Yes)
         })
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use flotilla_stores::{Encrypted, Memory, Passphrase};
+use flotilla_stores::{EncryptedStorage, MemoryBudget, Passphrase};
 use flotilla_vfs::*;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -33,7 +33,7 @@ impl Home {
         let folder = tempfile::tempdir().unwrap();
         let open =
             |counted| LocalStorage::begin("files", folder.path(), LocalOptions { counted, ..Default::default() }) as _;
-        let storage = Encrypted::open(Some(passphrase()), &Memory::new(1 << 30), open);
+        let storage = EncryptedStorage::open(Some(passphrase()), &MemoryBudget::new(1 << 30), open);
         storage.write_marker(&Marker { storage_id: "s".into(), cluster_id: "c".into() }).await.unwrap();
         let root = storage.open_root("home", 1).await.unwrap();
         Home { folder, storage, root, guard: NoGuard::shared() }
