@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_session::actions::{Actions, Call, Hook, HookError};
+use flotilla_session::actions::{Actions, Hook, HookCall, HookError};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;
@@ -56,7 +56,7 @@ pub fn actions(section: &ActionsSection, files: Places) -> Result<Option<Arc<Act
 }
 
 impl Caller {
-    async fn attempt(&self, call: &Call<'_>) -> Result<()> {
+    async fn attempt(&self, call: &HookCall<'_>) -> Result<()> {
         let _place = self.places.acquire_many(call.id.is_none().into()).await?;
         let facts = Facts::of(call, &self.files);
         match &self.url {
@@ -68,7 +68,7 @@ impl Caller {
 
 #[async_trait::async_trait]
 impl Hook for Caller {
-    async fn run(&self, call: &Call<'_>) -> Result<(), HookError> {
+    async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError> {
         let mut pauses = PAUSES.into_iter();
         loop {
             let error = match tokio::time::timeout(self.timeout, self.attempt(call)).await {

@@ -3,7 +3,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use flotilla_session::connection::{PROBE_ANSWER, SEND_STALL, SILENCE};
+use flotilla_session::connection::{PROBE_TIMEOUT, SEND_STALL, SILENCE};
 use tokio::time::Instant;
 
 use crate::socket::GatedSocket;
@@ -17,7 +17,7 @@ const LISTEN: Duration = Duration::from_millis(30);
 pub(crate) async fn ask(socket: Weak<GatedSocket>) {
     let begun = Instant::now();
     let mut asked: Option<Instant> = None;
-    while begun.elapsed() < PROBE_ANSWER {
+    while begun.elapsed() < PROBE_TIMEOUT {
         let Some(socket) = socket.upgrade() else { return };
         let Some(look) = socket.tcp_info() else { return };
         if answers(look, begun.elapsed()) {

@@ -15,12 +15,12 @@ use tokio::time::sleep;
 use crate::files::OpenFlags;
 
 /// The maximum number of pending actions that one node runs concurrently.
-const AT_ONCE: usize = 16;
-const ATTEMPT: Duration = Duration::from_secs(5);
+const MAX_CONCURRENT_ACTIONS: usize = 16;
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The arguments of one call to the [`Hook`].
-pub struct Call<'a> {
+pub struct HookCall<'a> {
     /// The action's name, such as `upload` or `pre-upload`.
     pub action: &'a str,
     pub event: &'a FileEvent,
@@ -36,7 +36,7 @@ pub struct Call<'a> {
 #[async_trait]
 pub trait Hook: Send + Sync + std::fmt::Debug {
     /// Runs the hook, and returns in bounded time. The text of an error is logged.
-    async fn run(&self, call: &Call<'_>) -> Result<(), HookError>;
+    async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError>;
 }
 
 /// Why a hook call failed.
@@ -76,38 +76,44 @@ impl Actions {
     }
 
     /// Calls the hook, and returns whether it succeeded.
-    pub(crate) async fn call(&self, call: Call<'_>) -> bool {
+    pub(crate) async fn call(&self, call: HookCall<'_>) -> bool {
         record(call.action, call.event, self.hook.run(&call).await.map_err(|error| error.to_string()))
     }
 
-    pub(crate) async fn run_owed(self: Arc<Self>, cluster: Arc<dyn Cluster>) {
+    pub(crate) async fn run_pending(self: Arc<Self>, cluster: Arc<dyn Cluster>) {
         let mut applied = cluster.applied();
         while applied.changed().await.is_ok() && !self.is_stopping.load(Ordering::Acquire) {
-            self.start_some(&cluster);
+            self.start_due(&cluster);
             sleep(PAUSE).await;
         }
     }
 
-    fn start_some(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
+    fn start_due(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
         let Some(lease) = cluster.lease().filter(|lease| !lease.is_dead()) else { return };
         let mut running = self.running.lock();
         // Read the state under the lock, because an action leaves the set only after the state shows it as done.
         let (state, runner) = (cluster.state(), (lease.node(), lease.epoch()));
         metrics::gauge!("flotilla_actions_owed").set(state.pending_actions().len() as f64);
-        for owed in state.pending_actions() {
-            let is_due = owed.runner == runner || !state.epoch_alive(owed.runner.0, owed.runner.1);
-            if running.len() < AT_ONCE && is_due && running.insert(owed.number) {
-                let adopt = (owed.runner != runner).then_some(FilesCommand::Adopt { action: owed.number, runner });
-                tokio::spawn(Arc::clone(self).attend(Arc::clone(cluster), Arc::clone(owed), adopt));
+        for pending in state.pending_actions() {
+            let is_due = pending.runner == runner || !state.epoch_alive(pending.runner.0, pending.runner.1);
+            if running.len() < MAX_CONCURRENT_ACTIONS && is_due && running.insert(pending.number) {
+                let adopt =
+                    (pending.runner != runner).then_some(FilesCommand::Adopt { action: pending.number, runner });
+                tokio::spawn(Arc::clone(self).run_or_adopt(Arc::clone(cluster), Arc::clone(pending), adopt));
             }
         }
     }
 
     /// Runs an action and logs it as done. If `adopt` is set, only submits that command, and the action runs later.
-    async fn attend(self: Arc<Self>, cluster: Arc<dyn Cluster>, owed: Arc<PendingAction>, adopt: Option<FilesCommand>) {
-        let PendingAction { number, event, .. } = &*owed;
+    async fn run_or_adopt(
+        self: Arc<Self>,
+        cluster: Arc<dyn Cluster>,
+        pending: Arc<PendingAction>,
+        adopt: Option<FilesCommand>,
+    ) {
+        let PendingAction { number, event, .. } = &*pending;
         if adopt.is_none() {
-            self.call(Call {
+            self.call(HookCall {
                 action: event.verb.name(),
                 event,
                 id: Some(*number),
@@ -118,12 +124,12 @@ impl Actions {
         }
         let command = Command::Files(adopt.unwrap_or(FilesCommand::Done { action: *number }));
         let actor = format!("node {}", cluster.node());
-        while cluster.submit(CommandId::Unnumbered, &actor, command.clone(), ATTEMPT).await.is_err() {
+        while cluster.submit(CommandId::Unnumbered, &actor, command.clone(), SUBMIT_TIMEOUT).await.is_err() {
             sleep(10 * PAUSE).await;
         }
         self.running.lock().remove(number);
         if !self.is_stopping.load(Ordering::Acquire) {
-            self.start_some(&cluster);
+            self.start_due(&cluster);
         }
     }
 }

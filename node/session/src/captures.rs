@@ -13,22 +13,22 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The timeout of the wait for measurements. Each takes only a folder sync and an unlink.
-const LONGEST_WAIT: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-struct Pending {
+struct PendingCaptures {
     count: AtomicUsize,
     done: Notify,
 }
 
 #[derive(Default)]
 pub(crate) struct Captures {
-    by_account: Mutex<HashMap<AccountId, Arc<Pending>>>,
+    by_account: Mutex<HashMap<AccountId, Arc<PendingCaptures>>>,
 }
 
 /// Counts one captured file as being measured until it is dropped.
 pub(crate) struct Capture {
-    pending: Arc<Pending>,
+    pending: Arc<PendingCaptures>,
 }
 
 impl Captures {
@@ -40,16 +40,16 @@ impl Captures {
         Capture { pending }
     }
 
-    /// Waits until no captured file of the account is being measured, for at most [`LONGEST_WAIT`].
-    pub async fn measured(&self, account: AccountId) {
+    /// Waits until no captured file of the account is being measured, for at most [`MAX_WAIT`].
+    pub async fn wait_until_measured(&self, account: AccountId) {
         let pending = self.by_account.lock().get(&account).cloned();
         if let Some(pending) = pending {
-            let _ = tokio::time::timeout(LONGEST_WAIT, pending.none_left()).await;
+            let _ = tokio::time::timeout(MAX_WAIT, pending.none_left()).await;
         }
     }
 }
 
-impl Pending {
+impl PendingCaptures {
     async fn none_left(&self) {
         loop {
             let done = self.done.notified();

@@ -8,22 +8,22 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::door::Offers;
 use crate::gate::Gate;
+use crate::login_monitor::KeyOffers;
 
 /// A client silent for this long is probed.
 pub const SILENCE: Duration = Duration::from_secs(2);
 /// The time in which a probed client must answer.
-pub const PROBE_ANSWER: Duration = Duration::from_secs(2);
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A send queue that is stalled for this long counts as silence, even while a job is running.
 pub const SEND_STALL: Duration = Duration::from_secs(8);
 
 /// The liveness of a client, as far as it is known without a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum ClientLiveness {
     Alive,
     /// The client is silent and must be probed.
-    Doubtful,
+    NeedsProbe,
 }
 
 /// The protocol over which a client has connected.
@@ -63,12 +63,12 @@ pub struct Connection {
     received_at: AtomicU64,
     received: Notify,
     /// The time of the last request, in milliseconds after `started`.
-    asked_at: AtomicU64,
+    requested_at: AtomicU64,
     jobs: AtomicUsize,
     idle: Notify,
     probe: OnceLock<Box<dyn Fn() + Send + Sync>>,
     client: OnceLock<String>,
-    pub(crate) offers: Offers,
+    pub(crate) offers: KeyOffers,
 }
 
 impl Connection {
@@ -85,12 +85,12 @@ impl Connection {
             started: Instant::now(),
             received_at: AtomicU64::new(0),
             received: Notify::new(),
-            asked_at: AtomicU64::new(0),
+            requested_at: AtomicU64::new(0),
             jobs: AtomicUsize::new(0),
             idle: Notify::new(),
             probe: OnceLock::new(),
             client: OnceLock::new(),
-            offers: Offers::default(),
+            offers: KeyOffers::default(),
         })
     }
 
@@ -108,7 +108,7 @@ impl Connection {
     }
 
     /// Sets the client's version string. Later calls are ignored.
-    pub fn name_client(&self, version: String) {
+    pub fn set_client_version(&self, version: String) {
         let _ = self.client.set(version);
     }
 
@@ -125,15 +125,15 @@ impl Connection {
 
     /// Records a request to the session. Keepalives do not count.
     pub(crate) fn note_request(&self) {
-        self.asked_at.store(self.now(), Ordering::Relaxed);
+        self.requested_at.store(self.now(), Ordering::Relaxed);
     }
 
     /// Returns the time since the last request, or zero while a job is running.
-    pub fn rest(&self) -> Duration {
+    pub fn idle_time(&self) -> Duration {
         if self.jobs() > 0 {
             return Duration::ZERO;
         }
-        self.started.elapsed().saturating_sub(Duration::from_millis(self.asked_at.load(Ordering::Relaxed)))
+        self.started.elapsed().saturating_sub(Duration::from_millis(self.requested_at.load(Ordering::Relaxed)))
     }
 
     /// Returns the milliseconds since `started`.
@@ -183,26 +183,30 @@ impl Connection {
     }
 
     /// Returns the client's liveness without probing it.
-    pub fn life(&self) -> Life {
+    pub fn liveness(&self) -> ClientLiveness {
         let stalled = self.gate.stalled().is_some_and(|since| since >= SEND_STALL);
-        if !stalled && (self.jobs() > 0 || self.silence() < SILENCE) { Life::Alive } else { Life::Doubtful }
+        if !stalled && (self.jobs() > 0 || self.silence() < SILENCE) {
+            ClientLiveness::Alive
+        } else {
+            ClientLiveness::NeedsProbe
+        }
     }
 
     /// Returns whether an unanswered probe proves nothing, because it is queued after unsent data. That holds until the
     /// send queue has been stalled for [`SEND_STALL`].
-    pub fn is_unknown(&self) -> bool {
+    pub fn is_probe_blocked(&self) -> bool {
         self.gate.stalled().is_some_and(|since| since < SEND_STALL)
     }
 
-    /// Probes the client. Returns whether its machine answers, or any byte arrives, within [`PROBE_ANSWER`].
-    pub async fn ask(&self) -> bool {
+    /// Probes the client. Returns whether its machine answers, or any byte arrives, within [`PROBE_TIMEOUT`].
+    pub async fn probe_client(&self) -> bool {
         let received = self.received.notified();
         tokio::pin!(received);
         received.as_mut().enable();
         if let Some(probe) = self.probe.get() {
             probe();
         }
-        tokio::time::timeout(PROBE_ANSWER, received).await.is_ok()
+        tokio::time::timeout(PROBE_TIMEOUT, received).await.is_ok()
     }
 }
 

@@ -11,12 +11,12 @@ use flotilla_vfs::Storage;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::NodeAgent;
+use crate::callbacks::CoreCallbacks;
 use crate::captures::Captures;
 use crate::connection::Connection;
-use crate::door::Door;
 use crate::gate::EndReason;
 use crate::ledger::Ledger;
+use crate::login_monitor::LoginMonitor;
 use crate::open_inodes::OpenInodes;
 use crate::registry::Registry;
 use crate::services::{CoreConfig, Services};
@@ -37,14 +37,14 @@ impl Core {
     /// runtime.
     pub fn new(config: CoreConfig, cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
         let registry = Arc::new(Registry::default());
-        let storages = Storages::new(Arc::clone(&cluster), storages, config.opener.clone());
+        let storages = Storages::new(Arc::clone(&cluster), storages, config.user_storage_factory.clone());
         let ledger = Ledger::start(Arc::clone(&cluster), Arc::clone(&storages), config.ledger.clone());
-        let door = Arc::<Door>::default();
-        let agent = NodeAgent {
+        let login_monitor = Arc::<LoginMonitor>::default();
+        let agent = CoreCallbacks {
             node: cluster.node(),
             registry: Arc::clone(&registry),
             ledger: ledger.clone(),
-            door: Arc::clone(&door),
+            login_monitor: Arc::clone(&login_monitor),
             storages: Arc::clone(&storages),
         };
         cluster.set_callbacks(Arc::new(agent));
@@ -54,9 +54,10 @@ impl Core {
             tokio::spawn(crate::lease_watch::run(Arc::clone(&cluster), Arc::clone(&registry))),
             tokio::spawn(Arc::clone(&storages).watch()),
         ];
-        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_owed(Arc::clone(&cluster)))));
+        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_pending(Arc::clone(&cluster)))));
         let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
-        let services = Arc::new(Services { journal, config, cluster, ledger, storages, open_inodes, captures, door });
+        let services =
+            Arc::new(Services { journal, config, cluster, ledger, storages, open_inodes, captures, login_monitor });
         watchers.push(tokio::spawn(crate::moves::run(Arc::clone(&services), draining.clone())));
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),
@@ -74,8 +75,8 @@ impl Core {
     }
 
     /// Returns the login monitor, which lists this node's refused logins and banned addresses.
-    pub fn door(&self) -> &Arc<Door> {
-        &self.services.door
+    pub fn login_monitor(&self) -> &Arc<LoginMonitor> {
+        &self.services.login_monitor
     }
 
     /// Returns the number of sessions on this node, including logins in progress.

@@ -5,13 +5,13 @@ mod in_place;
 mod transfer;
 mod upload;
 mod upload_handle;
-mod upload_room;
+mod upload_quota;
 mod upload_state;
 mod written;
 
 pub(crate) use directory::OpenDirectory;
-pub(crate) use in_place::{InPlace, leave, resize};
+pub(crate) use in_place::{InPlaceFile, release_inode, resize};
 pub(crate) use transfer::Transfer;
 pub(crate) use upload::Upload;
 pub(crate) use upload_handle::UploadHandle;
-pub(crate) use upload_room::{Place, UploadRoom};
+pub(crate) use upload_quota::{PublishTarget, UploadQuota};

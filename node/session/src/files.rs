@@ -11,7 +11,7 @@ pub use flotilla_vfs::{DirEntry, FileKind, FileStat, SetStat, Space};
 
 /// The error of a file operation. Each front end maps it to its own status codes.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum FileError {
     #[error("no such file or directory")]
     NotFound,
     #[error("already exists")]
@@ -70,32 +70,32 @@ pub struct SpaceLeft {
     pub read_only: bool,
 }
 
-/// The file operations of a session. Each call checks permissions and the gate, and returns [`Failure::SessionOver`]
+/// The file operations of a session. Each call checks permissions and the gate, and returns [`FileError::SessionOver`]
 /// after a cut or a lost lease.
 #[async_trait]
 pub trait Files: Send + Sync + 'static {
-    async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, Failure>;
-    async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, Failure>;
-    async fn stat(&self, path: &[u8]) -> Result<FileStat, Failure>;
-    async fn lstat(&self, path: &[u8]) -> Result<FileStat, Failure>;
-    async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), Failure>;
-    async fn remove(&self, path: &[u8]) -> Result<(), Failure>;
-    async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), Failure>;
-    async fn remove_dir(&self, path: &[u8]) -> Result<(), Failure>;
+    async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, FileError>;
+    async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError>;
+    async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError>;
+    async fn lstat(&self, path: &[u8]) -> Result<FileStat, FileError>;
+    async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError>;
+    async fn remove(&self, path: &[u8]) -> Result<(), FileError>;
+    async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), FileError>;
+    async fn remove_dir(&self, path: &[u8]) -> Result<(), FileError>;
     /// Returns the absolute, canonical form of a client path. The path need not exist.
-    async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, Failure>;
+    async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, FileError>;
     /// Renames a file or folder. Fails if the target exists (SFTP draft-02, section 6.5).
-    async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure>;
-    async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure>;
-    async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, Failure>;
-    async fn symlink(&self, target: &[u8], link: &[u8]) -> Result<(), Failure>;
-    async fn space(&self, path: &[u8]) -> Result<SpaceLeft, Failure>;
-    async fn hard_link(&self, _from: &[u8], _to: &[u8]) -> Result<(), Failure> {
-        Err(Failure::Unsupported("hard links"))
+    async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError>;
+    async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError>;
+    async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, FileError>;
+    async fn symlink(&self, target: &[u8], link: &[u8]) -> Result<(), FileError>;
+    async fn space(&self, path: &[u8]) -> Result<SpaceLeft, FileError>;
+    async fn hard_link(&self, _from: &[u8], _to: &[u8]) -> Result<(), FileError> {
+        Err(FileError::Unsupported("hard links"))
     }
     /// Like [`Self::set_stat`], but does not follow a final symlink.
-    async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat) -> Result<(), Failure> {
-        Err(Failure::Unsupported("attributes of symlinks"))
+    async fn set_link_stat(&self, _path: &[u8], _wanted: SetStat) -> Result<(), FileError> {
+        Err(FileError::Unsupported("attributes of symlinks"))
     }
     /// Returns whether the storage reads ahead by itself, so that the front end need not.
     fn reads_ahead(&self) -> bool {
@@ -112,21 +112,21 @@ pub trait Files: Send + Sync + 'static {
 pub trait OpenFile: Send + Sync + 'static {
     /// Appends data from the page cache to `out` without blocking, after the usual checks. Returns `None` if the caller
     /// must use [`Self::read`]. The bytes are not counted until [`Self::note_read`].
-    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>>;
+    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>>;
     /// Counts bytes from [`Self::read_now`] that are sent to the client. Bytes that are discarded and read again do not
     /// count.
     fn note_read(&self, _bytes: usize) {}
     /// Reads up to `len` bytes. The result is empty at the end of the file.
-    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure>;
+    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError>;
     /// Charges any growth, and then writes `data`. After a failure, [`Self::close`] fails too.
-    async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure>;
-    async fn stat(&self) -> Result<FileStat, Failure>;
-    async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure>;
-    async fn sync(&self) -> Result<(), Failure>;
+    async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError>;
+    async fn stat(&self) -> Result<FileStat, FileError>;
+    async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError>;
+    async fn sync(&self) -> Result<(), FileError>;
     /// Closes the file, and publishes it if it is an upload. `Ok` means that the file is stored (promise P5).
     ///
     /// Call it exactly once, after all writes have returned.
-    async fn close(&self) -> Result<(), Failure>;
+    async fn close(&self) -> Result<(), FileError>;
     /// Returns, after the close, whether the file was removed while it was open. Dropping the handle then frees its
     /// disk space, which can block.
     fn frees_room(&self) -> bool {
@@ -145,5 +145,5 @@ pub trait OpenFile: Send + Sync + 'static {
 #[async_trait]
 pub trait OpenDir: Send + Sync {
     /// Returns up to `max` entries, and none at the end of the directory.
-    async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, Failure>;
+    async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, FileError>;
 }

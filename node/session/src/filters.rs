@@ -6,7 +6,7 @@ use flotilla_auth::Cidr;
 use flotilla_model::{Filters, Status, User};
 
 use crate::connection::Protocol;
-use crate::door::{Cause, Why};
+use crate::login_monitor::{RefusalCause, RefusalReason};
 use crate::text::utc;
 
 /// The reason why a user may not log in, even with a valid credential. Only operators see it. Clients get the same
@@ -27,13 +27,13 @@ pub enum LoginForbidden {
 }
 
 impl LoginForbidden {
-    pub fn why(self) -> Why {
+    pub fn reason(self) -> RefusalReason {
         let cause = match self {
-            LoginForbidden::Disabled => Cause::Disabled,
-            LoginForbidden::Expired(_) => Cause::Expired,
-            LoginForbidden::Address(_) => Cause::Address,
-            LoginForbidden::Method(_) => Cause::Method,
-            LoginForbidden::Protocol(_) => Cause::Protocol,
+            LoginForbidden::Disabled => RefusalCause::Disabled,
+            LoginForbidden::Expired(_) => RefusalCause::Expired,
+            LoginForbidden::Address(_) => RefusalCause::Address,
+            LoginForbidden::Method(_) => RefusalCause::Method,
+            LoginForbidden::Protocol(_) => RefusalCause::Protocol,
         };
         cause.because(self.to_string())
     }
@@ -41,7 +41,7 @@ impl LoginForbidden {
 
 /// The properties of a login attempt that the filters check.
 #[derive(Clone, Copy, Debug)]
-pub struct Attempt {
+pub struct LoginAttempt {
     pub address: IpAddr,
     pub protocol: Protocol,
     pub method: &'static str,
@@ -49,7 +49,7 @@ pub struct Attempt {
     pub wall_ms: u64,
 }
 
-pub fn judge(user: &User, attempt: Attempt) -> Result<(), LoginForbidden> {
+pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbidden> {
     if user.status == Status::Disabled {
         return Err(LoginForbidden::Disabled);
     }

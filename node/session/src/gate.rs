@@ -58,7 +58,7 @@ pub struct AbortId(usize);
 
 /// Whether socket writes are blocked, and the time at which they last progressed or began to block.
 #[derive(Clone, Copy)]
-struct Sending {
+struct SendState {
     progressed: Instant,
     blocked: bool,
 }
@@ -70,7 +70,7 @@ pub struct Gate {
     lease: OnceLock<Arc<Lease>>,
     ended: OnceLock<EndReason>,
     /// Held during each write's system call, and by a cut while it resets the connection.
-    sending: Mutex<Sending>,
+    sending: Mutex<SendState>,
     /// The hooks that reset the connection's sockets. They are changed and run only while `sending` is locked.
     aborts: Mutex<Vec<Option<AbortHook>>>,
     wakers: Mutex<Vec<Waker>>,
@@ -82,7 +82,7 @@ impl Default for Gate {
         Gate {
             lease: OnceLock::new(),
             ended: OnceLock::new(),
-            sending: Mutex::new(Sending { progressed: Instant::now(), blocked: false }),
+            sending: Mutex::new(SendState { progressed: Instant::now(), blocked: false }),
             aborts: Mutex::default(),
             wakers: Mutex::new(Vec::new()),
             changed: tokio::sync::Notify::new(),
@@ -164,9 +164,9 @@ impl Gate {
         let written = syscall();
         match &written {
             Ok(0) => {}
-            Ok(_) => *sending = Sending { progressed: Instant::now(), blocked: false },
+            Ok(_) => *sending = SendState { progressed: Instant::now(), blocked: false },
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && !sending.blocked => {
-                *sending = Sending { progressed: Instant::now(), blocked: true };
+                *sending = SendState { progressed: Instant::now(), blocked: true };
             }
             Err(_) => {}
         }

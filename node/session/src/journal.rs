@@ -45,12 +45,12 @@ impl Journal {
             let events: Vec<FileEvent> = self.waiting.lock().0.iter().take(MAX_FILE_EVENTS).cloned().collect();
             let (count, lost) = (events.len(), std::mem::take(&mut self.waiting.lock().1));
             let command = Command::Files(FilesCommand::Tell { events, lost });
-            let told =
+            let submitted =
                 cluster.submit_with_retry(RetriedCommand::new(&lease, command, RetryPolicy::Endless), drop).await;
             let mut waiting = self.waiting.lock();
             waiting.0.drain(..count);
             // A failed batch may still be in the log, so it counts as lost and is not sent again.
-            waiting.1 += if told.is_ok() { 0 } else { lost + count as u64 };
+            waiting.1 += if submitted.is_ok() { 0 } else { lost + count as u64 };
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::registry::Registry;
 
 /// The maximum sleep between checks. Each renewal moves the deadline, and a timer that was stopped must be noticed
 /// soon.
-const LOOK_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(cluster: Arc<dyn Cluster>, registry: Arc<Registry>) {
     let mut changes = cluster.lease_changes();
@@ -30,7 +30,7 @@ pub(crate) async fn run(cluster: Arc<dyn Cluster>, registry: Arc<Registry>) {
             }
             continue;
         }
-        let wait = if left > 0 { Duration::from_nanos(left).min(LOOK_AT_LEAST_EVERY) } else { LOOK_AT_LEAST_EVERY };
+        let wait = if left > 0 { Duration::from_nanos(left).min(MAX_CHECK_INTERVAL) } else { MAX_CHECK_INTERVAL };
         if let Ok(Err(_)) = tokio::time::timeout(wait, changes.changed()).await {
             return;
         }

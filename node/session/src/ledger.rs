@@ -14,29 +14,29 @@
 //!    discarded at once.
 //! 4. It calls [`Charge::publish`] after publishing an upload, or after each write that grew a file in place. It calls
 //!    [`Charge::give_back`] after unlinking a staged file.
-//! 5. It calls [`AccountHandle::measuring`] before capturing a file, and [`Measuring::measure_now`] before measuring
-//!    it. Then it calls [`Measuring::credit`], or [`Measuring::hold`] if the file is open on this node. If the file
+//! 5. It calls [`AccountHandle::begin_capture`] before capturing a file, and [`CaptureGuard::measure_now`] before measuring
+//!    it. Then it calls [`CaptureGuard::credit`], or [`CaptureGuard::hold`] if the file is open on this node. If the file
 //!    earns no credit, it drops the guard, and calls [`AccountHandle::mark`] if usage is over-counted.
-//! 6. It reports operations that a scan can miss, with [`AccountHandle::moving`], [`AccountHandle::shrinking`] and
-//!    [`AccountHandle::writing_in_place`].
+//! 6. It reports operations that a scan can miss, with [`AccountHandle::begin_rename`], [`AccountHandle::begin_shrink`] and
+//!    [`AccountHandle::begin_in_place_write`].
 //! 7. It calls [`AccountHandle::leave`] after all jobs and charges have ended, and before `CloseSession`.
 
 mod account;
 mod charge;
+mod charge_context;
 mod credit;
 mod driver;
 mod fence;
-mod first;
+mod first_grant;
 mod inspect;
 mod parts;
 mod progress;
 mod recount;
 mod scan;
+mod scan_guards;
 mod scan_live;
-mod seat;
 mod settle;
 mod submit;
-mod unseen;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,14 +51,14 @@ use flotilla_model::{AccountId, Amount, Effect, LogIndex, SessionId, State, User
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-pub use account::{AccountHandle, Room, RoomLeft};
+pub use account::{AccountHandle, LimitBalance, RemainingQuota};
 pub use charge::Charge;
-pub use credit::{HeldCredit, Measuring};
+pub use credit::{CaptureGuard, HeldCredit};
 use driver::Driver;
 pub use progress::Progress;
 pub(crate) use scan::LeaseGuard;
+pub use scan_guards::{InPlaceWriteGuard, MoveGuard};
 pub(crate) use submit::counted;
-pub use unseen::{Moving, WritingInPlace};
 
 use crate::storages::Storages;
 
@@ -103,7 +103,7 @@ impl Default for LedgerConfig {
 
 /// The reason why a session cannot use its account.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EnterRefused {
+pub enum EnterError {
     #[error("account {0} does not exist here")]
     NoAccount(AccountId),
     #[error("no session of this epoch is open on account {0}")]
@@ -116,7 +116,7 @@ pub enum EnterRefused {
 
 /// The session that enters an account, with the values of its applied `OpenSession`.
 #[derive(Clone)]
-pub struct Entering {
+pub struct EnterRequest {
     pub session: SessionId,
     pub account: AccountId,
     pub username: Username,
@@ -137,7 +137,7 @@ pub(crate) struct Inner {
     storages: Arc<Storages>,
     config: LedgerConfig,
     runtime: tokio::runtime::Handle,
-    books: Mutex<BTreeMap<EngineKey, Arc<Driver>>>,
+    engines: Mutex<BTreeMap<EngineKey, Arc<Driver>>>,
     /// The accounts that the watcher task must reconcile next.
     touched: Mutex<BTreeSet<AccountId>>,
     touch: Notify,
@@ -151,7 +151,7 @@ pub(crate) struct Inner {
     reserved: Mutex<BTreeMap<SessionId, EngineKey>>,
     /// Incremented when an epoch may have ended. A session that fenced at a lower count must check again (protocol rule
     /// 8.5).
-    ends: AtomicU64,
+    epoch_changes: AtomicU64,
     scans: scan::Candidates,
     recounts: recount::Recounts,
     stop: CancellationToken,
@@ -165,14 +165,14 @@ impl Ledger {
             storages,
             config,
             runtime: tokio::runtime::Handle::current(),
-            books: Mutex::default(),
+            engines: Mutex::default(),
             touched: Mutex::default(),
             touch: Notify::new(),
             due: Mutex::default(),
             settle_now: Notify::new(),
             seen: Mutex::default(),
             reserved: Mutex::default(),
-            ends: AtomicU64::new(1),
+            epoch_changes: AtomicU64::new(1),
             scans: scan::Candidates::default(),
             recounts: recount::Recounts::default(),
             stop: CancellationToken::new(),
@@ -192,14 +192,14 @@ impl Ledger {
         self.inner.take_first_grants(state, changed);
         match changed {
             StateChange::Everything => {
-                self.inner.all_books().iter().for_each(take_up_limits);
+                self.inner.all_engines().iter().for_each(wait_for_running_charge);
                 self.inner.epoch_changed();
             }
             StateChange::Rows(effects) => {
                 for effect in effects {
                     match effect {
                         Effect::Account(account) => {
-                            self.inner.books_of(*account).iter().for_each(take_up_limits);
+                            self.inner.engines_of(*account).iter().for_each(wait_for_running_charge);
                             self.inner.touch(*account);
                         }
                         Effect::Node(_) => self.inner.epoch_changed(),
@@ -220,63 +220,67 @@ impl Ledger {
     ///
     /// The first use of a limited root counts its contents. If that takes too long, a scan counts them, and no quota is
     /// granted until then.
-    pub async fn enter(&self, who: Entering, lease: Arc<Lease>) -> Result<AccountHandle, EnterRefused> {
-        account::enter(&self.inner, who, lease).await
+    pub async fn enter(&self, request: EnterRequest, lease: Arc<Lease>) -> Result<AccountHandle, EnterError> {
+        account::enter(&self.inner, request, lease).await
     }
 
     /// Stops the ledger's tasks, after the sessions have left. Unsettled usage stays charged until a scan.
     pub fn stop(&self) {
         self.inner.stop.cancel();
         // Each driver holds the ledger, so this breaks a reference cycle.
-        self.inner.books.lock().expect("no panic while locked").clear();
+        self.inner.engines.lock().expect("no panic while locked").clear();
     }
 }
 
 /// Waits for a charge in progress, which may have read an older state. A new or lower limit binds from then on
 /// (protocol rule 4.4).
-fn take_up_limits(book: &Arc<Driver>) {
-    drop(book.lock());
+fn wait_for_running_charge(engine: &Arc<Driver>) {
+    drop(engine.lock());
 }
 
 impl Inner {
     fn touch(&self, account: AccountId) {
-        self.look_again(account);
+        self.schedule_reconcile(account);
         self.scans.note(account);
     }
 
-    fn look_again(&self, account: AccountId) {
+    fn schedule_reconcile(&self, account: AccountId) {
         self.touched.lock().expect("no panic while locked").insert(account);
         self.touch.notify_one();
     }
 
     fn epoch_changed(&self) {
-        self.ends.fetch_add(1, Ordering::AcqRel);
+        self.epoch_changes.fetch_add(1, Ordering::AcqRel);
         self.touch_all();
         self.scans.note_all();
     }
 
     fn touch_all(&self) {
-        let accounts: Vec<AccountId> = self.all_books().iter().map(|book| book.key.account).collect();
+        let accounts: Vec<AccountId> = self.all_engines().iter().map(|engine| engine.key.account).collect();
         self.touched.lock().expect("no panic while locked").extend(accounts);
         self.touch.notify_one();
     }
 
-    fn all_books(&self) -> Vec<Arc<Driver>> {
-        self.books.lock().expect("no panic while locked").values().cloned().collect()
+    fn all_engines(&self) -> Vec<Arc<Driver>> {
+        self.engines.lock().expect("no panic while locked").values().cloned().collect()
     }
 
-    fn book(&self, key: EngineKey) -> Option<Arc<Driver>> {
-        self.books.lock().expect("no panic while locked").get(&key).cloned()
+    fn engine(&self, key: EngineKey) -> Option<Arc<Driver>> {
+        self.engines.lock().expect("no panic while locked").get(&key).cloned()
     }
 
-    fn books_of(&self, account: AccountId) -> Vec<Arc<Driver>> {
+    fn engines_of(&self, account: AccountId) -> Vec<Arc<Driver>> {
         let first = EngineKey { account, node: self.cluster.node(), epoch: flotilla_model::Epoch(0), since: 0 };
-        let books = self.books.lock().expect("no panic while locked");
-        books.range(first..).take_while(|(key, _)| key.account == account).map(|(_, book)| Arc::clone(book)).collect()
+        let engines = self.engines.lock().expect("no panic while locked");
+        engines
+            .range(first..)
+            .take_while(|(key, _)| key.account == account)
+            .map(|(_, engine)| Arc::clone(engine))
+            .collect()
     }
 
     /// Queues a quota engine for the next settlement. With `at_once`, that settlement starts immediately.
-    fn book_is_due(&self, key: EngineKey, at_once: bool) {
+    fn schedule_settlement(&self, key: EngineKey, at_once: bool) {
         self.due.lock().expect("no panic while locked").insert(key);
         if at_once {
             self.settle_now.notify_one();

@@ -1,11 +1,10 @@
 //! The session core under every front end. It handles logins, permissions, quota, lease checks and file operations.
 
 pub mod actions;
-mod agent;
+mod callbacks;
 mod captures;
 pub mod connection;
 pub mod core;
-pub mod door;
 mod file;
 pub mod files;
 mod filters;
@@ -14,10 +13,10 @@ mod journal;
 mod lease_watch;
 pub mod ledger;
 pub mod login;
+pub mod login_monitor;
 mod mount;
 mod moves;
 mod open_inodes;
-mod own_storages;
 pub mod path;
 mod registry;
 pub mod rights;
@@ -26,16 +25,17 @@ pub mod session;
 mod slot;
 mod storages;
 mod text;
+mod user_storages;
 mod verb;
 
 pub use connection::{Connection, Protocol};
 pub use core::Core;
-pub use door::{Cause, Door, Why};
 pub use files::*;
 pub use gate::{EndReason, Gate};
-pub use login::{Admitted, AuthOutcome, Credential};
-pub use own_storages::{LoginUnavailable, Opener, Vouched};
+pub use login::{AdmittedSession, AuthOutcome, Credential};
+pub use login_monitor::{LoginMonitor, RefusalCause, RefusalReason};
 pub use path::VPath;
 pub use services::{CoreConfig, StoragePaths};
-pub use session::{Bandwidth, ChannelRefused, Session, Via};
+pub use session::{Bandwidth, ChannelRefused, RequestSource, Session};
 pub use storages::{StorageStatus, Storages};
+pub use user_storages::{ExternalUser, LoginUnavailable, UserStorageFactory};

@@ -2,11 +2,11 @@
 
 mod admit;
 mod authenticate;
-mod judge;
+mod external;
 mod offers;
-mod outside;
 mod owner;
 mod upgrade;
+mod verify;
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl Credential {
 
 /// The result of a login attempt.
 pub enum AuthOutcome {
-    Accepted(Admitted),
+    Accepted(AdmittedSession),
     /// The offered key will be accepted if the client signs with it.
     KeyAcceptable,
     /// The credential is valid, but no session can be opened. The text gives the reason, in at most 400 bytes.
@@ -53,13 +53,13 @@ pub enum AuthOutcome {
 }
 
 /// An admitted session, which the front end holds for the life of the connection. Dropping it ends the session.
-pub struct Admitted {
+pub struct AdmittedSession {
     session: Arc<Session>,
 }
 
-impl Admitted {
+impl AdmittedSession {
     pub(crate) fn new(session: Arc<Session>) -> Self {
-        Admitted { session }
+        AdmittedSession { session }
     }
 
     pub fn session(&self) -> &Arc<Session> {
@@ -67,7 +67,7 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for AdmittedSession {
     fn drop(&mut self) {
         self.session.finish("connection closed");
     }

@@ -9,7 +9,7 @@ mod events;
 mod kept;
 mod notes;
 mod operation;
-mod room;
+mod quota;
 mod series;
 mod uploads;
 
@@ -25,11 +25,11 @@ pub(crate) use change::{Change, ReadOnly};
 pub(crate) use command_log::Line;
 pub(crate) use kept::Resume;
 pub(crate) use notes::target_of;
-pub(crate) use room::settle;
+pub(crate) use quota::settle;
 
 use crate::file::Upload;
-use crate::files::Failure;
-use crate::ledger::{AccountHandle, Entering};
+use crate::files::FileError;
+use crate::ledger::{AccountHandle, EnterRequest};
 use crate::path::VPath;
 use crate::services::{CoreConfig, Services};
 use crate::session::Session;
@@ -53,7 +53,7 @@ pub(crate) struct MountState {
     /// The session's unpublished uploads, which are looked up by parent inode and name.
     uploads: Mutex<Vec<Arc<Upload>>>,
     series: Mutex<series::Series>,
-    shown: kept::Shown,
+    shown_sizes: kept::ShownSizes,
 }
 
 impl Deref for Mount {
@@ -75,7 +75,7 @@ impl MountState {
     pub async fn open_home(
         services: &Arc<Services>,
         user: &User,
-        entering: Entering,
+        entering: EnterRequest,
         lease: &Arc<Lease>,
     ) -> Result<Self, String> {
         let account_id = entering.account;
@@ -85,7 +85,7 @@ impl MountState {
         let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
         let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
         let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-        let checked = services.storages.own.check_passphrase(&user.username, &storage.storage, &*root).await;
+        let checked = services.storages.user_storages.check_passphrase(&user.username, &storage.storage, &*root).await;
         checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
 
         let account = services.ledger.enter(entering, Arc::clone(lease)).await.map_err(|error| error.to_string())?;
@@ -97,7 +97,7 @@ impl MountState {
             root: ReadOnly::new(root),
             uploads: Mutex::default(),
             series: Mutex::default(),
-            shown: kept::Shown::default(),
+            shown_sizes: kept::ShownSizes::default(),
         })
     }
 
@@ -117,12 +117,12 @@ impl Session {
     }
 
     /// Returns the mount that holds a client's path, and the canonical path within that mount.
-    pub(crate) fn resolve(&self, path: &[u8]) -> Result<(Mount, VPath), Failure> {
+    pub(crate) fn resolve(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
         Ok((self.home(), VPath::parse(path)?))
     }
 
     /// Resolves the two paths of a rename or a hard link, which must be in one mount.
-    pub(crate) fn resolve_pair(&self, from: &[u8], to: &[u8]) -> Result<(Mount, VPath, VPath), Failure> {
+    pub(crate) fn resolve_pair(&self, from: &[u8], to: &[u8]) -> Result<(Mount, VPath, VPath), FileError> {
         let ((mount, from), (target_mount, to)) = (self.resolve(from)?, self.resolve(to)?);
         if Arc::ptr_eq(&mount.state, &target_mount.state) {
             Ok((mount, from, to))

@@ -1,11 +1,11 @@
 //! Adopts the moves of user homes that have no runner, and makes one attempt at each (protocol section 15).
 
 mod attempt;
-mod careful;
 mod clear;
 mod copy;
 mod home;
 mod journal;
+mod no_clobber;
 mod pass;
 mod removal;
 mod stages;
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::services::Services;
 
 /// The maximum number of concurrent moves on one node.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_MOVES: usize = 2;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts due moves for the life of the node. Once `draining` is cancelled, the node leaves its moves to others.
@@ -36,7 +36,7 @@ pub(crate) async fn run(services: Arc<Services>, draining: CancellationToken) {
         for (row, lease) in
             state.moves().filter(|row| state.move_is_due(row)).filter_map(|row| Some((row, lease.clone()?)))
         {
-            if running.len() < AT_ONCE && !running.contains_key(&row.username) {
+            if running.len() < MAX_CONCURRENT_MOVES && !running.contains_key(&row.username) {
                 let attempt = attempt::run(Arc::clone(&services), lease, row.username.clone(), draining.child_token());
                 running.insert(row.username.clone(), attempts.spawn(attempt));
             }

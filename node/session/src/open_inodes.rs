@@ -12,7 +12,7 @@ use flotilla_vfs::{CreditClaim, FileStat, InodeName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 
-use crate::ledger::{HeldCredit, Measuring};
+use crate::ledger::{CaptureGuard, HeldCredit};
 
 /// A file that has open handles on this node.
 pub(crate) struct OpenInode {
@@ -24,13 +24,13 @@ pub(crate) struct OpenInode {
     /// Whether this node created the file, and knows of no other node that has extended it.
     own: AtomicBool,
     /// The value of `AccountHandle::alone_since` at the file's last stat, or 0 if it was `None`.
-    looked_alone: AtomicU64,
+    alone_since_at_stat: AtomicU64,
     growing: AsyncMutex<()>,
-    users: Mutex<Users>,
+    handle_state: Mutex<HandleState>,
 }
 
 #[derive(Default)]
-struct Users {
+struct HandleState {
     handles: usize,
     /// The credit of a removed or replaced file, which is released with the last handle.
     held: Option<HeldCredit>,
@@ -42,12 +42,12 @@ impl OpenInode {
     }
 
     /// Raises the charged size to an observed size, for which its writer has paid. Returns the previous value.
-    pub fn found(&self, size: u64) -> u64 {
+    pub fn observe_size(&self, size: u64) -> u64 {
         self.charged.fetch_max(size, Ordering::AcqRel)
     }
 
     /// Records that this node has just created the file.
-    pub fn made_here(&self) {
+    pub fn set_created_locally(&self) {
         self.own.store(true, Ordering::Release);
     }
 
@@ -59,13 +59,13 @@ impl OpenInode {
     /// Returns whether this node removed or replaced the file while it was open. Its credit then waits for the last
     /// handle.
     pub fn is_removed(&self) -> bool {
-        self.users.lock().held.is_some()
+        self.handle_state.lock().held.is_some()
     }
 
     /// Locks the file for growth. So no writer can rely on quota that another has charged but not yet written.
-    pub async fn lock(&self) -> Growing<'_> {
+    pub async fn lock(&self) -> GrowthLock<'_> {
         let held = self.growing.lock().await;
-        Growing { inode: self, _held: held }
+        GrowthLock { inode: self, _held: held }
     }
 
     /// Credits the file's whole charged size, including growth after it was measured.
@@ -74,18 +74,18 @@ impl OpenInode {
     }
 }
 
-pub(crate) struct Growing<'a> {
+pub(crate) struct GrowthLock<'a> {
     inode: &'a OpenInode,
     _held: AsyncMutexGuard<'a, ()>,
 }
 
-impl Growing<'_> {
+impl GrowthLock<'_> {
     pub fn charged(&self) -> u64 {
         self.inode.charged()
     }
 
     pub fn set(&self, charged: u64) {
-        self.inode.found(charged);
+        self.inode.observe_size(charged);
     }
 
     pub fn is_stale(&self, scan: LogIndex) -> bool {
@@ -98,34 +98,34 @@ impl Growing<'_> {
 
     /// Returns whether another node may have extended the file since its last stat.
     pub fn may_be_longer(&self, alone_since: Option<LogIndex>) -> bool {
-        alone_since.is_none_or(|since| since != self.inode.looked_alone.load(Ordering::Acquire))
+        alone_since.is_none_or(|since| since != self.inode.alone_since_at_stat.load(Ordering::Acquire))
     }
 
-    pub fn looked(&self, alone_since: Option<LogIndex>) {
-        self.inode.looked_alone.store(alone_since.unwrap_or(0), Ordering::Release);
+    pub fn record_stat(&self, alone_since: Option<LogIndex>) {
+        self.inode.alone_since_at_stat.store(alone_since.unwrap_or(0), Ordering::Release);
     }
 
     /// Updates the charged size from `stat`. Returns `true` if another node has extended a file that this node created,
     /// so both may have paid for the same bytes.
-    pub fn found(&self, stat: &FileStat) -> bool {
+    pub fn observe_stat(&self, stat: &FileStat) -> bool {
         // A file that another node has removed is credited by that node, so its size does not count as paid for.
         if stat.links == 0 && !self.inode.is_removed() {
             return false;
         }
-        stat.size > self.inode.found(stat.size) && self.inode.own.swap(false, Ordering::AcqRel)
+        stat.size > self.inode.observe_size(stat.size) && self.inode.own.swap(false, Ordering::AcqRel)
     }
 
     /// Resets the charged size to the current size after a scan, which counted only the bytes that it found.
-    pub fn set_anew(&self, size: u64, scan: LogIndex) {
+    pub fn reset_after_scan(&self, size: u64, scan: LogIndex) {
         self.inode.charged.store(size, Ordering::Release);
         self.inode.known_at.store(scan, Ordering::Release);
     }
 }
 
 /// One handle on an open inode. Dropping the last one credits the file, if it was removed meanwhile.
-pub(crate) struct OpenHere(Arc<OpenInode>);
+pub(crate) struct InodeHandle(Arc<OpenInode>);
 
-impl OpenHere {
+impl InodeHandle {
     pub fn inode(&self) -> &Arc<OpenInode> {
         &self.0
     }
@@ -136,10 +136,10 @@ impl OpenHere {
     }
 }
 
-impl Drop for OpenHere {
+impl Drop for InodeHandle {
     fn drop(&mut self) {
         let held = {
-            let mut users = self.0.users.lock();
+            let mut users = self.0.handle_state.lock();
             users.handles -= 1;
             if users.handles == 0 { users.held.take() } else { None }
         };
@@ -168,19 +168,19 @@ struct Table {
 impl OpenInodes {
     /// Registers an open handle. Check the file's link count afterwards. If it is zero, the file may have been captured
     /// before the handle was registered.
-    pub fn enter(&self, account: AccountId, epoch: u64, inode: InodeName) -> OpenHere {
+    pub fn enter(&self, account: AccountId, epoch: u64, inode: InodeName) -> InodeHandle {
         let mut table = self.table();
         let known = table.by_name.get(&(account, epoch, inode)).and_then(Weak::upgrade);
         let known = known.unwrap_or_else(|| table.add((account, epoch, inode)));
-        known.users.lock().handles += 1;
-        OpenHere(known)
+        known.handle_state.lock().handles += 1;
+        InodeHandle(known)
     }
 
     /// Credits a captured file, now or once its last handle is closed.
-    pub fn credit(&self, account: AccountId, epoch: u64, measuring: Measuring, claim: CreditClaim) {
+    pub fn credit(&self, account: AccountId, epoch: u64, measuring: CaptureGuard, claim: CreditClaim) {
         let known = self.table().by_name.get(&(account, epoch, claim.inode)).and_then(Weak::upgrade);
         let Some(inode) = known else { return measuring.credit(claim) };
-        let mut users = inode.users.lock();
+        let mut users = inode.handle_state.lock();
         let held = measuring.hold(claim);
         if users.handles == 0 {
             drop(users);
@@ -206,9 +206,9 @@ impl Table {
             charged: AtomicU64::new(0),
             known_at: AtomicU64::new(0),
             own: AtomicBool::new(false),
-            looked_alone: AtomicU64::new(0),
+            alone_since_at_stat: AtomicU64::new(0),
             growing: AsyncMutex::default(),
-            users: Mutex::default(),
+            handle_state: Mutex::default(),
         };
         let inode = Arc::new(inode);
         self.by_name.insert(key, Arc::downgrade(&inode));

@@ -1,7 +1,7 @@
 //! Lexically normalized client paths. They are bytes, relative to the session's root, without `.`, `..` or empty
 //! components.
 
-use crate::files::Failure;
+use crate::files::FileError;
 
 const MAX_PATH_BYTES: usize = 4096;
 const MAX_NAME_BYTES: usize = 255;
@@ -12,17 +12,17 @@ pub struct VPath(Vec<u8>);
 
 impl VPath {
     /// Parses a path from a client. Relative paths start at the root, and `..` of the root is the root.
-    pub fn parse(sent: &[u8]) -> Result<Self, Failure> {
+    pub fn parse(sent: &[u8]) -> Result<Self, FileError> {
         Self::parse_from(&VPath(Vec::new()), sent)
     }
 
     /// Parses a path that is relative to `folder`, such as a symlink's target.
-    pub fn parse_from(folder: &VPath, sent: &[u8]) -> Result<Self, Failure> {
+    pub fn parse_from(folder: &VPath, sent: &[u8]) -> Result<Self, FileError> {
         if sent.len() > MAX_PATH_BYTES {
-            return Err(Failure::Invalid(format!("path is longer than {MAX_PATH_BYTES} bytes")));
+            return Err(FileError::Invalid(format!("path is longer than {MAX_PATH_BYTES} bytes")));
         }
         if sent.contains(&0) {
-            return Err(Failure::Invalid("path contains NUL".into()));
+            return Err(FileError::Invalid("path contains NUL".into()));
         }
         let mut parts: Vec<&[u8]> = if sent.starts_with(b"/") { Vec::new() } else { folder.components().collect() };
         for part in sent.split(|byte| *byte == b'/') {
@@ -30,14 +30,14 @@ impl VPath {
                 b"" | b"." => {}
                 b".." => _ = parts.pop(),
                 _ if part.len() > MAX_NAME_BYTES => {
-                    return Err(Failure::Invalid(format!("name is longer than {MAX_NAME_BYTES} bytes")));
+                    return Err(FileError::Invalid(format!("name is longer than {MAX_NAME_BYTES} bytes")));
                 }
                 _ => parts.push(part),
             }
         }
         let joined = parts.join(&b'/');
         if joined.len() > MAX_PATH_BYTES {
-            return Err(Failure::Invalid(format!("path is longer than {MAX_PATH_BYTES} bytes")));
+            return Err(FileError::Invalid(format!("path is longer than {MAX_PATH_BYTES} bytes")));
         }
         Ok(VPath(joined))
     }
@@ -91,7 +91,7 @@ impl VPath {
 
     /// Formats the first 256 bytes of the absolute path for logs. Invalid UTF-8 is escaped as `\xNN`, so that such
     /// names stay distinct.
-    pub fn shown(&self) -> String {
+    pub fn to_log_string(&self) -> String {
         let absolute = self.absolute();
         let mut text = String::with_capacity(absolute.len());
         for part in absolute[..absolute.len().min(256)].utf8_chunks() {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     fn shown(sent: &[u8]) -> String {
-        VPath::parse(sent).map_or_else(|error| error.to_string(), |path| path.shown())
+        VPath::parse(sent).map_or_else(|error| error.to_string(), |path| path.to_log_string())
     }
 
     #[test]

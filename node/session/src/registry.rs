@@ -11,7 +11,7 @@ use flotilla_cluster::{ActiveTransfer, LastRequest, MAX_LAST_REQUESTS, MAX_TRANS
 use flotilla_model::{Effect, NodeId, SessionId, State, Username, WallTime};
 use parking_lot::Mutex;
 
-use crate::connection::{Connection, Life};
+use crate::connection::{ClientLiveness, Connection};
 use crate::gate::EndReason;
 use crate::session::Lifecycle;
 
@@ -88,12 +88,12 @@ impl Registry {
     /// Returns the time of each session's last request.
     pub fn last_requests(&self) -> Vec<LastRequest> {
         let now = SystemTime::now();
-        let told = |entry: &Arc<Entry>| {
-            let at = now.checked_sub(entry.connection.rest()).unwrap_or(UNIX_EPOCH);
+        let last_request = |entry: &Arc<Entry>| {
+            let at = now.checked_sub(entry.connection.idle_time()).unwrap_or(UNIX_EPOCH);
             let at = at.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
             LastRequest { session: entry.id, at }
         };
-        self.all().iter().take(MAX_LAST_REQUESTS).map(told).collect()
+        self.all().iter().take(MAX_LAST_REQUESTS).map(last_request).collect()
     }
 
     fn of_user(&self, username: &Username) -> Vec<Arc<Entry>> {
@@ -182,10 +182,10 @@ impl Entry {
         if self.is_ending() {
             return ProbeAnswer::Closing;
         }
-        if self.connection.life() == Life::Alive || self.connection.ask().await {
+        if self.connection.liveness() == ClientLiveness::Alive || self.connection.probe_client().await {
             return if self.is_ending() { ProbeAnswer::Closing } else { ProbeAnswer::Alive };
         }
-        if self.connection.is_unknown() {
+        if self.connection.is_probe_blocked() {
             return ProbeAnswer::Alive;
         }
         self.connection.gate().cut(EndReason::Silent);

@@ -15,24 +15,24 @@ use flotilla_model::{Permission, User};
 use flotilla_vfs::{FileKind, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 use parking_lot::Mutex;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::path::VPath;
 
 /// A user's record, with the case sensitivity of the user's storage.
-pub(crate) struct Member {
+pub(crate) struct StorageUser {
     user: Arc<User>,
     /// Whether the storage ignores case, so that `/REPORTS` is `/reports`.
     case_folding: bool,
 }
 
-impl Member {
+impl StorageUser {
     pub fn new(user: Arc<User>, case_folding: bool) -> Self {
-        Member { user, case_folding }
+        StorageUser { user, case_folding }
     }
 
     /// Returns the permission entries and the absolute path for comparison. Both are lowercased if the storage ignores
     /// case.
-    fn spelt(&self, path: &VPath) -> (Cow<'_, Permissions>, Vec<u8>) {
+    fn normalized(&self, path: &VPath) -> (Cow<'_, Permissions>, Vec<u8>) {
         let path = path.absolute();
         if !self.case_folding {
             return (Cow::Borrowed(&self.permissions), path);
@@ -42,7 +42,7 @@ impl Member {
     }
 }
 
-impl Deref for Member {
+impl Deref for StorageUser {
     type Target = User;
 
     fn deref(&self) -> &User {
@@ -68,21 +68,21 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
 }
 
 /// Returns whether the user has a permission in `folder`.
-pub(crate) fn allows(user: &Member, folder: &VPath, wanted: Permission) -> bool {
-    let (entries, folder) = user.spelt(folder);
+pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> bool {
+    let (entries, folder) = user.normalized(folder);
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
 }
 
 /// Returns whether the user has several entries, so that a symlink could lead to a folder with other permissions.
-pub(crate) fn differ_by_folder(user: &Member) -> bool {
+pub(crate) fn differ_by_folder(user: &StorageUser) -> bool {
     user.permissions.len() > 1
 }
 
 /// Requires all of the `needed` permissions in `folder`.
-pub(crate) fn demand(user: &Member, folder: &VPath, needed: &[Permission]) -> Result<(), Failure> {
+pub(crate) fn require(user: &StorageUser, folder: &VPath, needed: &[Permission]) -> Result<(), FileError> {
     match needed.iter().find(|right| !allows(user, folder, **right)) {
         None => Ok(()),
-        Some(missing) => Err(Failure::NotAllowed(missing.name())),
+        Some(missing) => Err(FileError::NotAllowed(missing.name())),
     }
 }
 
@@ -102,8 +102,8 @@ pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
 /// A literal entry pins any kind of file, because a folder may later take a file's name. A pattern matches many names,
 /// mostly of regular files, so it pins only the kinds that can act as folders. None of those can be renamed to a
 /// matching name, so one that appears there meanwhile was created there.
-fn keeps_its_place(user: &Member, path: &VPath, kind: FileKind) -> bool {
-    let (entries, path) = user.spelt(path);
+fn is_pinned(user: &StorageUser, path: &VPath, kind: FileKind) -> bool {
+    let (entries, path) = user.normalized(path);
     match entry_from(&entries, &path) {
         None => false,
         Some(PathMatch::Exact) => true,
@@ -119,30 +119,30 @@ fn right_to_move(kind: FileKind) -> Permission {
 const TO_MOVE: &[Permission] = &[Permission::RenameFiles, Permission::RenameDirs];
 
 /// Requires at least one of the `wanted` permissions in `folder`. The error names the first.
-fn demand_any(user: &Member, folder: &VPath, wanted: &[Permission]) -> Result<(), Failure> {
+fn require_any(user: &StorageUser, folder: &VPath, wanted: &[Permission]) -> Result<(), FileError> {
     match wanted.first() {
         Some(first) if !wanted.iter().any(|right| allows(user, folder, *right)) => {
-            Err(Failure::NotAllowed(first.name()))
+            Err(FileError::NotAllowed(first.name()))
         }
         _ => Ok(()),
     }
 }
 
 /// Authorizes `path` as the source or target of a rename. A pinned path is refused.
-fn demand_move(user: &Member, path: &VPath, kind: FileKind) -> Result<(), Failure> {
+fn require_rename(user: &StorageUser, path: &VPath, kind: FileKind) -> Result<(), FileError> {
     let right = right_to_move(kind);
-    demand(user, &path.parent(), &[right])?;
-    if keeps_its_place(user, path, kind) { Err(Failure::NotAllowed(right.name())) } else { Ok(()) }
+    require(user, &path.parent(), &[right])?;
+    if is_pinned(user, path, kind) { Err(FileError::NotAllowed(right.name())) } else { Ok(()) }
 }
 
 /// Refuses a new symlink at a pinned path. It would make files that the entry does not protect appear under that path.
-fn demand_no_stand_in(user: &Member, link: &VPath, needed: &[Permission]) -> Result<(), Failure> {
+fn refuse_pinned_symlink(user: &StorageUser, link: &VPath, needed: &[Permission]) -> Result<(), FileError> {
     let right = Permission::CreateSymlinks;
-    let stands_in = needed.contains(&right) && keeps_its_place(user, link, FileKind::Symlink);
-    if stands_in { Err(Failure::NotAllowed(right.name())) } else { Ok(()) }
+    let stands_in = needed.contains(&right) && is_pinned(user, link, FileKind::Symlink);
+    if stands_in { Err(FileError::NotAllowed(right.name())) } else { Ok(()) }
 }
 
-enum Needed {
+enum RequiredRights {
     /// All of these permissions are required.
     All(Vec<Permission>),
     /// One of these permissions is required to learn whether the name exists.
@@ -153,41 +153,41 @@ enum Needed {
 }
 
 /// A storage guard that checks the session's gate, and one operation's permissions in the resolved folder.
-pub(crate) struct Rights {
+pub(crate) struct RightsGuard {
     gate: GuardRef,
-    user: Member,
-    needed: Needed,
+    user: StorageUser,
+    needed: RequiredRights,
     /// The last folder that the storage resolved.
     reached: Mutex<Option<VPath>>,
 }
 
-impl Rights {
-    pub fn new(gate: &GuardRef, user: Member, needed: &[Permission]) -> Arc<Self> {
-        Self::with(gate, user, Needed::All(needed.to_vec()))
+impl RightsGuard {
+    pub fn new(gate: &GuardRef, user: StorageUser, needed: &[Permission]) -> Arc<Self> {
+        Self::with(gate, user, RequiredRights::All(needed.to_vec()))
     }
 
     /// Creates the guard for a stat whose result decides which permission is needed. A user with none of the `any`
     /// permissions in the folder does not learn whether the name exists.
-    pub fn to_look(
+    pub fn for_stat(
         gate: &GuardRef,
-        user: Member,
+        user: StorageUser,
         path: &VPath,
         any: &'static [Permission],
-    ) -> Result<Arc<Self>, Failure> {
-        demand_any(&user, &path.parent(), any)?;
-        Ok(Self::with(gate, user, Needed::Any(any)))
+    ) -> Result<Arc<Self>, FileError> {
+        require_any(&user, &path.parent(), any)?;
+        Ok(Self::with(gate, user, RequiredRights::Any(any)))
     }
 
     /// Creates the guard for a rename. Fails before any lookup unless the user has a rename permission in both folders.
-    pub fn to_move(gate: &GuardRef, user: Member, from: VPath, to: VPath) -> Result<Arc<Self>, Failure> {
+    pub fn for_rename(gate: &GuardRef, user: StorageUser, from: VPath, to: VPath) -> Result<Arc<Self>, FileError> {
         for named in [&from, &to] {
-            demand_any(&user, &named.parent(), TO_MOVE)?;
+            require_any(&user, &named.parent(), TO_MOVE)?;
         }
-        Ok(Self::with(gate, user, Needed::Move { from, to }))
+        Ok(Self::with(gate, user, RequiredRights::Move { from, to }))
     }
 
-    fn with(gate: &GuardRef, user: Member, needed: Needed) -> Arc<Self> {
-        Arc::new(Rights { gate: Arc::clone(gate), user, needed, reached: Mutex::new(None) })
+    fn with(gate: &GuardRef, user: StorageUser, needed: RequiredRights) -> Arc<Self> {
+        Arc::new(RightsGuard { gate: Arc::clone(gate), user, needed, reached: Mutex::new(None) })
     }
 
     pub fn guard(self: &Arc<Self>) -> GuardRef {
@@ -200,29 +200,29 @@ impl Rights {
         self.reached.lock().clone()
     }
 
-    fn judge(&self, folder: &VPath, name: &[u8], how: NameUse) -> Result<(), Failure> {
+    fn authorize(&self, folder: &VPath, name: &[u8], how: NameUse) -> Result<(), FileError> {
         match (how, &self.needed) {
-            (NameUse::Replace(FileKind::Symlink), _) => demand(&self.user, folder, &[Permission::Upload]),
-            (NameUse::Replace(_), _) => demand(&self.user, folder, &[Permission::Overwrite]),
-            (NameUse::Operate, Needed::All(needed)) => {
-                demand(&self.user, folder, needed)?;
-                demand_no_stand_in(&self.user, &folder.join(name), needed)
+            (NameUse::Replace(FileKind::Symlink), _) => require(&self.user, folder, &[Permission::Upload]),
+            (NameUse::Replace(_), _) => require(&self.user, folder, &[Permission::Overwrite]),
+            (NameUse::Operate, RequiredRights::All(needed)) => {
+                require(&self.user, folder, needed)?;
+                refuse_pinned_symlink(&self.user, &folder.join(name), needed)
             }
-            (NameUse::Operate, Needed::Any(any)) => demand_any(&self.user, folder, any),
-            (NameUse::Operate, Needed::Move { .. }) => demand_any(&self.user, folder, TO_MOVE),
-            (NameUse::Move(kind), Needed::Move { from, to }) => {
-                let named = [from, to].into_iter().try_for_each(|path| demand_move(&self.user, path, kind));
-                named.and_then(|()| demand_move(&self.user, &folder.join(name), kind))
+            (NameUse::Operate, RequiredRights::Any(any)) => require_any(&self.user, folder, any),
+            (NameUse::Operate, RequiredRights::Move { .. }) => require_any(&self.user, folder, TO_MOVE),
+            (NameUse::Move(kind), RequiredRights::Move { from, to }) => {
+                let named = [from, to].into_iter().try_for_each(|path| require_rename(&self.user, path, kind));
+                named.and_then(|()| require_rename(&self.user, &folder.join(name), kind))
             }
             // Only a rename may move a file.
-            (NameUse::Move(kind), Needed::All(_) | Needed::Any(_)) => {
-                Err(Failure::NotAllowed(right_to_move(kind).name()))
+            (NameUse::Move(kind), RequiredRights::All(_) | RequiredRights::Any(_)) => {
+                Err(FileError::NotAllowed(right_to_move(kind).name()))
             }
         }
     }
 }
 
-impl Guard for Rights {
+impl Guard for RightsGuard {
     fn check(&self) -> Result<(), Stopped> {
         self.gate.check()
     }
@@ -237,8 +237,8 @@ impl Guard for Rights {
             folder = VPath::from_storage(real()?);
             *self.reached.lock() = Some(folder.clone());
         }
-        self.judge(&folder, name, how).map_err(|failure| match failure {
-            Failure::NotAllowed(right) => VfsError::NotAllowed(right),
+        self.authorize(&folder, name, how).map_err(|failure| match failure {
+            FileError::NotAllowed(right) => VfsError::NotAllowed(right),
             _ => VfsError::Denied,
         })
     }

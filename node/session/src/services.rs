@@ -14,9 +14,9 @@ use flotilla_vfs::Durability;
 
 use crate::actions::Actions;
 use crate::captures::Captures;
-use crate::door::Door;
 use crate::journal::Journal;
 use crate::ledger::{Ledger, LedgerConfig};
+use crate::login_monitor::LoginMonitor;
 use crate::open_inodes::OpenInodes;
 use crate::storages::Storages;
 
@@ -45,7 +45,7 @@ pub struct CoreConfig {
     pub sender_prefix: &'static str,
     pub storage_paths: StoragePaths,
     /// Opens per-user storages.
-    pub opener: Option<Arc<dyn crate::own_storages::Opener>>,
+    pub user_storage_factory: Option<Arc<dyn crate::user_storages::UserStorageFactory>>,
     /// The maximum number of open files and directories per session.
     pub handles_per_session: usize,
     /// The maximum number of concurrent file operations per session.
@@ -71,7 +71,7 @@ impl Default for CoreConfig {
             file_events: true,
             sender_prefix: "",
             storage_paths: StoragePaths::default(),
-            opener: None,
+            user_storage_factory: None,
             handles_per_session: 256,
             jobs_per_session: 64,
             sessions: 4096,
@@ -101,5 +101,5 @@ pub(crate) struct Services {
     pub storages: Arc<Storages>,
     pub open_inodes: OpenInodes,
     pub captures: Captures,
-    pub door: Arc<Door>,
+    pub login_monitor: Arc<LoginMonitor>,
 }

@@ -4,7 +4,7 @@ mod channel;
 mod end;
 mod lifecycle;
 mod log;
-mod tell;
+mod report;
 mod work;
 
 use std::collections::HashMap;
@@ -20,13 +20,13 @@ use tokio::time::Instant;
 
 pub use channel::ChannelRefused;
 pub(crate) use lifecycle::Lifecycle;
-pub(crate) use log::named;
-pub use tell::Via;
+pub(crate) use log::credited_inode;
+pub use report::RequestSource;
 pub(crate) use work::Work;
 
 use crate::connection::Connection;
 use crate::files::OpenFile;
-use crate::ledger::{Entering, Progress};
+use crate::ledger::{EnterRequest, Progress};
 use crate::mount::MountState;
 use crate::services::Services;
 
@@ -39,7 +39,7 @@ pub struct Bandwidth {
 
 /// The maximum number of captured files that a session measures in the background. Further ones are measured before the
 /// reply.
-const MEASURED_AT_ONCE: usize = 64;
+const MAX_BACKGROUND_MEASUREMENTS: usize = 64;
 
 /// One authenticated connection. Implements `Files`.
 pub struct Session {
@@ -85,7 +85,7 @@ impl Session {
         let account_id = services.cluster.state().session(id).map_or(user.account, |row| row.account);
 
         let progress = Progress::new(services.config.jobs_per_session, Some(Arc::clone(gate)));
-        let entering = Entering {
+        let entering = EnterRequest {
             session: id,
             account: account_id,
             username: user.username.clone(),
@@ -109,7 +109,7 @@ impl Session {
             started: Instant::now(),
             jobs: Arc::new(Semaphore::new(services.config.jobs_per_session)),
             handles: Arc::new(Semaphore::new(services.config.handles_per_session)),
-            measuring: Arc::new(Semaphore::new(MEASURED_AT_ONCE)),
+            measuring: Arc::new(Semaphore::new(MAX_BACKGROUND_MEASUREMENTS)),
             channels: channel::Channels::default(),
             open_files: Mutex::default(),
 

@@ -3,7 +3,7 @@
 //! At the limit, it probes the slot holders and waits for dead ones to end, so that they cannot lock the user out
 //! (protocol rule 2.5).
 
-mod way;
+mod holders;
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::Connection;
-pub(crate) use way::ending;
+pub(crate) use holders::ending_sessions;
 
 /// The maximum wait for slot holders that may be dead (protocol rule 2.5).
-pub(crate) const GHOST_WAIT: Duration = Duration::from_secs(8);
+pub(crate) const DEAD_SESSION_WAIT: Duration = Duration::from_secs(8);
 
 /// The reason why no slot was granted.
-pub(crate) enum NoSlot {
+pub(crate) enum SlotError {
     /// All slots are held. The text names the holders.
     Full(String),
     /// The log refused for another reason.
@@ -28,7 +28,7 @@ pub(crate) enum NoSlot {
 }
 
 /// A request for a slot.
-pub(crate) struct Asker<'a> {
+pub(crate) struct SlotRequest<'a> {
     pub cluster: &'a dyn Cluster,
     pub connection: &'a Connection,
     pub username: &'a Username,
@@ -40,29 +40,29 @@ pub(crate) struct Asker<'a> {
 }
 
 /// Calls `ask` until it gets a slot. Gives up if live sessions hold all slots, the time runs out or the client leaves.
-pub(crate) async fn take<T, F>(asker: &Asker<'_>, ask: impl Fn() -> F) -> Result<T, NoSlot>
+pub(crate) async fn take<T, F>(request: &SlotRequest<'_>, ask: impl Fn() -> F) -> Result<T, SlotError>
 where
-    F: Future<Output = Result<T, NoSlot>>,
+    F: Future<Output = Result<T, SlotError>>,
 {
     let mut until = None;
     loop {
         let refusal = match ask().await {
-            Err(NoSlot::Refused(refusal @ Refusal::SessionLimitReached { .. })) => refusal,
+            Err(SlotError::Refused(refusal @ Refusal::SessionLimitReached { .. })) => refusal,
             outcome => return outcome,
         };
-        let until = *until.get_or_insert_with(|| (Instant::now() + GHOST_WAIT).min(asker.latest));
+        let until = *until.get_or_insert_with(|| (Instant::now() + DEAD_SESSION_WAIT).min(request.latest));
         // Check the deadline too, because other logins may take each freed slot, and the loop would never end.
-        if !is_way_clear(asker, until).await || Instant::now() >= until {
-            return Err(NoSlot::Full(format!("{refusal}: {}", way::describe(asker.cluster, &refusal))));
+        if !slot_becomes_free(request, until).await || Instant::now() >= until {
+            return Err(SlotError::Full(format!("{refusal}: {}", holders::describe(request.cluster, &refusal))));
         }
     }
 }
 
-async fn is_way_clear(asker: &Asker<'_>, until: Instant) -> bool {
+async fn slot_becomes_free(request: &SlotRequest<'_>, until: Instant) -> bool {
     tokio::select! {
         biased;
-        () = asker.gone.cancelled() => false,
-        _ = asker.connection.gate().closed() => false,
-        is_clear = way::clear(asker.cluster, asker.username, asker.session, until) => is_clear,
+        () = request.gone.cancelled() => false,
+        _ = request.connection.gate().closed() => false,
+        is_clear = holders::probe_and_wait(request.cluster, request.username, request.session, until) => is_clear,
     }
 }

@@ -16,15 +16,15 @@ use flotilla_model::command::{AdoptStorage, MarkerWritten};
 use flotilla_model::{Command, CommandId, Root, SealedSecret, StorageName, Username};
 use flotilla_vfs::{Marker, Storage, VfsError};
 
-use crate::own_storages::{Opener, OwnStorages};
+use crate::user_storages::{UserStorageCache, UserStorageFactory};
 
-const LOOK_EVERY: Duration = Duration::from_millis(TTL_MS / 4);
+const CHECK_INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
 /// The timeout of a marker check, after which the storage counts as hung.
-const LOOK_DEADLINE: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The error for sessions that opened the storage before it was remounted.
-const MOUNTED_ANEW: &str = "it was mounted anew: log in again";
+const REMOUNTED: &str = "it was mounted anew: log in again";
 
 /// An opened storage, and the result of its last check.
 pub(crate) struct StorageState {
@@ -72,7 +72,7 @@ pub struct StorageStatus {
 
 /// This node's configured storages and per-user storages.
 pub struct Storages {
-    pub(crate) own: OwnStorages,
+    pub(crate) user_storages: UserStorageCache,
     cluster: Arc<dyn Cluster>,
     by_name: BTreeMap<StorageName, ArcSwap<StorageState>>,
 }
@@ -81,7 +81,7 @@ impl Storages {
     pub fn new(
         cluster: Arc<dyn Cluster>,
         storages: Vec<Arc<dyn Storage>>,
-        opener: Option<Arc<dyn Opener>>,
+        factory: Option<Arc<dyn UserStorageFactory>>,
     ) -> Arc<Self> {
         let mut by_name = BTreeMap::new();
         for storage in storages {
@@ -92,7 +92,7 @@ impl Storages {
             let state = StorageState::new(storage, name.clone(), Some("it has not been looked at yet".to_owned()));
             by_name.insert(name, ArcSwap::new(state));
         }
-        Arc::new(Storages { own: OwnStorages::new(opener), cluster, by_name })
+        Arc::new(Storages { user_storages: UserStorageCache::new(factory), cluster, by_name })
     }
 
     pub fn status(&self) -> Vec<StorageStatus> {
@@ -118,7 +118,7 @@ impl Storages {
             let writers = all().filter(|user| flotilla_model::rights::allow_changes(&user.permissions));
             let users = named.into_iter().chain(writers.chain(all()).take_while(|_| by.is_none()));
             for user in users.filter(|user| user.home == *root) {
-                if let Some(storage) = self.own.of(&state, user)? {
+                if let Some(storage) = self.user_storages.of(&state, user)? {
                     return Ok(StorageState::new(storage, root.storage.clone(), None));
                 }
             }
@@ -132,15 +132,17 @@ impl Storages {
         secret: Option<&SealedSecret>,
         name: &StorageName,
     ) -> Result<Arc<StorageState>, VfsError> {
-        let Some((opener, secret)) = self.own.opener.as_ref().zip(secret) else { return self.usable(name).await };
-        Ok(StorageState::new(opener.open(secret)?, name.clone(), None))
+        let Some((factory, secret)) = self.user_storages.factory.as_ref().zip(secret) else {
+            return self.usable(name).await;
+        };
+        Ok(StorageState::new(factory.open(secret)?, name.clone(), None))
     }
 
     /// Returns a configured storage, after verifying that it belongs to this cluster.
     pub(crate) async fn usable(&self, name: &StorageName) -> Result<Arc<StorageState>, VfsError> {
         let missing = || VfsError::StorageRefused(format!("{name} is not configured on this node"));
         let refused = |why: &str| VfsError::StorageRefused(format!("{name}: {why}"));
-        let state = self.look_at(self.by_name.get(name).ok_or_else(missing)?).await;
+        let state = self.refresh(self.by_name.get(name).ok_or_else(missing)?).await;
         let state = state.ok_or_else(|| refused("this node has too many open files to read its marker"))?;
         match state.refused.load().as_ref() {
             None => Ok(Arc::clone(&state)),
@@ -152,60 +154,60 @@ impl Storages {
     /// delay the others.
     pub async fn watch(self: Arc<Self>) {
         let each = self.by_name.values().map(|state| self.watch_one(state));
-        tokio::join!(futures::future::join_all(each), self.own.forget_unused());
+        tokio::join!(futures::future::join_all(each), self.user_storages.forget_unused());
     }
 
     async fn watch_one(&self, place: &ArcSwap<StorageState>) {
         let mut was_blind = false;
         loop {
-            let is_blind = self.look_at(place).await.is_none();
+            let is_blind = self.refresh(place).await.is_none();
             if is_blind && !was_blind {
                 let storage = &place.load().name;
                 tracing::warn!(sender = "storage", %storage, "too many open files to read the marker: raise LimitNOFILE");
             }
             was_blind = is_blind;
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
     /// Checks a storage and returns its state. Reopens it first if it could not be opened or is no longer at its path.
     ///
     /// Returns `None` if no file descriptor was free for the check. The previous result then stays in effect.
-    async fn look_at(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
+    async fn refresh(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
         let mut state = place.load_full();
         if let Some(storage) = state.storage.reopen() {
             let refused = state.refused.load().as_ref().clone();
             let next = StorageState::new(storage, state.name.clone(), refused);
             // A concurrent check may already have reopened it.
             if Arc::ptr_eq(&place.compare_and_swap(&state, Arc::clone(&next)), &state) {
-                state.refused.store(Arc::new(Some(MOUNTED_ANEW.to_owned())));
+                state.refused.store(Arc::new(Some(REMOUNTED.to_owned())));
             }
             state = place.load_full();
         }
-        match self.steps(&state).await {
-            Ok(Look::Blind) => return None,
+        match self.check_until_adopted(&state).await {
+            Ok(MarkerCheck::NoDescriptors) => return None,
             found => state.note(found.map(drop)),
         }
         Some(state)
     }
 
-    async fn steps(&self, state: &StorageState) -> Result<Look, String> {
+    async fn check_until_adopted(&self, state: &StorageState) -> Result<MarkerCheck, String> {
         // Adoption takes several rounds to read, propose, write and confirm the marker.
         for _ in 0..4 {
-            let looked = tokio::time::timeout(LOOK_DEADLINE, self.look(state));
+            let looked = tokio::time::timeout(CHECK_TIMEOUT, self.check_marker(state));
             match looked.await.unwrap_or_else(|_| Err("it does not answer".into()))? {
-                Look::Again => {}
+                MarkerCheck::Again => {}
                 last => return Ok(last),
             }
         }
         Err("its adoption by the cluster is not complete yet".into())
     }
 
-    async fn look(&self, state: &StorageState) -> Result<Look, String> {
+    async fn check_marker(&self, state: &StorageState) -> Result<MarkerCheck, String> {
         let was_written = self.cluster.state().storage(&state.name).is_some_and(|row| row.marker_written);
         let marker = match state.storage.read_marker().await {
             Ok(marker) => marker,
-            Err(error) if error.lacks_descriptors() => return Ok(Look::Blind),
+            Err(error) if error.lacks_descriptors() => return Ok(MarkerCheck::NoDescriptors),
             Err(VfsError::StorageRefused(why)) => return Err(why),
             Err(error) => return Err(format!("its marker cannot be read: {error}")),
         };
@@ -224,11 +226,11 @@ impl Storages {
                 "its marker names another storage, {}: are the folders of the nodes shared?",
                 marker.storage_id
             )),
-            (Some(_), Some(row)) if row.marker_written => Ok(Look::Usable),
-            (Some(marker), Some(_)) => self.say_written(state, marker).await,
+            (Some(_), Some(row)) if row.marker_written => Ok(MarkerCheck::Usable),
+            (Some(marker), Some(_)) => self.report_marker_written(state, marker).await,
             (Some(_), None) => Err("its marker names a storage that this cluster does not know".into()),
             // The marker was written during our read.
-            (None, Some(row)) if row.marker_written && !was_written => Ok(Look::Again),
+            (None, Some(row)) if row.marker_written && !was_written => Ok(MarkerCheck::Again),
             // A lost marker is rewritten only in an object store that this process has already verified. A new process
             // may have a wrong bucket or passphrase.
             (None, Some(row))
@@ -249,38 +251,38 @@ impl Storages {
         }
     }
 
-    async fn adopt(&self, state: &StorageState, storage_id: String) -> Result<Look, String> {
+    async fn adopt(&self, state: &StorageState, storage_id: String) -> Result<MarkerCheck, String> {
         let command = AdoptStorage { name: state.name.clone(), storage_id, node: self.cluster.node() };
         self.submit(Command::AdoptStorage(command)).await
     }
 
-    async fn write(&self, state: &StorageState, marker: Marker) -> Result<Look, String> {
+    async fn write(&self, state: &StorageState, marker: Marker) -> Result<MarkerCheck, String> {
         match state.storage.write_marker(&marker).await {
-            Ok(()) | Err(VfsError::Exists) => self.say_written(state, marker).await,
+            Ok(()) | Err(VfsError::Exists) => self.report_marker_written(state, marker).await,
             Err(error) => Err(format!("its marker cannot be written: {error}")),
         }
     }
 
-    async fn say_written(&self, state: &StorageState, marker: Marker) -> Result<Look, String> {
+    async fn report_marker_written(&self, state: &StorageState, marker: Marker) -> Result<MarkerCheck, String> {
         let command = MarkerWritten { name: state.name.clone(), storage_id: marker.storage_id };
         self.submit(Command::MarkerWritten(command)).await
     }
 
-    async fn submit(&self, command: Command) -> Result<Look, String> {
+    async fn submit(&self, command: Command) -> Result<MarkerCheck, String> {
         let submitted = self.cluster.submit(CommandId::Unnumbered, "storage", command, SUBMIT_DEADLINE).await;
         match submitted.map_err(|error| error.to_string())?.reply {
-            Ok(_) => Ok(Look::Again),
+            Ok(_) => Ok(MarkerCheck::Again),
             Err(refusal) => Err(format!("it waits for its marker: {refusal}")),
         }
     }
 }
 
-enum Look {
+enum MarkerCheck {
     Usable,
     /// The adoption has advanced, so the check must be repeated.
     Again,
     /// No file descriptor was left to read the marker.
-    Blind,
+    NoDescriptors,
 }
 
 /// Returns a random UUID as text.

@@ -4,7 +4,6 @@ mod attributes;
 mod hard_link;
 mod make_dir;
 mod move_objects;
-mod mover;
 mod open;
 mod open_dir;
 mod open_read;
@@ -16,6 +15,7 @@ mod real_path;
 mod remove;
 mod remove_dir;
 mod rename;
+mod rename_guard;
 mod resume;
 mod set_stat;
 mod space;
@@ -33,25 +33,25 @@ use crate::session::Session;
 
 #[async_trait]
 impl Files for Session {
-    async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, Failure> {
+    async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, FileError> {
         open::run(self, path, flags, attributes).await
     }
-    async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, Failure> {
+    async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
         open_dir::run(self, path).await
     }
-    async fn stat(&self, path: &[u8]) -> Result<FileStat, Failure> {
+    async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError> {
         stat::run(self, path, true).await
     }
-    async fn lstat(&self, path: &[u8]) -> Result<FileStat, Failure> {
+    async fn lstat(&self, path: &[u8]) -> Result<FileStat, FileError> {
         stat::run(self, path, false).await
     }
-    async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
+    async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
         set_stat::run(self, path, wanted).await
     }
-    async fn set_link_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
+    async fn set_link_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
         set_stat::of_link(self, path, wanted).await
     }
-    async fn hard_link(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+    async fn hard_link(&self, from: &[u8], to: &[u8]) -> Result<(), FileError> {
         hard_link::run(self, from, to).await
     }
     fn reads_ahead(&self) -> bool {
@@ -61,31 +61,31 @@ impl Files for Session {
     fn owner(&self) -> &str {
         self.username().as_str()
     }
-    async fn remove(&self, path: &[u8]) -> Result<(), Failure> {
+    async fn remove(&self, path: &[u8]) -> Result<(), FileError> {
         remove::run(self, path).await
     }
-    async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), Failure> {
+    async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
         make_dir::run(self, path, attributes).await
     }
-    async fn remove_dir(&self, path: &[u8]) -> Result<(), Failure> {
+    async fn remove_dir(&self, path: &[u8]) -> Result<(), FileError> {
         remove_dir::run(self, path).await
     }
-    async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, Failure> {
+    async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, FileError> {
         real_path::run(self, path).await
     }
-    async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+    async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError> {
         rename::run(self, from, to).await
     }
-    async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+    async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError> {
         posix_rename::run(self, from, to).await
     }
-    async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, Failure> {
+    async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, FileError> {
         read_link::run(self, path).await
     }
-    async fn symlink(&self, target: &[u8], link: &[u8]) -> Result<(), Failure> {
+    async fn symlink(&self, target: &[u8], link: &[u8]) -> Result<(), FileError> {
         symlink::run(self, target, link).await
     }
-    async fn space(&self, path: &[u8]) -> Result<SpaceLeft, Failure> {
+    async fn space(&self, path: &[u8]) -> Result<SpaceLeft, FileError> {
         space::run(self, path).await
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest;
 use bytes::Bytes;
-use flotilla_session::{Failure, Files, OpenFile, OpenFlags, SetStat, Via};
+use flotilla_session::{FileError, Files, OpenFile, OpenFlags, RequestSource, SetStat};
 use md5::Digest;
 
 const AT_ONCE: u64 = 256 << 10;
@@ -46,7 +46,7 @@ impl Checksum {
     }
 
     /// Computes the checksum of a range, stopping at the end of the file.
-    pub async fn of(mut self, file: &dyn OpenFile, mut range: Range<u64>) -> Result<Vec<u8>, Failure> {
+    pub async fn of(mut self, file: &dyn OpenFile, mut range: Range<u64>) -> Result<Vec<u8>, FileError> {
         while let Some(data) = next_piece(file, &mut range).await? {
             self.update(&data);
         }
@@ -55,13 +55,15 @@ impl Checksum {
 }
 
 /// Opens a file for a checksum. That reveals content, so it needs the download permission, but it is not a download.
-pub async fn open(files: &dyn Files, path: &[u8]) -> Result<Arc<dyn OpenFile>, Failure> {
-    Via::Command.scope(files.open(path, OpenFlags { read: true, ..OpenFlags::default() }, SetStat::default())).await
+pub async fn open(files: &dyn Files, path: &[u8]) -> Result<Arc<dyn OpenFile>, FileError> {
+    RequestSource::Command
+        .scope(files.open(path, OpenFlags { read: true, ..OpenFlags::default() }, SetStat::default()))
+        .await
 }
 
 /// Reads the next chunk of a range and advances the range. It yields first, so that a long file does not starve other
 /// tasks.
-pub async fn next_piece(file: &dyn OpenFile, range: &mut Range<u64>) -> Result<Option<Bytes>, Failure> {
+pub async fn next_piece(file: &dyn OpenFile, range: &mut Range<u64>) -> Result<Option<Bytes>, FileError> {
     if range.is_empty() {
         return Ok(None);
     }

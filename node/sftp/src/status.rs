@@ -1,39 +1,39 @@
 //! Maps each failure to an SFTP status code and a detail message.
 
 use bytes::Bytes;
-use flotilla_session::Failure;
+use flotilla_session::FileError;
 use flotilla_vfs::VfsError;
 
 use crate::codec::{numbers::code, reply};
 
 /// Returns the reply to a failed request. If the session has ended, returns the reason to close the channel instead.
-pub fn answer(id: u32, failure: &Failure) -> Result<Bytes, String> {
-    if let Failure::SessionOver(reason) = failure {
+pub fn answer(id: u32, failure: &FileError) -> Result<Bytes, String> {
+    if let FileError::SessionOver(reason) = failure {
         return Err(reason.clone());
     }
-    if let Failure::Storage(VfsError::Stopped(stopped)) = failure {
+    if let FileError::Storage(VfsError::Stopped(stopped)) = failure {
         return Err(stopped.to_string());
     }
     Ok(reply::status(id, code_of(failure), &detail_of(failure)))
 }
 
-fn code_of(failure: &Failure) -> u32 {
+fn code_of(failure: &FileError) -> u32 {
     match failure {
-        Failure::NotFound => code::NO_SUCH_FILE,
-        Failure::NotAllowed(_) | Failure::RefusedByHook | Failure::Denied => code::PERMISSION_DENIED,
-        Failure::Unsupported(_) => code::OP_UNSUPPORTED,
-        Failure::Storage(error) => code_of_storage(error),
+        FileError::NotFound => code::NO_SUCH_FILE,
+        FileError::NotAllowed(_) | FileError::RefusedByHook | FileError::Denied => code::PERMISSION_DENIED,
+        FileError::Unsupported(_) => code::OP_UNSUPPORTED,
+        FileError::Storage(error) => code_of_storage(error),
         // Version 3 has no codes for these; CONNECTION_LOST and NO_CONNECTION must not be sent by a server.
-        Failure::Exists
-        | Failure::QuotaExceeded(_)
-        | Failure::FileTooLarge { .. }
-        | Failure::Invalid(_)
-        | Failure::TooManyHandles
-        | Failure::UploadTaken
-        | Failure::CannotResume
-        | Failure::UploadFailed(_)
-        | Failure::SessionOver(_)
-        | Failure::Unavailable(_) => code::FAILURE,
+        FileError::Exists
+        | FileError::QuotaExceeded(_)
+        | FileError::FileTooLarge { .. }
+        | FileError::Invalid(_)
+        | FileError::TooManyHandles
+        | FileError::UploadTaken
+        | FileError::CannotResume
+        | FileError::UploadFailed(_)
+        | FileError::SessionOver(_)
+        | FileError::Unavailable(_) => code::FAILURE,
     }
 }
 
@@ -54,16 +54,16 @@ fn code_of_storage(error: &VfsError) -> u32 {
 
 /// Returns the detail for the user, without repeating the code's own message. For an I/O error it gives only the kind,
 /// because the text may contain server paths.
-fn detail_of(failure: &Failure) -> String {
+fn detail_of(failure: &FileError) -> String {
     match failure {
-        Failure::NotFound | Failure::Denied | Failure::Storage(VfsError::NotFound) => String::new(),
-        Failure::NotAllowed(right) => format!("{right} is not allowed here"),
-        Failure::Storage(VfsError::NotAllowed(right)) => format!("{right} is not allowed there"),
-        Failure::Storage(VfsError::Denied) => "by the storage".to_owned(),
-        Failure::Unsupported(what) => (*what).to_owned(),
-        Failure::Storage(VfsError::Unsupported(what)) => format!("{what}, by this storage"),
-        Failure::Storage(VfsError::Io(error)) => format!("storage error: {}", error.kind()),
-        Failure::Storage(VfsError::StorageRefused(_)) => "storage is not usable".to_owned(),
+        FileError::NotFound | FileError::Denied | FileError::Storage(VfsError::NotFound) => String::new(),
+        FileError::NotAllowed(right) => format!("{right} is not allowed here"),
+        FileError::Storage(VfsError::NotAllowed(right)) => format!("{right} is not allowed there"),
+        FileError::Storage(VfsError::Denied) => "by the storage".to_owned(),
+        FileError::Unsupported(what) => (*what).to_owned(),
+        FileError::Storage(VfsError::Unsupported(what)) => format!("{what}, by this storage"),
+        FileError::Storage(VfsError::Io(error)) => format!("storage error: {}", error.kind()),
+        FileError::Storage(VfsError::StorageRefused(_)) => "storage is not usable".to_owned(),
         other => other.to_string(),
     }
 }
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_quota_refusal_reaches_the_client_with_its_numbers() {
-        let reply = answer(7, &Failure::QuotaExceeded("quota: 10 of 10 bytes used".to_owned())).unwrap();
+        let reply = answer(7, &FileError::QuotaExceeded("quota: 10 of 10 bytes used".to_owned())).unwrap();
         assert_eq!(code_in(&reply), code::FAILURE);
         assert!(reply.windows(26).any(|text| text == b"quota: 10 of 10 bytes used"));
         assert!(reply.ends_with(b"\0\0\0\x02en"));
@@ -88,16 +88,16 @@ mod tests {
     #[test]
     fn every_text_begins_with_openssh_s_words_for_the_code() {
         let table = [
-            (Failure::NotFound, "No such file"),
+            (FileError::NotFound, "No such file"),
             (VfsError::NotFound.into(), "No such file"),
             (VfsError::NotDirectory.into(), "No such file: is not a directory"),
-            (Failure::Denied, "Permission denied"),
-            (Failure::NotAllowed("upload"), "Permission denied: upload is not allowed here"),
+            (FileError::Denied, "Permission denied"),
+            (FileError::NotAllowed("upload"), "Permission denied: upload is not allowed here"),
             (VfsError::NotAllowed("upload").into(), "Permission denied: upload is not allowed there"),
             (VfsError::Denied.into(), "Permission denied: by the storage"),
-            (Failure::Exists, "Failure: already exists"),
+            (FileError::Exists, "Failure: already exists"),
             (VfsError::IsDirectory.into(), "Failure: is a directory"),
-            (Failure::Unsupported("unknown request"), "Operation unsupported: unknown request"),
+            (FileError::Unsupported("unknown request"), "Operation unsupported: unknown request"),
             (VfsError::Unsupported("links").into(), "Operation unsupported: links, by this storage"),
             (VfsError::Io(std::io::ErrorKind::ReadOnlyFilesystem.into()).into(), "Permission denied: storage error: "),
         ];
@@ -109,14 +109,14 @@ mod tests {
 
     #[test]
     fn an_ended_session_is_answered_by_nothing() {
-        assert!(answer(7, &Failure::SessionOver("kicked".to_owned())).is_err());
-        assert!(answer(7, &Failure::Storage(VfsError::Stopped(flotilla_vfs::Stopped))).is_err());
+        assert!(answer(7, &FileError::SessionOver("kicked".to_owned())).is_err());
+        assert!(answer(7, &FileError::Storage(VfsError::Stopped(flotilla_vfs::Stopped))).is_err());
     }
 
     #[test]
     fn an_io_error_does_not_tell_paths_of_the_server() {
         let error = std::io::Error::other("/srv/secret: went away");
-        let reply = answer(7, &Failure::Storage(VfsError::Io(error))).unwrap();
+        let reply = answer(7, &FileError::Storage(VfsError::Io(error))).unwrap();
         assert!(!reply.windows(6).any(|text| text == b"secret"));
     }
 }

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_session::OpenFlags;
-use flotilla_session::actions::Call;
+use flotilla_session::actions::HookCall;
 use rustix::fs::OFlags;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    pub fn of(&Call { action, event, id, flags, staged }: &Call<'_>, places: &Places) -> Self {
+    pub fn of(&HookCall { action, event, id, flags, staged }: &HookCall<'_>, places: &Places) -> Self {
         let (base, store) = places.of(event).map(|(base, store)| (Some(base), store)).unwrap_or_default();
         let prefix = (store.provider != 0).then(|| PathBuf::from(&store.key_prefix));
         let bytes = |path: &[u8]| PathBuf::from(OsString::from_vec(path.to_vec()));

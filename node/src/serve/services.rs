@@ -67,7 +67,7 @@ fn core_config(config: &Config, user_stores: &Arc<UsersStores>, cluster: &Arc<dy
         reviews_uploads: config.actions.execute_sync.contains("upload") && !config.actions.publish_first,
         sender_prefix: if config.log.compat.is_some() { "SFTP" } else { "" },
         storage_paths: storage_paths(config),
-        opener: Some(Arc::clone(user_stores) as _),
+        user_storage_factory: Some(Arc::clone(user_stores) as _),
         series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
         ledger: config.quota.ledger(),
         ..config.sftp.core()

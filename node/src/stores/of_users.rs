@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flotilla_api::{Described, FilesystemError, Filesystems};
 use flotilla_model::{Root, SealedSecret, UserSpec};
-use flotilla_session::{LoginUnavailable, Opener, Vouched};
+use flotilla_session::{ExternalUser, LoginUnavailable, UserStorageFactory};
 use flotilla_stores::{Swift, SwiftSettings};
 use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
 use serde_json::{Value, json};
@@ -116,7 +116,7 @@ impl Filesystems for UsersStores {
 }
 
 #[async_trait]
-impl Opener for UsersStores {
+impl UserStorageFactory for UsersStores {
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>> {
         let opened = self.unsealed(filesystem).and_then(|settings| settings.open(&self.stores));
         opened.map(|(_, storage)| storage).map_err(VfsError::StorageRefused)
@@ -127,7 +127,7 @@ impl Opener for UsersStores {
         self.stores.section.pass_through.is_some() && home.is_none_or(is_passed)
     }
 
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, LoginUnavailable> {
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable> {
         let Some(through) = &self.stores.section.pass_through else { return Ok(None) };
         let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
         let swift = Swift::new(settings, password, self.stores.clients()?.anywhere.clone())?;
@@ -145,7 +145,7 @@ impl Opener for UsersStores {
             description: "added at its first login through Swift".into(),
             ..UserSpec::new(home)
         };
-        Ok(Some(Vouched { username, spec, storage }))
+        Ok(Some(ExternalUser { username, spec, storage }))
     }
 }
 

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use flotilla_cluster::Cluster;
 use flotilla_model::command::CreateUser;
 use flotilla_model::{Command, CommandId, Permission, Root, StorageName, UserSpec, Username};
-use flotilla_session::{Admitted, AuthOutcome, Core, Credential, StoragePaths};
+use flotilla_session::{AdmittedSession, AuthOutcome, Core, Credential, StoragePaths};
 use nix::unistd::User;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -65,7 +65,7 @@ impl Listener {
         }
     }
 
-    async fn admit(&self, stream: &mut UnixStream) -> Result<Admitted> {
+    async fn admit(&self, stream: &mut UnixStream) -> Result<AdmittedSession> {
         let (uid, mut line) = (stream.peer_cred()?.uid(), String::new());
         timeout(HELLO_WITHIN, BufReader::new(stream.take(MAX_HELLO)).read_line(&mut line)).await??;
         let hello: Hello = serde_json::from_str(&line)?;

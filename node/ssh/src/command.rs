@@ -7,7 +7,7 @@ mod sum;
 use std::io;
 use std::sync::Arc;
 
-use flotilla_session::{Failure, Session, VPath, Via};
+use flotilla_session::{FileError, RequestSource, Session, VPath};
 use tokio::io::{AsyncWriteExt, BufReader, DuplexStream};
 use tokio_util::sync::CancellationToken;
 
@@ -77,14 +77,14 @@ impl Command {
     pub async fn run(self, session: Arc<Session>, mut streams: Streams) -> Result<(), String> {
         let name = self.program.name();
         let printed = match self.program {
-            Program::Scp => return Via::Scp.scope(scp::run(&self, &session, streams)).await,
+            Program::Scp => return RequestSource::Scp.scope(scp::run(&self, &session, streams)).await,
             Program::Cd => Ok(Vec::new()),
             Program::Pwd => Ok(b"/\n".to_vec()),
             Program::Df => df::run(&self, &session).await,
             _ => sum::run(&self, &session, &mut streams).await,
         };
         let path = self.paths.first().and_then(|path| VPath::parse(path).ok());
-        session.tell_ssh_command(&name, path.as_ref(), printed.is_ok()).await;
+        session.report_ssh_command(&name, path.as_ref(), printed.is_ok()).await;
         let written = async { streams.output.write_all(&printed?).await };
         written.await.map_err(|error| format!("{name}: {error}\n"))
     }
@@ -98,7 +98,7 @@ impl Command {
 }
 
 /// Formats a failure as one line. It is capitalized like the system's messages, because scripts match "No such file".
-fn about(path: &[u8], failure: &Failure) -> io::Error {
+fn about(path: &[u8], failure: &FileError) -> io::Error {
     let mut text = failure.to_string();
     text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     io::Error::other(format!("{}: {text}", String::from_utf8_lossy(path)).replace(char::is_control, "?"))

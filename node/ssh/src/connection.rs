@@ -95,7 +95,7 @@ pub(crate) fn spawn(shared: &Arc<Shared>, tcp: TcpStream, peer: SocketAddr, prox
 fn log_closed(shared: &Shared, peer: SocketAddr, client: &str, closed: &Closed) {
     metrics::counter!("flotilla_ssh_closed_before_login_total").increment(1);
     if let Some(why) = turned_away::why(closed, shared.config.algorithms) {
-        shared.core.door().turned_away(peer.ip(), client, &why);
+        shared.core.login_monitor().record_refused_connection(peer.ip(), client, &why);
     }
     tracing::debug!(sender = "ssh", remote_addr = %peer, reason = %closed, "connection closed");
 }

@@ -34,7 +34,7 @@ pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla
 }
 
 async fn rest(session: &Session, idle: Duration) {
-    while let Some(left) = idle.checked_sub(session.connection().rest()) {
+    while let Some(left) = idle.checked_sub(session.connection().idle_time()) {
         tokio::time::sleep(left).await;
     }
 }

@@ -75,7 +75,7 @@ impl SshServer {
             listeners.push((listener, listen.proxy_protocol));
         }
         let penalties = Penalties::new(config.limits.penalties.clone());
-        core.door().add(Arc::clone(&penalties) as _);
+        core.login_monitor().add_ban_list(Arc::clone(&penalties) as _);
         let shared = Arc::new(Shared {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
             startups: Startups::new(&config.limits.startups()),

@@ -3,7 +3,7 @@
 
 use flotilla_net::proxy::ProxyError;
 use flotilla_net::startups::Dropped;
-use flotilla_session::{Cause, Why};
+use flotilla_session::{RefusalCause, RefusalReason};
 use russh::{AlgorithmKind, Error};
 
 use crate::config::Algorithms;
@@ -14,35 +14,35 @@ use crate::handler::Ended;
 const THEIRS_CHARS: usize = 500;
 const NO_PROXY: &str = "or this listener needs proxy_protocol = \"off\" (sftp.listen)";
 
-pub(crate) fn why(closed: &Closed, algorithms: Algorithms) -> Option<Why> {
+pub(crate) fn why(closed: &Closed, algorithms: Algorithms) -> Option<RefusalReason> {
     match closed {
-        Closed::Dropped(Dropped::Penalised) => Some(Cause::HeldOff.because(closed.to_string())),
-        Closed::Dropped(_) => Some(Cause::TooManyConnections.because(format!("{closed} (sftp.startups_*)"))),
-        Closed::Full => Some(Cause::TooManyConnections.because(format!("{closed} (sftp.max_connections)"))),
+        Closed::Dropped(Dropped::Penalised) => Some(RefusalCause::Banned.because(closed.to_string())),
+        Closed::Dropped(_) => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.startups_*)"))),
+        Closed::Full => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.max_connections)"))),
         Closed::Untrusted(peer) => {
-            Some(Cause::ProxyHeader.because(format!("{} is no trusted proxy (sftp.trusted_proxies)", peer.ip())))
+            Some(RefusalCause::ProxyHeader.because(format!("{} is no trusted proxy (sftp.trusted_proxies)", peer.ip())))
         }
         Closed::Proxy(error) => proxy(error),
         Closed::ProxyTimeout => {
-            Some(Cause::ProxyHeader.because(format!("no PROXY header came in time: the balancer must send one, {NO_PROXY}")))
+            Some(RefusalCause::ProxyHeader.because(format!("no PROXY header came in time: the balancer must send one, {NO_PROXY}")))
         }
-        Closed::UnexpectedProxy => Some(Cause::ProxyHeader.because(
+        Closed::UnexpectedProxy => Some(RefusalCause::ProxyHeader.because(
             "a PROXY header came, which this listener does not take: it needs proxy_protocol = \"required\" (sftp.listen)",
         )),
         Closed::Handshake(Ended::Ssh(Error::NoCommonAlgo { kind, ours, theirs })) => {
-            Some(Cause::NoCommonAlgorithm.because(no_common(kind, ours, theirs, algorithms)))
+            Some(RefusalCause::NoCommonAlgorithm.because(no_common(kind, ours, theirs, algorithms)))
         }
         Closed::Handshake(_) | Closed::NoIdentification | Closed::Socket(_) => None,
     }
 }
 
-fn proxy(error: &ProxyError) -> Option<Why> {
+fn proxy(error: &ProxyError) -> Option<RefusalReason> {
     let text = match error {
         ProxyError::Silent | ProxyError::Failed(_) => return None,
         ProxyError::NotAHeader => format!("no PROXY header came first: the balancer must send one, {NO_PROXY}"),
         ProxyError::Damaged(_) | ProxyError::TooLong | ProxyError::Ended => error.to_string(),
     };
-    Some(Cause::ProxyHeader.because(text))
+    Some(RefusalCause::ProxyHeader.because(text))
 }
 
 fn no_common(kind: &AlgorithmKind, ours: &[String], theirs: &[String], algorithms: Algorithms) -> String {

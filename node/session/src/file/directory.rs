@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flotilla_vfs::{Dir, DirEntry};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::files::{Failure, OpenDir};
+use crate::files::{FileError, OpenDir};
 use crate::mount::Mount;
 use crate::path::VPath;
 
@@ -23,7 +23,7 @@ pub(crate) struct OpenDirectory {
 
 #[async_trait]
 impl OpenDir for OpenDirectory {
-    async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, Failure> {
+    async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, FileError> {
         let work = self.mount.begin().await?;
         if !self.kept.is_empty() {
             return Ok(self.kept.drain(..max.min(self.kept.len())).collect());

@@ -18,9 +18,9 @@ pub(super) use growth::Growth;
 
 use super::Transfer;
 use super::upload_state::UploadState;
-use crate::files::{Failure, OpenFile};
+use crate::files::{FileError, OpenFile};
 use crate::mount::{Change, Mount, ReadOnly};
-use crate::open_inodes::{OpenHere, OpenInode};
+use crate::open_inodes::{InodeHandle, OpenInode};
 use crate::session::Work;
 
 /// The write state of an in-place handle.
@@ -38,7 +38,7 @@ impl Writer {
         file: &dyn File,
         offset: u64,
         len: u64,
-    ) -> Result<Option<Growth<'_>>, Failure> {
+    ) -> Result<Option<Growth<'_>>, FileError> {
         if self.append {
             return Growth::of_append(mount, work, file, &self.inode, len).await.map(Some);
         }
@@ -48,13 +48,13 @@ impl Writer {
     }
 }
 
-pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, Failure> {
+pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, FileError> {
     let end = offset.checked_add(len).filter(|end| i64::try_from(*end).is_ok());
-    end.ok_or_else(|| Failure::Invalid("offset beyond any file".into()))
+    end.ok_or_else(|| FileError::Invalid("offset beyond any file".into()))
 }
 
 /// A handle on a file that is accessed in place.
-pub(crate) struct InPlace {
+pub(crate) struct InPlaceFile {
     mount: Mount,
     file: ReadOnly<dyn File>,
     number: u64,
@@ -67,24 +67,24 @@ pub(crate) struct InPlace {
     /// Whether the file was removed while it was open. Set when the handle closes.
     removed: AtomicBool,
     /// Registers the inode as open on this node until the handle closes.
-    here: Mutex<Option<OpenHere>>,
+    inode_handle: Mutex<Option<InodeHandle>>,
     transfer: Transfer,
     _handle: OwnedSemaphorePermit,
 }
 
-impl InPlace {
+impl InPlaceFile {
     /// Creates a handle and registers it with the session. `append` is `None` for a read-only handle.
     pub fn open(
         mount: Mount,
-        (file, here): (ReadOnly<dyn File>, OpenHere),
+        (file, inode_handle): (ReadOnly<dyn File>, InodeHandle),
         transfer: Transfer,
         read: bool,
         append: Option<bool>,
         handle: OwnedSemaphorePermit,
     ) -> Arc<dyn OpenFile> {
-        let writer = append.map(|append| Writer { inode: Arc::clone(here.inode()), append });
+        let writer = append.map(|append| Writer { inode: Arc::clone(inode_handle.inode()), append });
         let number = mount.session.next_handle();
-        let open: Arc<dyn OpenFile> = Arc::new(InPlace {
+        let open: Arc<dyn OpenFile> = Arc::new(InPlaceFile {
             mount: mount.clone(),
             file,
             number,
@@ -94,7 +94,7 @@ impl InPlace {
             changed: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
-            here: Mutex::new(Some(here)),
+            inode_handle: Mutex::new(Some(inode_handle)),
             transfer,
             _handle: handle,
         });
@@ -102,21 +102,21 @@ impl InPlace {
         open
     }
 
-    fn writer(&self) -> Result<&Writer, Failure> {
-        self.writer.as_ref().ok_or_else(|| Failure::Invalid("file is not open for writing".into()))
+    fn writer(&self) -> Result<&Writer, FileError> {
+        self.writer.as_ref().ok_or_else(|| FileError::Invalid("file is not open for writing".into()))
     }
 
-    async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
+    async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         let writer = self.writer()?;
         let work = self.mount.begin().await?;
         let change = self.mount.begin_change(&work).await?;
         let len = data.len();
-        let writing = change.account.writing_in_place();
+        let writing = change.account.begin_in_place_write();
         let growth = writer.charge(&self.mount, &work, self.file.writable(&change), offset, len as u64).await?;
         self.changed.store(true, Ordering::Release);
         let written = self.file.writable(&change).write(offset, data, &work.guard).await;
         if let Some(growth) = growth {
-            growth.stored();
+            growth.commit();
         }
         drop(writing);
         if written.is_err() {
@@ -127,7 +127,7 @@ impl InPlace {
         Ok(())
     }
 
-    async fn resize(&self, work: &Work, size: u64) -> Result<(), Failure> {
+    async fn resize(&self, work: &Work, size: u64) -> Result<(), FileError> {
         let writer = self.writer()?;
         self.mount.check_size(size)?;
         let change = self.mount.begin_change(work).await?;
@@ -135,7 +135,7 @@ impl InPlace {
         resize(&self.mount, &change, self.file.writable(&change), &writer.inode, size).await
     }
 
-    async fn finish(&self) -> Result<(), Failure> {
+    async fn finish(&self) -> Result<(), FileError> {
         self.state.check()?;
         self.mount.session.check()?;
         if self.writer.is_none() {
@@ -147,10 +147,11 @@ impl InPlace {
         self.mount.before_answer(&work).await
     }
 
-    async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
-        let here = self.here.lock().take();
-        if let Some(here) = here {
-            let removed = leave(&self.mount, &self.file, here, self.changed.load(Ordering::Acquire)).await;
+    async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
+        let inode_handle = self.inode_handle.lock().take();
+        if let Some(inode_handle) = inode_handle {
+            let removed =
+                release_inode(&self.mount, &self.file, inode_handle, self.changed.load(Ordering::Acquire)).await;
             self.removed.store(removed, Ordering::Release);
         }
         self.mount.session.note_closed(self.number);
@@ -166,13 +167,13 @@ pub(crate) async fn resize(
     file: &dyn File,
     inode: &OpenInode,
     size: u64,
-) -> Result<(), Failure> {
-    let _writing = change.account.writing_in_place();
+) -> Result<(), FileError> {
+    let _writing = change.account.begin_in_place_write();
     let growth = Growth::up_to(mount, change, file, inode, size).await?;
-    let _moving = if growth.may_shrink() { change.account.shrinking() } else { change.account.moving() };
+    let _moving = if growth.may_shrink() { change.account.begin_shrink() } else { change.account.begin_rename() };
     let wanted = SetStat { size: Some(size), ..SetStat::default() };
     let done = file.set_stat(wanted, &change.guard).await;
-    growth.stored();
+    growth.commit();
     if done.is_err() {
         change.account.mark();
     }
@@ -183,8 +184,13 @@ pub(crate) async fn resize(
 ///
 /// If the file was `changed` and another node removed it, the account is marked for a scan. That node's credit does not
 /// cover growth after the removal.
-pub(crate) async fn leave(mount: &Mount, file: &ReadOnly<impl File + ?Sized>, here: OpenHere, changed: bool) -> bool {
-    if changed && !here.is_removed() {
+pub(crate) async fn release_inode(
+    mount: &Mount,
+    file: &ReadOnly<impl File + ?Sized>,
+    inode_handle: InodeHandle,
+    changed: bool,
+) -> bool {
+    if changed && !inode_handle.is_removed() {
         // No guard, because this must also run after a cut. On NFS, stat fails for a removed file.
         let links = file.fstat(&NoGuard::shared()).await.map_or(0, |stat| stat.links);
         if links == 0
@@ -193,18 +199,18 @@ pub(crate) async fn leave(mount: &Mount, file: &ReadOnly<impl File + ?Sized>, he
             account.mark();
         }
     }
-    here.is_removed()
+    inode_handle.is_removed()
 }
 
 #[async_trait]
-impl OpenFile for InPlace {
+impl OpenFile for InPlaceFile {
     fn active(&self) -> Option<ActiveTransfer> {
         Some(self.transfer.active(&self.mount, self.writer.is_some()))
     }
 
-    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>> {
+    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>> {
         if !self.read {
-            return Some(Err(Failure::Invalid("file is not open for reading".into())));
+            return Some(Err(FileError::Invalid("file is not open for reading".into())));
         }
         if let Err(over) = self.mount.session.check() {
             return Some(Err(over));
@@ -217,9 +223,9 @@ impl OpenFile for InPlace {
         self.transfer.note_read(&self.mount, bytes);
     }
 
-    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure> {
+    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
         if !self.read {
-            return Err(Failure::Invalid("file is not open for reading".into()));
+            return Err(FileError::Invalid("file is not open for reading".into()));
         }
         let work = self.mount.begin().await?;
         let data = self
@@ -231,17 +237,17 @@ impl OpenFile for InPlace {
         Ok(data)
     }
 
-    async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
+    async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.state.note(self.write_charged(offset, data).await)
     }
 
-    async fn stat(&self) -> Result<FileStat, Failure> {
+    async fn stat(&self) -> Result<FileStat, FileError> {
         let work = self.mount.begin().await?;
         self.file.fstat(&work.guard).await.map_err(|error| self.mount.failure(error))
     }
 
-    async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
-        let wanted = self.mount.session.heeded(wanted);
+    async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError> {
+        let wanted = self.mount.session.effective_attributes(wanted);
         let work = self.mount.begin().await?;
         self.mount.authorize_attributes(&self.transfer, &wanted)?;
         if let Some(size) = wanted.size {
@@ -257,15 +263,15 @@ impl OpenFile for InPlace {
         Ok(())
     }
 
-    async fn sync(&self) -> Result<(), Failure> {
+    async fn sync(&self) -> Result<(), FileError> {
         let work = self.mount.begin().await?;
         self.state.note(self.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))
     }
 
-    async fn close(&self) -> Result<(), Failure> {
+    async fn close(&self) -> Result<(), FileError> {
         let _job = self.mount.session.connection().job();
         if self.closed.swap(true, Ordering::AcqRel) {
-            return Err(Failure::Invalid("file is closed already".into()));
+            return Err(FileError::Invalid("file is closed already".into()));
         }
         let outcome = self.finish().await;
         self.end(outcome).await
@@ -278,7 +284,7 @@ impl OpenFile for InPlace {
     async fn abandon(&self) {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
-            let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
+            let _ = self.end(Err(FileError::SessionOver("ended without CLOSE".into()))).await;
         }
     }
 }

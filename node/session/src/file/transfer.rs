@@ -9,10 +9,10 @@ use flotilla_model::{FileEvent, FileStatus, FileVerb};
 use flotilla_vfs::{File, NoGuard};
 use tokio::time::Instant;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
-use crate::session::Via;
+use crate::session::RequestSource;
 
 /// The statistics of one file handle.
 pub(crate) struct Transfer {
@@ -22,7 +22,7 @@ pub(crate) struct Transfer {
     /// Whether the handle edits an existing file. A hook's refusal does not remove such a file, because the client
     /// cannot send its old content again.
     is_edit: bool,
-    via: Via,
+    via: RequestSource,
     started: Instant,
     read: AtomicU64,
     written: AtomicU64,
@@ -37,7 +37,7 @@ impl Transfer {
             path,
             folder,
             is_edit: false,
-            via: Via::current(),
+            via: RequestSource::current(),
             started: Instant::now(),
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
@@ -52,12 +52,12 @@ impl Transfer {
 
     pub fn note_read(&self, mount: &Mount, bytes: usize) {
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
-        if self.via != Via::Command {
+        if self.via != RequestSource::Command {
             mount.session.note_downloaded(bytes as u64);
         }
     }
 
-    pub fn read_failed(&self, failure: Failure) -> Failure {
+    pub fn read_failed(&self, failure: FileError) -> FileError {
         self.read_error.get_or_init(|| failure.to_string());
         failure
     }
@@ -89,7 +89,7 @@ impl Transfer {
             upload: for_writing,
             started_at: started.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
             size: moved.load(Ordering::Relaxed),
-            path: self.path.shown(),
+            path: self.path.to_log_string(),
         }
     }
 
@@ -100,9 +100,9 @@ impl Transfer {
         mount: &Mount,
         written: Option<(&ReadOnly<impl File + ?Sized>, &VPath)>,
         status: FileStatus,
-        outcome: Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        if self.via == Via::Command {
+        outcome: Result<(), FileError>,
+    ) -> Result<(), FileError> {
+        if self.via == RequestSource::Command {
             return outcome;
         }
         let mut event = match written {
@@ -118,19 +118,19 @@ impl Transfer {
         if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
-        let told = if self.skips_hook.load(Ordering::Relaxed) {
+        let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event);
             Ok(())
         } else {
-            mount.session.tell(event).await
+            mount.session.report(event).await
         };
-        let error = outcome.as_ref().and(told.as_ref()).err().map(ToString::to_string);
+        let error = outcome.as_ref().and(reported.as_ref()).err().map(ToString::to_string);
         self.log(mount, &logged, read_error.cloned().or(error));
-        if let (Err(Failure::RefusedByHook), Some((file, path))) = (&told, written.filter(|_| !self.is_edit)) {
+        if let (Err(FileError::RefusedByHook), Some((file, path))) = (&reported, written.filter(|_| !self.is_edit)) {
             // Errors are ignored, because the hook may have moved the file away.
-            let _ = mount.take_back(path, file.inode()).await;
+            let _ = mount.remove_refused_upload(path, file.inode()).await;
         }
-        outcome.and(told)
+        outcome.and(reported)
     }
 
     /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.
@@ -144,7 +144,7 @@ impl Transfer {
             size_bytes = event.size,
             username = %mount.session.username(),
             file_path = mount.file_path(&self.path),
-            virtual_path = self.path.shown(),
+            virtual_path = self.path.to_log_string(),
             connection_id = %mount.session.id(),
             protocol = event.protocol,
             error,

@@ -19,20 +19,20 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
 
-use super::in_place::{Growth, end_of, leave, resize};
-use super::upload_room::{Place, UploadRoom};
+use super::in_place::{Growth, end_of, release_inode, resize};
+use super::upload_quota::{PublishTarget, UploadQuota};
 use super::upload_state::UploadState;
-use super::written::Written;
-use crate::files::Failure;
+use super::written::WrittenRanges;
+use crate::files::FileError;
 use crate::mount::{Change, Mount, ReadOnly, target_of};
-use crate::open_inodes::{OpenHere, OpenInode};
+use crate::open_inodes::{InodeHandle, OpenInode};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::Work;
-use note::Note;
+use note::NoteState;
 
-const AFTER_REVIEW: Failure = Failure::Unsupported("changing an upload that another handle has closed");
-const COPIED_AT_ONCE: u64 = 1 << 20;
+const AFTER_REVIEW: FileError = FileError::Unsupported("changing an upload that another handle has closed");
+const COPY_CHUNK_BYTES: u64 = 1 << 20;
 
 enum Phase {
     Staged,
@@ -44,14 +44,14 @@ enum Phase {
 
 pub(crate) struct Upload {
     staged: ReadOnly<dyn StagedUpload>,
-    room: UploadRoom,
-    written: Mutex<Written>,
+    room: UploadQuota,
+    written: Mutex<WrittenRanges>,
     /// The state of the upload's note. It stays locked while a change is submitted to the log.
-    note: AsyncMutex<Note>,
+    note: AsyncMutex<NoteState>,
     /// Whether the upload is noted as a replacement. Such a note outlives a failure (protocol rule 11.7).
     pub replaces: AtomicBool,
     /// The size that a replacement without TRUNC must reach without a gap, or 0 if there is none.
-    least_size: AtomicU64,
+    min_size: AtomicU64,
     /// Whether the upload began at a free name without TRUNC, and its client has not seen or set its size. A hole at
     /// its start then means that the client is resuming an upload which was not kept.
     pub may_resume_blindly: AtomicBool,
@@ -64,7 +64,7 @@ pub(crate) struct Upload {
     /// Whether the upload began with the content of a stored file.
     pub(super) is_version: AtomicBool,
     /// Whether quota is reserved ahead for the size that the client announced at OPEN.
-    is_ahead: AtomicBool,
+    is_reserved_ahead: AtomicBool,
     /// Serializes appends, so that each starts where the previous one ended.
     appending: AsyncMutex<()>,
     pub(super) state: UploadState,
@@ -78,26 +78,26 @@ pub(crate) struct Upload {
     /// Whether the published file was removed while it was open. Set when the last handle closes.
     removed: AtomicBool,
     /// Registers the inode as open on this node, from publishing until the last handle closes.
-    here: Mutex<Option<OpenHere>>,
+    inode_handle: Mutex<Option<InodeHandle>>,
 }
 
 impl Upload {
     /// Creates an upload with one handle. `announced` is the size that is already charged.
-    pub fn new(staged: ReadOnly<dyn StagedUpload>, room: UploadRoom, announced: u64) -> Arc<Self> {
-        let (size, note) = room.resumed().map_or((0, Note::NotYet), |length| (length, Note::Confirmed));
+    pub fn new(staged: ReadOnly<dyn StagedUpload>, room: UploadQuota, announced: u64) -> Arc<Self> {
+        let (size, note) = room.resumed().map_or((0, NoteState::NotYet), |length| (length, NoteState::Confirmed));
         Arc::new(Upload {
             staged,
             room,
-            written: Mutex::new(Written::new(size)),
+            written: Mutex::new(WrittenRanges::new(size)),
             note: AsyncMutex::new(note),
             replaces: AtomicBool::new(false),
-            least_size: AtomicU64::new(0),
+            min_size: AtomicU64::new(0),
             may_resume_blindly: AtomicBool::new(false),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(size),
             is_version: AtomicBool::new(false),
-            is_ahead: AtomicBool::new(announced > 0),
+            is_reserved_ahead: AtomicBool::new(announced > 0),
             appending: AsyncMutex::new(()),
             state: UploadState::default(),
             review: OnceLock::new(),
@@ -105,7 +105,7 @@ impl Upload {
             handles: AtomicUsize::new(1),
             changed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
-            here: Mutex::default(),
+            inode_handle: Mutex::default(),
         })
     }
 
@@ -125,7 +125,7 @@ impl Upload {
         target_of(folder, &VPath::from_storage(path))
     }
 
-    fn written(&self) -> MutexGuard<'_, Written> {
+    fn written(&self) -> MutexGuard<'_, WrittenRanges> {
         self.written.lock()
     }
 
@@ -133,7 +133,7 @@ impl Upload {
         &self.staged
     }
 
-    pub async fn write(&self, mount: &Mount, offset: u64, data: Bytes, append: bool) -> Result<(), Failure> {
+    pub async fn write(&self, mount: &Mount, offset: u64, data: Bytes, append: bool) -> Result<(), FileError> {
         let work = self.state.note(mount.begin().await)?;
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
@@ -145,7 +145,7 @@ impl Upload {
             self.write_at(mount, &work, offset, data).await
         };
         match self.state.note(written) {
-            Err(failure) if !matches!(failure, Failure::UploadFailed(_) | Failure::SessionOver(_)) => {
+            Err(failure) if !matches!(failure, FileError::UploadFailed(_) | FileError::SessionOver(_)) => {
                 self.fail(mount, &failure.to_string()).await;
                 Err(failure)
             }
@@ -153,7 +153,7 @@ impl Upload {
         }
     }
 
-    pub async fn write_at(&self, mount: &Mount, work: &Work, offset: u64, data: Bytes) -> Result<(), Failure> {
+    pub async fn write_at(&self, mount: &Mount, work: &Work, offset: u64, data: Bytes) -> Result<(), FileError> {
         let end = end_of(offset, data.len() as u64)?;
         mount.check_size(end)?;
         // An empty write does not extend the file, so it must not be charged for its offset.
@@ -185,12 +185,12 @@ impl Upload {
             }
             Phase::Published(_) if self.review.get().is_some() => Err(AFTER_REVIEW),
             Phase::Published(inode) => {
-                let _writing = change.account.writing_in_place();
+                let _writing = change.account.begin_in_place_write();
                 self.changed.store(true, Ordering::Release);
                 let growth = Growth::of_write(mount, work, self.staged.writable(&change), inode, end).await?;
                 let written = self.staged.writable(&change).write(offset, data, &work.guard).await;
                 if let Some(growth) = growth {
-                    growth.stored();
+                    growth.commit();
                 }
                 if written.is_err() {
                     change.account.mark();
@@ -201,22 +201,22 @@ impl Upload {
     }
 
     /// Copies the first `length` bytes of `file` into the upload. Fails with `NotFound` if `file` is shorter.
-    pub async fn copy_from(&self, mount: &Mount, work: &Work, file: &dyn File, length: u64) -> Result<(), Failure> {
-        for offset in (0..length).step_by(COPIED_AT_ONCE as usize) {
-            let wanted = (length - offset).min(COPIED_AT_ONCE) as usize;
+    pub async fn copy_from(&self, mount: &Mount, work: &Work, file: &dyn File, length: u64) -> Result<(), FileError> {
+        for offset in (0..length).step_by(COPY_CHUNK_BYTES as usize) {
+            let wanted = (length - offset).min(COPY_CHUNK_BYTES) as usize;
             let data = file.read(offset, wanted, &work.guard).await.map_err(|error| mount.failure(error))?;
             self.write_at(
                 mount,
                 work,
                 offset,
-                Some(data).filter(|data| data.len() == wanted).ok_or(Failure::NotFound)?,
+                Some(data).filter(|data| data.len() == wanted).ok_or(FileError::NotFound)?,
             )
             .await?;
         }
         Ok(())
     }
 
-    async fn append(&self, mount: &Mount, work: &Work, data: Bytes) -> Result<(), Failure> {
+    async fn append(&self, mount: &Mount, work: &Work, data: Bytes) -> Result<(), FileError> {
         let _one_at_a_time = self.appending.lock().await;
         let end = self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;
         self.write_at(mount, work, end, data).await
@@ -224,36 +224,36 @@ impl Upload {
 
     /// Returns whether growing to `end` would use quota that was reserved under an outdated limit (protocol rule 4.4).
     fn holds_old_room(&self, end: u64) -> bool {
-        let grows_ahead = self.is_ahead.load(Ordering::Acquire) && end > self.size.load(Ordering::Acquire);
+        let grows_ahead = self.is_reserved_ahead.load(Ordering::Acquire) && end > self.size.load(Ordering::Acquire);
         grows_ahead && self.room.charge.is_outdated()
     }
 
     /// Releases the quota that was reserved ahead, so that it is requested again. No write may be running.
     async fn give_back_old_room(&self) {
-        if self.is_ahead.swap(false, Ordering::AcqRel) {
+        if self.is_reserved_ahead.swap(false, Ordering::AcqRel) {
             self.room.lower_to(self.size.load(Ordering::Acquire)).await;
         }
     }
 
-    async fn charge_to(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), Failure> {
+    async fn charge_to(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
         self.is_written.store(true, Ordering::Release);
-        self.room.raise_to(mount, work, size, Place::Staged(&self.staged)).await?;
+        self.room.raise_to(mount, work, size, PublishTarget::Staged(&self.staged)).await?;
         // After a loan, the quota cannot hold both a part and the old file.
         if self.room.has_borrowed() { self.give_up_part(mount).await } else { Ok(()) }
     }
 
     /// Sets attributes. A new size of a staged file is charged or refunded exactly, since no other session sees the
     /// file.
-    pub async fn set_stat(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), Failure> {
+    pub async fn set_stat(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), FileError> {
         let done = self.change(mount, work, wanted).await;
-        if let Err(failure @ (Failure::QuotaExceeded(_) | Failure::Unavailable(_))) = &done {
+        if let Err(failure @ (FileError::QuotaExceeded(_) | FileError::Unavailable(_))) = &done {
             // An upload that is refused quota must release its reservation, because others may be waiting for it.
             self.fail(mount, &failure.to_string()).await;
         }
         done
     }
 
-    async fn change(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), Failure> {
+    async fn change(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
         let phase = self.phase.write().await;
         // Set the size in a separate call, so that an error leaves no doubt whether the size changed.
@@ -276,7 +276,7 @@ impl Upload {
         self.staged.writable(&change).set_stat(others, &work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    async fn resize_staged(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), Failure> {
+    async fn resize_staged(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), FileError> {
         let largest = size.max(self.size.load(Ordering::Acquire));
         if self.holds_old_room(largest) {
             self.give_back_old_room().await;
@@ -285,11 +285,11 @@ impl Upload {
         if size < largest {
             self.give_up_part(mount).await?;
         }
-        self.least_size.fetch_min(size, Ordering::AcqRel);
+        self.min_size.fetch_min(size, Ordering::AcqRel);
         if size > self.size.load(Ordering::Acquire) {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
-        let _shrinks = self.room.resumed().filter(|stored| size < *stored).map(|_| change.account.shrinking());
+        let _shrinks = self.room.resumed().filter(|stored| size < *stored).map(|_| change.account.begin_shrink());
         self.room.shrink_resumed(size);
         let wanted = SetStat { size: Some(size), ..SetStat::default() };
         let done = self.staged.writable(change).set_stat(wanted, &change.guard).await;
@@ -302,33 +302,33 @@ impl Upload {
         done.map_err(|error| mount.failure(error))
     }
 
-    pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, Failure> {
+    pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, FileError> {
         if self.size.load(Ordering::Acquire) == 0 {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
         self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    fn note_lost(&self, mount: &Mount, synced: VfsResult<()>) -> Result<(), Failure> {
+    fn note_lost(&self, mount: &Mount, synced: VfsResult<()>) -> Result<(), FileError> {
         self.state.note(synced.map_err(|error| mount.failure(error)))
     }
 
     /// Syncs the file at the client's request. The lock keeps a concurrent CLOSE from succeeding if the sync reports
     /// lost data.
-    pub async fn sync(&self, mount: &Mount, work: &Work) -> Result<(), Failure> {
+    pub async fn sync(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let _phase = self.phase.read().await;
         self.note_lost(mount, self.staged.sync(&work.guard).await)
     }
 
-    /// Adds a handle to an upload that was found by its path, and truncates the upload if `anew` is set.
+    /// Adds a handle to an upload that was found by its path, and truncates the upload if `truncation` is set.
     ///
     /// Returns `false` if the upload was published or discarded meanwhile, so that the path no longer leads to it.
-    pub async fn join(&self, mount: &Mount, anew: Option<&Change<'_>>) -> Result<bool, Failure> {
+    pub async fn join(&self, mount: &Mount, truncation: Option<&Change<'_>>) -> Result<bool, FileError> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
-        if let Some(change) = anew {
+        if let Some(change) = truncation {
             self.resize_staged(mount, change, 0).await?;
         }
         self.handles.fetch_add(1, Ordering::AcqRel);
@@ -340,9 +340,10 @@ impl Upload {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.room.charge.publish();
             self.room.charge.give_back();
-            let here = self.here.lock().take();
-            if let Some(here) = here {
-                let removed = leave(mount, &self.staged, here, self.changed.load(Ordering::Acquire)).await;
+            let inode_handle = self.inode_handle.lock().take();
+            if let Some(inode_handle) = inode_handle {
+                let removed =
+                    release_inode(mount, &self.staged, inode_handle, self.changed.load(Ordering::Acquire)).await;
                 self.removed.store(removed, Ordering::Release);
             }
         }
@@ -354,16 +355,16 @@ impl Upload {
     }
 
     /// Renames the unpublished upload. Returns `false` if it was published or discarded meanwhile.
-    pub async fn retarget(&self, mount: &Mount, rights: &Arc<Rights>, to: &VPath) -> Result<bool, Failure> {
+    pub async fn retarget(&self, mount: &Mount, rights: &Arc<RightsGuard>, to: &VPath) -> Result<bool, FileError> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
         if self.has_base() {
-            return Err(Failure::Unsupported("renaming this file before its CLOSE"));
+            return Err(FileError::Unsupported("renaming this file before its CLOSE"));
         }
         if self.room.borrows().await {
-            return Err(Failure::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
+            return Err(FileError::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
         }
         self.give_up_part(mount).await?;
         self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| mount.failure(error))?;

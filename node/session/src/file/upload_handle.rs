@@ -10,7 +10,7 @@ use flotilla_vfs::{FileStat, SetStat};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Transfer, Upload};
-use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::mount::Mount;
 
 pub(crate) struct UploadHandle {
@@ -47,11 +47,11 @@ impl UploadHandle {
         open
     }
 
-    fn demand(&self, held: bool, what: &str) -> Result<(), Failure> {
-        if held { Ok(()) } else { Err(Failure::Invalid(format!("file is not open for {what}"))) }
+    fn demand(&self, held: bool, what: &str) -> Result<(), FileError> {
+        if held { Ok(()) } else { Err(FileError::Invalid(format!("file is not open for {what}"))) }
     }
 
-    async fn finish(&self) -> Result<(), Failure> {
+    async fn finish(&self) -> Result<(), FileError> {
         if !self.flags.write {
             return self.mount.session.check();
         }
@@ -64,13 +64,13 @@ impl UploadHandle {
         Ok(())
     }
 
-    async fn end(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
+    async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
         self.mount.session.note_closed(self.number);
         self.upload.remove_handle(&self.mount).await;
         let path = crate::VPath::from_storage(self.upload.target().1);
         let written = self.flags.write.then(|| (self.upload.staged(), &path));
         // A hook that has accepted the file is called again if publishing fails.
-        if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(Failure::RefusedByHook)) {
+        if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
             self.transfer.skip_hook();
         }
         self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await
@@ -83,7 +83,7 @@ impl OpenFile for UploadHandle {
         Some(self.transfer.active(&self.mount, self.flags.write))
     }
 
-    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, Failure>> {
+    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>> {
         if let Err(failure) = self.demand(self.flags.read, "reading").and_then(|()| self.mount.session.check()) {
             return Some(Err(failure));
         }
@@ -95,7 +95,7 @@ impl OpenFile for UploadHandle {
         self.transfer.note_read(&self.mount, bytes);
     }
 
-    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, Failure> {
+    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
         self.demand(self.flags.read, "reading")?;
         let work = self.mount.begin().await?;
         let read = self.upload.staged().read(offset, len, &work.guard).await;
@@ -104,7 +104,7 @@ impl OpenFile for UploadHandle {
         Ok(data)
     }
 
-    async fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
+    async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
         self.upload.write(&self.mount, offset, data, self.flags.append).await?;
@@ -112,13 +112,13 @@ impl OpenFile for UploadHandle {
         Ok(())
     }
 
-    async fn stat(&self) -> Result<FileStat, Failure> {
+    async fn stat(&self) -> Result<FileStat, FileError> {
         let work = self.mount.begin().await?;
         self.upload.stat(&self.mount, &work).await
     }
 
-    async fn set_stat(&self, wanted: SetStat) -> Result<(), Failure> {
-        let wanted = self.mount.session.heeded(wanted);
+    async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError> {
+        let wanted = self.mount.session.effective_attributes(wanted);
         self.demand(self.flags.write, "writing")?;
         let work = self.mount.begin().await?;
         self.mount.authorize_attributes(&self.transfer, &wanted)?;
@@ -127,7 +127,7 @@ impl OpenFile for UploadHandle {
         if wanted.size == Some(0)
             && self.upload.is_version.load(Ordering::Acquire)
             && !self.upload.staged().is_published()
-            && self.mount.session.log_knows_replacements()
+            && self.mount.session.log_supports_replacements()
         {
             self.upload.note_replacement(&self.mount, 0).await?;
         }
@@ -135,20 +135,20 @@ impl OpenFile for UploadHandle {
         Ok(())
     }
 
-    async fn sync(&self) -> Result<(), Failure> {
+    async fn sync(&self) -> Result<(), FileError> {
         let work = self.mount.begin().await?;
         self.upload.sync(&self.mount, &work).await
     }
 
-    async fn close(&self) -> Result<(), Failure> {
+    async fn close(&self) -> Result<(), FileError> {
         // Start the job before the handle shows as closed, so that the session's end waits for the staged file to be
         // unlinked.
         let _job = self.mount.session.connection().job();
         if self.closed.swap(true, Ordering::AcqRel) {
-            return Err(Failure::Invalid("file is closed already".into()));
+            return Err(FileError::Invalid("file is closed already".into()));
         }
         // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
-        self.end(self.upload.unless_failed(&self.mount, self.finish().await).await).await
+        self.end(self.upload.end_on_error(&self.mount, self.finish().await).await).await
     }
 
     fn frees_room(&self) -> bool {
@@ -161,7 +161,7 @@ impl OpenFile for UploadHandle {
             if self.flags.write {
                 self.upload.abandon(&self.mount).await;
             }
-            let _ = self.end(Err(Failure::SessionOver("ended without CLOSE".into()))).await;
+            let _ = self.end(Err(FileError::SessionOver("ended without CLOSE".into()))).await;
         }
     }
 }

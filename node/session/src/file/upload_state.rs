@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use flotilla_model::FileStatus;
 
-use crate::files::Failure;
+use crate::files::FileError;
 
 /// Remembers the first failed write or sync, so that every later CLOSE fails (promise P5). The storage reports lost
 /// data only once.
@@ -21,17 +21,17 @@ impl UploadState {
 
     /// Records the error in `outcome`, if any. The end of the session does not count, since the written data stays
     /// valid.
-    pub fn note<T>(&self, outcome: Result<T, Failure>) -> Result<T, Failure> {
+    pub fn note<T>(&self, outcome: Result<T, FileError>) -> Result<T, FileError> {
         match &outcome {
-            Ok(_) | Err(Failure::SessionOver(_)) => {}
-            Err(Failure::QuotaExceeded(text)) => _ = self.failure.set((text.clone(), FileStatus::QuotaExceeded)),
+            Ok(_) | Err(FileError::SessionOver(_)) => {}
+            Err(FileError::QuotaExceeded(text)) => _ = self.failure.set((text.clone(), FileStatus::QuotaExceeded)),
             Err(failure) => self.fail(failure),
         }
         outcome
     }
 
     /// Returns the status of a transfer that ended with `outcome`.
-    pub fn status(&self, outcome: &Result<(), Failure>) -> FileStatus {
+    pub fn status(&self, outcome: &Result<(), FileError>) -> FileStatus {
         if outcome.is_ok() {
             FileStatus::Ok
         } else {
@@ -39,7 +39,7 @@ impl UploadState {
         }
     }
 
-    pub fn check(&self) -> Result<(), Failure> {
-        self.failure.get().map_or(Ok(()), |(text, _)| Err(Failure::UploadFailed(text.clone())))
+    pub fn check(&self) -> Result<(), FileError> {
+        self.failure.get().map_or(Ok(()), |(text, _)| Err(FileError::UploadFailed(text.clone())))
     }
 }

@@ -6,25 +6,25 @@ use std::collections::BTreeMap;
 /// hole.
 const MAX_AHEAD: usize = 4096;
 
-pub(super) struct Written {
-    pub whole: u64,
+pub(super) struct WrittenRanges {
+    pub prefix_len: u64,
     /// The ranges after the first gap, as a map from start to end offset.
     ahead: BTreeMap<u64, u64>,
 }
 
-impl Written {
-    pub fn new(whole: u64) -> Self {
-        Written { whole, ahead: BTreeMap::new() }
+impl WrittenRanges {
+    pub fn new(prefix_len: u64) -> Self {
+        WrittenRanges { prefix_len, ahead: BTreeMap::new() }
     }
 
     pub fn add(&mut self, from: u64, to: u64) {
-        if from <= self.whole {
-            self.whole = self.whole.max(to);
+        if from <= self.prefix_len {
+            self.prefix_len = self.prefix_len.max(to);
         } else if self.ahead.len() < MAX_AHEAD {
             self.ahead.entry(from).and_modify(|end| *end = to.max(*end)).or_insert(to);
         }
-        while let Some(next) = self.ahead.first_entry().filter(|next| *next.key() <= self.whole) {
-            self.whole = self.whole.max(next.remove());
+        while let Some(next) = self.ahead.first_entry().filter(|next| *next.key() <= self.prefix_len) {
+            self.prefix_len = self.prefix_len.max(next.remove());
         }
     }
 }

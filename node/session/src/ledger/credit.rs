@@ -15,7 +15,7 @@ use super::driver::Driver;
 ///
 /// Create it before the capture. Otherwise another node could capture the same file, and the log could forget that
 /// node's credit in between.
-pub struct Measuring {
+pub struct CaptureGuard {
     driver: Arc<Driver>,
     token: u64,
     index: LogIndex,
@@ -24,15 +24,15 @@ pub struct Measuring {
 /// The credit of a removed file that still takes disk space. If it is dropped without [`Self::release`], the credit is
 /// lost and the account is marked for a scan.
 pub struct HeldCredit {
-    measuring: Measuring,
+    measuring: CaptureGuard,
     released: bool,
 }
 
-impl Measuring {
+impl CaptureGuard {
     pub(super) fn begin(driver: Arc<Driver>) -> Self {
         let (token, index) = (driver.number(), driver.inner.cluster.state().applied_index());
         driver.on(Event::Capture { token, applied: index });
-        Measuring { driver, token, index }
+        CaptureGuard { driver, token, index }
     }
 
     /// Records that the measurement begins now, after the index that this node has applied.
@@ -88,7 +88,7 @@ impl Drop for HeldCredit {
     }
 }
 
-impl Drop for Measuring {
+impl Drop for CaptureGuard {
     fn drop(&mut self) {
         self.driver.on(Event::EndCapture(self.token));
     }

@@ -27,29 +27,29 @@ pub(super) struct Driver {
     /// Set once the root has been inspected before its first use.
     pub inspected: OnceCell<()>,
     numbers: AtomicU64,
-    desk: Mutex<Desk>,
+    state: Mutex<DriverState>,
 }
 
-struct Desk {
-    book: QuotaEngine,
-    askers: HashMap<u64, oneshot::Sender<Decision>>,
+struct DriverState {
+    engine: QuotaEngine,
+    waiters: HashMap<u64, oneshot::Sender<Decision>>,
 }
 
 /// A lock guard on the quota engine. Cluster state that is read under it is no older than the last `Ledger::reconcile`.
-pub(super) struct Turn<'a> {
+pub(super) struct EngineGuard<'a> {
     driver: &'a Arc<Driver>,
-    desk: MutexGuard<'a, Desk>,
+    state: MutexGuard<'a, DriverState>,
 }
 
 impl Driver {
-    pub fn new(inner: Arc<Inner>, book: QuotaEngine, lease: Arc<Lease>) -> Arc<Self> {
-        let (key, (changed, inspected, askers)) = (book.key(), Default::default());
-        let desk = Mutex::new(Desk { book, askers });
-        Arc::new(Driver { inner, key, lease, changed, inspected, numbers: AtomicU64::new(1), desk })
+    pub fn new(inner: Arc<Inner>, engine: QuotaEngine, lease: Arc<Lease>) -> Arc<Self> {
+        let (key, (changed, inspected, waiters)) = (engine.key(), Default::default());
+        let state = Mutex::new(DriverState { engine, waiters });
+        Arc::new(Driver { inner, key, lease, changed, inspected, numbers: AtomicU64::new(1), state })
     }
 
-    pub fn lock<'a>(self: &'a Arc<Self>) -> Turn<'a> {
-        Turn { driver: self, desk: self.desk.lock().expect("no panic while a book is locked") }
+    pub fn lock<'a>(self: &'a Arc<Self>) -> EngineGuard<'a> {
+        EngineGuard { driver: self, state: self.state.lock().expect("no panic while a book is locked") }
     }
 
     pub fn on(self: &Arc<Self>, event: Event<'_>) {
@@ -61,79 +61,79 @@ impl Driver {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub fn look(self: &Arc<Self>) {
-        self.lock().look();
+    pub fn reconcile(self: &Arc<Self>) {
+        self.lock().reconcile();
     }
 
     /// Feeds a proposal's reply to the engine, and reconciles under the same lock. So a command that was waiting for
     /// the reply is sent before a settlement can take its place.
-    pub fn heard(self: &Arc<Self>, errand: ProposalKind, reply: Option<&Reply>) {
-        let mut turn = self.lock();
-        turn.on(Event::Replied(errand, reply));
-        turn.look();
+    pub fn on_reply(self: &Arc<Self>, kind: ProposalKind, reply: Option<&Reply>) {
+        let mut locked = self.lock();
+        locked.on(Event::Replied(kind, reply));
+        locked.reconcile();
     }
 
     /// Submits a proposal and feeds back its reply. It runs as a task, since a grant must reach the engine even if the
     /// requester is gone.
-    async fn send(self: Arc<Self>, errand: ProposalKind, command: AccountCommand) {
+    async fn send(self: Arc<Self>, kind: ProposalKind, command: AccountCommand) {
         let inner = &self.inner;
-        let reply = match errand {
+        let reply = match kind {
             ProposalKind::Grant => {
-                inner.submit_owed(&self.lease, command, |number| self.on(Event::Numbered(number))).await
+                inner.submit_numbered(&self.lease, command, |number| self.on(Event::Numbered(number))).await
             }
-            ProposalKind::Settlement => inner.submit_parcel(&self.lease, command).await,
-            ProposalKind::Notice => inner.submit_owed(&self.lease, command, drop).await,
-            ProposalKind::FinalSettlement => inner.submit_plain(command).await,
+            ProposalKind::Settlement => inner.submit_settlement(&self.lease, command).await,
+            ProposalKind::Notice => inner.submit_numbered(&self.lease, command, drop).await,
+            ProposalKind::FinalSettlement => inner.submit_unnumbered(command).await,
         };
-        if errand == ProposalKind::FinalSettlement && reply.is_none() {
+        if kind == ProposalKind::FinalSettlement && reply.is_none() {
             tokio::time::sleep(inner.config.submit_deadline).await;
         }
         if !inner.stop.is_cancelled() {
-            self.heard(errand, reply.as_ref());
+            self.on_reply(kind, reply.as_ref());
         }
     }
 }
 
-impl Turn<'_> {
-    pub fn book(&self) -> &QuotaEngine {
-        &self.desk.book
+impl EngineGuard<'_> {
+    pub fn engine(&self) -> &QuotaEngine {
+        &self.state.engine
     }
 
     /// Feeds an event to the engine and executes its actions. Returns those that the caller must handle.
     pub fn on(&mut self, event: Event<'_>) -> Vec<Action> {
-        let actions = self.desk.book.on(event);
-        actions.into_iter().filter_map(|action| self.carry_out(action)).collect()
+        let actions = self.state.engine.on(event);
+        actions.into_iter().filter_map(|action| self.execute(action)).collect()
     }
 
     /// Returns a receiver for the decision on the upload's next quota request.
     pub fn expect_decision(&mut self, upload: u64) -> oneshot::Receiver<Decision> {
         let (asker, decision) = oneshot::channel();
-        self.desk.askers.insert(upload, asker);
+        self.state.waiters.insert(upload, asker);
         decision
     }
 
     pub fn withdraw(&mut self, upload: u64) {
-        if self.desk.askers.remove(&upload).is_some() {
+        if self.state.waiters.remove(&upload).is_some() {
             self.on(Event::Withdraw(upload));
         }
     }
 
-    fn look(&mut self) {
+    fn reconcile(&mut self) {
         self.on(Event::Reconcile(&self.driver.inner.seen()));
         self.driver.changed.notify_waiters();
     }
 
-    fn carry_out(&mut self, action: Action) -> Option<Action> {
+    fn execute(&mut self, action: Action) -> Option<Action> {
         let (driver, inner) = (self.driver, &self.driver.inner);
         match action {
             Action::Charged | Action::RunsLow(_) | Action::Settle(_) => return Some(action),
-            Action::Decided { upload, outcome } => _ = self.desk.askers.remove(&upload)?.send(outcome),
-            Action::Propose(errand, command) => _ = inner.runtime.spawn(Arc::clone(driver).send(errand, command)),
+            Action::Decided { upload, outcome } => _ = self.state.waiters.remove(&upload)?.send(outcome),
+            Action::Propose(kind, command) => _ = inner.runtime.spawn(Arc::clone(driver).send(kind, command)),
             Action::SettlementDue { at_once } => {
-                let is_much = self.book().unsettled().stored().bytes >= inner.config.settle_bytes;
-                inner.book_is_due(driver.key, at_once || is_much);
+                let is_much = self.engine().unsettled().stored().bytes >= inner.config.settle_bytes;
+                inner.schedule_settlement(driver.key, at_once || is_much);
             }
-            Action::Reconcile => inner.look_again(driver.key.account),
+            Action::Reconcile => inner.schedule_reconcile(driver.key.account),
             Action::AwaitWrites(scan) => {
                 let driver = Arc::clone(driver);
                 inner.runtime.spawn(async move {

@@ -15,14 +15,14 @@ use super::Inner;
 use super::account::AccountHandle;
 
 /// The task that reports a completed fence to the log.
-type Told = JoinHandle<Option<flotilla_model::Reply>>;
+type FenceReportTask = JoinHandle<Option<flotilla_model::Reply>>;
 
 impl AccountHandle {
     /// Fences the account's dead epochs, so that their late publishes cannot replace files stored from now on.
     ///
     /// Call it before every change to the storage. It is cheap if no epoch has ended since the last call.
     pub async fn before_change(&self, guard: &GuardRef) -> VfsResult<()> {
-        let ends = self.seat.driver.inner.ends.load(Ordering::Acquire);
+        let ends = self.context.driver.inner.epoch_changes.load(Ordering::Acquire);
         if self.fenced_at.load(Ordering::Acquire) == ends {
             return Ok(());
         }
@@ -33,10 +33,10 @@ impl AccountHandle {
 
     /// Fences every epoch of the account that is dead in the local state.
     pub(crate) async fn fence_now(&self, guard: &GuardRef) -> VfsResult<()> {
-        let inner = &self.seat.driver.inner;
+        let inner = &self.context.driver.inner;
         let state = inner.cluster.state();
-        if let Some(row) = state.account(self.seat.driver.key.account) {
-            inner.clear_ended(&state, row, Some(&self.seat.spender.username), guard).await?;
+        if let Some(row) = state.account(self.context.driver.key.account) {
+            inner.clear_ended(&state, row, Some(&self.context.spender.username), guard).await?;
         }
         Ok(())
     }
@@ -67,11 +67,11 @@ impl Inner {
         row: &Account,
         by: Option<&Username>,
         guard: &GuardRef,
-    ) -> VfsResult<Vec<Told>> {
+    ) -> VfsResult<Vec<FenceReportTask>> {
         let storage = Arc::clone(&self.storages.of(&row.root, by).await?.storage);
-        let told = self.fence_all(&*storage, state, row, guard).await?;
+        let reported = self.fence_all(&*storage, state, row, guard).await?;
         self.sweep(&*storage, state, row, guard).await?;
-        Ok(told)
+        Ok(reported)
     }
 
     /// Fences each dead epoch on the storage, and reports it to the log in the background.
@@ -81,19 +81,19 @@ impl Inner {
         state: &State,
         row: &Account,
         guard: &GuardRef,
-    ) -> VfsResult<Vec<Told>> {
+    ) -> VfsResult<Vec<FenceReportTask>> {
         let unfenced = state.dead_holders(row).filter(|(_, _, holder)| !holder.fenced);
         let dead: Vec<(NodeId, Epoch)> = unfenced.map(|(node, epoch, _)| (node, epoch)).collect();
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         for (node, epoch) in dead {
             super::parts::rescue(storage, state, row.id, epoch, guard).await?;
             storage.fence(row.root.path(), row.id.0, epoch.0, guard).await?;
             tracing::info!(sender = "fence", account = row.id.0, node = node.0, epoch = epoch.0, "dead epoch fenced");
             let command = AccountCommand::Fenced(FenceReport { account: row.id, node, epoch });
             let inner = Arc::clone(self);
-            told.push(self.runtime.spawn(async move { inner.submit_plain(command).await }));
+            reported.push(self.runtime.spawn(async move { inner.submit_unnumbered(command).await }));
         }
-        Ok(told)
+        Ok(reported)
     }
 
     /// Removes the staging folders of epochs that ended cleanly. They need no fence, but a power cut can bring back
@@ -122,8 +122,8 @@ impl Inner {
     pub(super) async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
         let (account, node) = (row.id, self.cluster.node());
         let late = SettleDead { account, node, epoch, since: 0, total: Amount::ZERO, credits: Vec::new(), mark: true };
-        let told = self.submit_plain(AccountCommand::SettleDead(late)).await;
-        let is_marked = told.is_some_and(|reply| reply.is_ok());
+        let reported = self.submit_unnumbered(AccountCommand::SettleDead(late)).await;
+        let is_marked = reported.is_some_and(|reply| reply.is_ok());
         let unmarked = || VfsError::Io(std::io::Error::other("the log could not be told that a scan is wanted"));
         if is_marked { Ok(()) } else { Err(unmarked()) }
     }

@@ -9,14 +9,14 @@ use flotilla_vfs::{Guard, GuardRef, Stopped, VfsError, VfsResult};
 use tokio::time::{Instant, timeout_at};
 
 use super::driver::Driver;
-use super::{EnterRefused, Inner};
+use super::{EnterError, Inner};
 
 /// The timeout of the count. A login waits for it, and has only a few seconds in total.
-const COUNT_WITHIN: Duration = Duration::from_secs(3);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A guard that stops a count at a deadline, on any thread.
-struct Until(Instant);
-impl Guard for Until {
+struct DeadlineGuard(Instant);
+impl Guard for DeadlineGuard {
     fn check(&self) -> Result<(), Stopped> {
         if Instant::now() < self.0 { Ok(()) } else { Err(Stopped) }
     }
@@ -26,35 +26,35 @@ impl Inner {
     /// Inspects a root that no session has used yet. The log accepts the first result, and gives no grants before it.
     ///
     /// Concurrent logins share one inspection. Its result is submitted even if they have all left.
-    pub(super) async fn inspect(self: &Arc<Self>, book: &Arc<Driver>) -> Result<(), EnterRefused> {
-        let (inner, book) = (Arc::clone(self), Arc::clone(book));
+    pub(super) async fn inspect(self: &Arc<Self>, engine: &Arc<Driver>) -> Result<(), EnterError> {
+        let (inner, engine) = (Arc::clone(self), Arc::clone(engine));
         let looked = self.runtime.spawn(async move {
-            book.inspected.get_or_try_init(|| inner.inspect_once(book.key.account)).await.copied()
+            engine.inspected.get_or_try_init(|| inner.inspect_once(engine.key.account)).await.copied()
         });
-        looked.await.unwrap_or_else(|_| Err(EnterRefused::Unavailable("this node is shutting down".into())))
+        looked.await.unwrap_or_else(|_| Err(EnterError::Unavailable("this node is shutting down".into())))
     }
 
-    async fn inspect_once(&self, account: AccountId) -> Result<(), EnterRefused> {
+    async fn inspect_once(&self, account: AccountId) -> Result<(), EnterError> {
         let state = self.cluster.state();
         let Some(row) = state.account(account).filter(|row| !row.inspected) else { return Ok(()) };
-        let found = self.count_soon(row).await.map_err(|error| EnterRefused::Unavailable(error.to_string()))?;
+        let found = self.count_with_timeout(row).await.map_err(|error| EnterError::Unavailable(error.to_string()))?;
         let command = RootInspection { account, found: found.unwrap_or_default(), uncounted: found.is_none() };
-        match self.submit_plain(AccountCommand::Inspected(command)).await {
+        match self.submit_unnumbered(AccountCommand::Inspected(command)).await {
             Some(_) => Ok(()),
-            None => Err(EnterRefused::Unavailable("no quorum".into())),
+            None => Err(EnterError::Unavailable("no quorum".into())),
         }
     }
 
     /// Returns the root's usage, or `None` if a scan must count it. A limited account gets no grant before that scan.
-    async fn count_soon(&self, row: &Account) -> VfsResult<Option<Amount>> {
-        let until = Instant::now() + COUNT_WITHIN;
-        match timeout_at(until, self.look_into(row, &(Arc::new(Until(until)) as GuardRef))).await {
+    async fn count_with_timeout(&self, row: &Account) -> VfsResult<Option<Amount>> {
+        let until = Instant::now() + COUNT_TIMEOUT;
+        match timeout_at(until, self.initial_usage(row, &(Arc::new(DeadlineGuard(until)) as GuardRef))).await {
             Ok(Err(VfsError::Stopped(_))) | Err(_) => Ok(None),
             Ok(found) => found,
         }
     }
 
-    async fn look_into(&self, row: &Account, guard: &GuardRef) -> VfsResult<Option<Amount>> {
+    async fn initial_usage(&self, row: &Account, guard: &GuardRef) -> VfsResult<Option<Amount>> {
         if !self.storage_of(row).await?.is_root_used(row.root.path()).await? {
             return Ok(Some(Amount::ZERO));
         }

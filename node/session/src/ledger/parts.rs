@@ -19,7 +19,7 @@ pub(super) async fn expire(inner: Arc<Inner>) {
         let state = inner.cluster.state();
         let due = state.all_uploads().filter(|row| row.noted.iter().any(|noted| state.is_expired(row.account, noted)));
         for account in due.map(|row| row.account).collect::<Vec<_>>() {
-            inner.submit_plain(AccountCommand::ExpireUploads(account)).await;
+            inner.submit_unnumbered(AccountCommand::ExpireUploads(account)).await;
         }
     }
 }

@@ -10,39 +10,39 @@ use crate::gate::Gate;
 pub struct Progress {
     waiting: AtomicUsize,
     /// The maximum number of concurrent jobs in the session.
-    places: usize,
+    max_jobs: usize,
     gate: Option<Arc<Gate>>,
 }
 
 impl Default for Progress {
     /// Returns a tracker that is never stuck.
     fn default() -> Self {
-        Progress { waiting: AtomicUsize::new(0), places: usize::MAX, gate: None }
+        Progress { waiting: AtomicUsize::new(0), max_jobs: usize::MAX, gate: None }
     }
 }
 
 impl Progress {
-    pub fn new(places: usize, gate: Option<Arc<Gate>>) -> Arc<Self> {
-        Arc::new(Progress { waiting: AtomicUsize::new(0), places, gate })
+    pub fn new(max_jobs: usize, gate: Option<Arc<Gate>>) -> Arc<Self> {
+        Arc::new(Progress { waiting: AtomicUsize::new(0), max_jobs, gate })
     }
 
     /// Counts a job as waiting for quota until the result is dropped.
-    pub fn wait(&self) -> Waits<'_> {
+    pub fn wait(&self) -> QuotaWaitGuard<'_> {
         self.waiting.fetch_add(1, Ordering::AcqRel);
-        Waits(self)
+        QuotaWaitGuard(self)
     }
 
     /// Returns whether the session cannot finish any job and free quota. Either all its job permits are held by waiting
     /// jobs, or its client has stopped reading.
     pub fn is_stuck(&self) -> bool {
-        let full = self.waiting.load(Ordering::Acquire) >= self.places;
+        let full = self.waiting.load(Ordering::Acquire) >= self.max_jobs;
         full || self.gate.as_ref().and_then(|gate| gate.stalled()).is_some_and(|since| since >= SEND_STALL)
     }
 }
 
-pub struct Waits<'a>(&'a Progress);
+pub struct QuotaWaitGuard<'a>(&'a Progress);
 
-impl Drop for Waits<'_> {
+impl Drop for QuotaWaitGuard<'_> {
     fn drop(&mut self) {
         self.0.waiting.fetch_sub(1, Ordering::AcqRel);
     }

@@ -14,11 +14,11 @@ use super::{Inner, Ledger};
 
 /// A request waits this long for the account to become idle, because only an idle scan is exact.
 const IDLE_WAIT: Duration = Duration::from_secs(15);
-/// The minimum cooldown before this node requests another scan. The cooldown is [`REST_FACTOR`] times the scan's
+/// The minimum cooldown before this node requests another scan. The cooldown is [`COOLDOWN_FACTOR`] times the scan's
 /// duration.
-const MIN_REST: Duration = Duration::from_secs(60);
-const MAX_REST: Duration = Duration::from_secs(6 * 3_600);
-const REST_FACTOR: u32 = 10;
+const MIN_COOLDOWN: Duration = Duration::from_secs(60);
+const MAX_COOLDOWN: Duration = Duration::from_secs(6 * 3_600);
+const COOLDOWN_FACTOR: u32 = 10;
 /// The number of schedule checks per scan interval.
 const SCHEDULE_STEPS: u32 = 100;
 
@@ -29,8 +29,8 @@ pub(super) struct Recounts(Mutex<BTreeMap<AccountId, Recount>>);
 #[derive(Default)]
 struct Recount {
     wanted: Option<Request>,
-    asked_at: Option<Instant>,
-    rests_until: Option<Instant>,
+    submitted_at: Option<Instant>,
+    cooldown_until: Option<Instant>,
 }
 
 struct Request {
@@ -41,24 +41,25 @@ struct Request {
 }
 
 impl Recount {
-    fn rests(&self) -> bool {
-        self.asked_at.is_some() || self.rests_until.is_some_and(|until| Instant::now() < until)
+    fn is_cooling_down(&self) -> bool {
+        self.submitted_at.is_some() || self.cooldown_until.is_some_and(|until| Instant::now() < until)
     }
 
     /// Returns the cause if a scan request is due now.
     fn poll(&mut self, row: &Account) -> Option<RecountCause> {
-        if let Some(asked_at) = self.asked_at.take_if(|_| !row.asked) {
-            self.rests_until = Some(Instant::now() + (asked_at.elapsed() * REST_FACTOR).clamp(MIN_REST, MAX_REST));
+        if let Some(asked_at) = self.submitted_at.take_if(|_| !row.asked) {
+            self.cooldown_until =
+                Some(Instant::now() + (asked_at.elapsed() * COOLDOWN_FACTOR).clamp(MIN_COOLDOWN, MAX_COOLDOWN));
         }
         // A count is also negative for a moment when a credit overtakes the settlement of its upload.
         self.wanted.take_if(|wanted| {
             (row.scan_committed > wanted.last_scan && !row.marked)
                 || (wanted.cause == RecountCause::BelowZero && !row.used.is_negative())
         });
-        let may_ask = !self.rests() && !row.asked;
+        let may_ask = !self.is_cooling_down() && !row.asked;
         let due =
             self.wanted.take_if(|wanted| may_ask && (row.holders.is_empty() || wanted.since.elapsed() >= IDLE_WAIT))?;
-        self.asked_at = Some(Instant::now());
+        self.submitted_at = Some(Instant::now());
         Some(due.cause)
     }
 }
@@ -80,7 +81,7 @@ impl Recounts {
         self.all().retain(|account, recount| {
             let Some(row) = state.account(*account) else { return false };
             due.extend(recount.poll(row).map(|cause| (*account, cause)));
-            recount.wanted.is_some() || recount.rests()
+            recount.wanted.is_some() || recount.is_cooling_down()
         });
         due
     }
@@ -100,18 +101,18 @@ impl Ledger {
             let mut all = self.inner.recounts.all();
             let recount = all.entry(account).or_default();
             let removal = recount.wanted.take_if(|wanted| wanted.cause == RecountCause::UncreditedRemoval);
-            (removal.is_some() || (is_marked && !recount.rests()))
-                .then(|| recount.asked_at = Some(Instant::now()))
+            (removal.is_some() || (is_marked && !recount.is_cooling_down()))
+                .then(|| recount.submitted_at = Some(Instant::now()))
                 .is_some()
         };
-        is_due && self.inner.ask_for_recount(account, RecountCause::UncreditedRemoval).await
+        is_due && self.inner.submit_recount(account, RecountCause::UncreditedRemoval).await
     }
 }
 
 impl Inner {
-    async fn ask_for_recount(&self, account: AccountId, cause: RecountCause) -> bool {
+    async fn submit_recount(&self, account: AccountId, cause: RecountCause) -> bool {
         let may_ask = self.config.scans && self.cluster.state().feature_level() >= RECOUNTS;
-        may_ask && self.submit_plain(AccountCommand::Recount { account, cause }).await.is_some()
+        may_ask && self.submit_unnumbered(AccountCommand::Recount { account, cause }).await.is_some()
     }
 }
 
@@ -119,7 +120,7 @@ impl Inner {
 pub(super) async fn run(inner: Arc<Inner>) {
     while inner.stop.run_until_cancelled(sleep(inner.config.scan_every)).await.is_some() {
         for (account, cause) in inner.recounts.due(&inner.cluster.state()) {
-            inner.ask_for_recount(account, cause).await;
+            inner.submit_recount(account, cause).await;
         }
     }
 }
@@ -141,7 +142,7 @@ pub(super) async fn run_schedule(inner: Arc<Inner>) {
                 |time: u128| (time + u128::from(row.id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15))) / interval.as_millis();
             let is_meant = inner.config.scans_all || (row.is_limited() && row.activity > row.scan_committed);
             if is_meant && !row.asked && round(checked) > round(from) && inner.storage_of(row).await.is_ok() {
-                inner.ask_for_recount(row.id, RecountCause::Schedule).await;
+                inner.submit_recount(row.id, RecountCause::Schedule).await;
             }
             tokio::task::consume_budget().await;
         }

@@ -18,27 +18,27 @@ use tokio::time::Instant;
 use super::Inner;
 
 /// The number of accounts to check before yielding to the runtime.
-const ROUND: usize = 10_000;
+const ACCOUNTS_PER_YIELD: usize = 10_000;
 /// The pause after a failed scan, in multiples of `scan_every`. Other accounts go first meanwhile.
 const PAUSE_AFTER_FAILURE: u32 = 5;
 /// The pause for an account that is still marked after a scan, in multiples of the scan's duration.
 const PAUSE_AFTER_SCAN: u32 = 10;
 /// The maximum number of concurrent scans on this node.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_SCANS: usize = 2;
 
 /// The accounts that may need a scan.
 pub(super) struct Candidates {
     /// The time at which each account is ready for a scan, if known. The nodes take turns from then on.
     noted: Mutex<BTreeMap<AccountId, Option<Instant>>>,
     all: AtomicBool,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     running: Mutex<BTreeSet<AccountId>>,
 }
 
 impl Default for Candidates {
     fn default() -> Self {
-        let places = Arc::new(Semaphore::new(AT_ONCE));
-        Candidates { noted: Mutex::default(), all: AtomicBool::new(false), places, running: Mutex::default() }
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_SCANS));
+        Candidates { noted: Mutex::default(), all: AtomicBool::new(false), permits, running: Mutex::default() }
     }
 }
 
@@ -85,11 +85,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
             () = inner.stop.cancelled() => return,
         }
         if inner.scans.all.swap(false, Ordering::AcqRel) {
-            note_all_that_want(&inner, &inner.cluster.state()).await;
+            collect_candidates(&inner, &inner.cluster.state()).await;
         }
-        inner.forget_gone();
+        inner.clean_up_deleted_accounts();
         for account in inner.most_urgent_first() {
-            let Ok(place) = Arc::clone(&inner.scans.places).try_acquire_owned() else { break };
+            let Ok(place) = Arc::clone(&inner.scans.permits).try_acquire_owned() else { break };
             if inner.scans.running.lock().expect("no panic while locked").insert(account) {
                 let inner = Arc::clone(&inner);
                 inner.runtime.clone().spawn(async move {
@@ -102,13 +102,13 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-async fn note_all_that_want(inner: &Inner, state: &State) {
+async fn collect_candidates(inner: &Inner, state: &State) {
     for (looked, row) in state.accounts().enumerate() {
         if state.wants_scan(row) {
             // Reconcile too, because a snapshot may have brought a dead epoch of this process that blocks the scan.
             inner.touch(row.id);
         }
-        if looked % ROUND == ROUND - 1 {
+        if looked % ACCOUNTS_PER_YIELD == ACCOUNTS_PER_YIELD - 1 {
             tokio::task::yield_now().await;
         }
     }
@@ -141,7 +141,7 @@ impl Inner {
                 // A requested scan skips the pause after an earlier one, so that an administrator does not wait.
                 *from = (*from).min(now);
             }
-            if now >= *from + self.turn(state, &lease, *account) {
+            if now >= *from + self.scan_delay(state, &lease, *account) {
                 urgent.push((state.scan_rank(row), *account));
             }
             true
@@ -152,7 +152,7 @@ impl Inner {
 
     /// Removes the staging folders of deleted accounts. This is safe because a row is deleted only once no epoch holds
     /// anything in it, and ids are never reused.
-    fn forget_gone(self: &Arc<Self>) {
+    fn clean_up_deleted_accounts(self: &Arc<Self>) {
         let gone: Vec<AccountId> = {
             let mut noted = self.scans.noted.lock().expect("no panic while locked");
             let state = self.cluster.state();
@@ -176,7 +176,7 @@ impl Inner {
 
     /// Returns this node's delay before it scans the account. One node goes first, and the others find the scan done.
     /// The order varies by account, to spread the load.
-    fn turn(&self, state: &State, lease: &Lease, account: AccountId) -> Duration {
+    fn scan_delay(&self, state: &State, lease: &Lease, account: AccountId) -> Duration {
         let alive = state.nodes().filter(|node| node.alive).count().max(1) as u64;
         let before = state.nodes().filter(|node| node.alive && node.id < lease.node()).count() as u64;
         self.config.scan_every * u32::try_from((before + account.0) % alive).unwrap_or(u32::MAX)
@@ -202,9 +202,9 @@ impl Inner {
     pub(super) async fn await_late(&self, row: &Account) -> VfsResult<()> {
         let late = self.storage_of(row).await?.max_lag();
         if !late.is_zero() {
-            self.scans.places.add_permits(1);
+            self.scans.permits.add_permits(1);
             tokio::time::sleep(late).await;
-            self.scans.places.acquire().await.map_err(|_| Stopped)?.forget();
+            self.scans.permits.acquire().await.map_err(|_| Stopped)?.forget();
         }
         Ok(())
     }
@@ -220,8 +220,8 @@ impl Inner {
     /// Runs one scan. Its steps are fence, begin, count and commit.
     async fn scan(self: &Arc<Self>, state: &State, row: &Account, lease: Arc<Lease>) -> Result<(), VfsError> {
         let guard: GuardRef = Arc::new(LeaseGuard(Arc::clone(&lease)));
-        for told in self.clear_ended(state, row, None, &guard).await? {
-            told.await.map_err(|_| VfsError::Invalid("stopping"))?;
+        for reported in self.clear_ended(state, row, None, &guard).await? {
+            reported.await.map_err(|_| VfsError::Invalid("stopping"))?;
         }
         if has_to_wait(state, row) {
             return Err(VfsError::Invalid("account is in use, or a dead epoch may still write"));
@@ -232,7 +232,7 @@ impl Inner {
         }
         let begin =
             ScanBegin { account: row.id, node: lease.node(), epoch: lease.epoch(), force: row.forced, live: false };
-        let begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
+        let begun = match self.submit_unnumbered(AccountCommand::ScanBegin(begin)).await {
             Some(Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun }))) => begun,
             _ => return Err(VfsError::Invalid("scan was not begun")),
         };
@@ -250,7 +250,7 @@ impl Inner {
         }
         let found = counted?;
         let commit = ScanCommit { account: row.id, begun, found };
-        let reply = self.submit_plain(AccountCommand::ScanCommit(commit)).await;
+        let reply = self.submit_unnumbered(AccountCommand::ScanCommit(commit)).await;
         tracing::info!(account = row.id.0, bytes = found.bytes, files = found.files, ?reply, "account scanned");
         Ok(())
     }

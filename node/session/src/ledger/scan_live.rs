@@ -19,10 +19,10 @@ use super::Inner;
 
 /// The maximum number of attempts per scan. Apply takes the larger count after fewer disturbed attempts than this. The
 /// rest allow for leases that end during the scan.
-const TRIES: usize = 6;
+const MAX_ATTEMPTS: usize = 6;
 
 /// The outcome of one attempt.
-enum Tried {
+enum LiveScanOutcome {
     Done,
     /// The attempt had no result, for this human-readable reason.
     Again(String),
@@ -31,8 +31,8 @@ enum Tried {
 }
 
 /// The outcome of waiting for the nodes that use the account.
-enum Heard {
-    SoFar,
+enum NodeWaitOutcome {
+    Reached,
     /// The scan is over, or another one has begun.
     Over,
     Silent(String),
@@ -48,11 +48,11 @@ impl Inner {
     ) -> Result<(), VfsError> {
         let mut begun = 0;
         let mut reason = String::new();
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             match self.try_in_use(account, lease, guard, &mut begun).await {
-                Ok(Tried::Done) => return Ok(()),
-                Ok(Tried::Again(why)) => reason = why,
-                Ok(Tried::Later) => {
+                Ok(LiveScanOutcome::Done) => return Ok(()),
+                Ok(LiveScanOutcome::Again(why)) => reason = why,
+                Ok(LiveScanOutcome::Later) => {
                     return Err(VfsError::Invalid("a dead epoch may still write, or another node scans"));
                 }
                 Err(error) => {
@@ -75,7 +75,7 @@ impl Inner {
         }
         reason.truncate(end);
         let give_up = ScanGiveUp { account, begun, reason };
-        self.submit_plain(AccountCommand::ScanGiveUp(give_up)).await;
+        self.submit_unnumbered(AccountCommand::ScanGiveUp(give_up)).await;
     }
 
     async fn try_in_use(
@@ -84,26 +84,29 @@ impl Inner {
         lease: &Arc<Lease>,
         guard: &GuardRef,
         begun: &mut LogIndex,
-    ) -> Result<Tried, VfsError> {
+    ) -> Result<LiveScanOutcome, VfsError> {
         let state = self.cluster.state();
-        let Some(row) = state.account(account) else { return Ok(Tried::Done) };
-        for told in self.clear_ended(&state, row, None, guard).await? {
-            told.await.map_err(|_| VfsError::Invalid("stopping"))?;
+        let Some(row) = state.account(account) else { return Ok(LiveScanOutcome::Done) };
+        for reported in self.clear_ended(&state, row, None, guard).await? {
+            reported.await.map_err(|_| VfsError::Invalid("stopping"))?;
         }
         let (node, epoch) = (lease.node(), lease.epoch());
         let begin = ScanBegin { account, node, epoch, force: row.forced, live: true };
-        *begun = match self.submit_plain(AccountCommand::ScanBegin(begin)).await {
+        *begun = match self.submit_unnumbered(AccountCommand::ScanBegin(begin)).await {
             Some(Ok(CommandOutput::Account(AccountOutput::ScanBegun { begun }))) => begun,
             Some(Err(Refusal::Account(AccountRefusal::MayStillWrite { .. } | AccountRefusal::ScanUnderWay { .. }))) => {
-                return Ok(Tried::Later);
+                return Ok(LiveScanOutcome::Later);
             }
-            Some(Err(refusal)) => return Ok(Tried::Again(refusal.to_string())),
+            Some(Err(refusal)) => return Ok(LiveScanOutcome::Again(refusal.to_string())),
             _ => return Err(VfsError::Invalid("no quorum: the scan was not begun")),
         };
-        match self.hear(account, *begun, |scan| scan.live.as_ref().is_some_and(|live| live.barrier.is_some())).await {
-            Heard::SoFar => {}
-            Heard::Over => return Ok(Tried::Again("another scan has begun".to_owned())),
-            Heard::Silent(why) => return Ok(Tried::Again(why)),
+        match self
+            .wait_for_nodes(account, *begun, |scan| scan.live.as_ref().is_some_and(|live| live.barrier.is_some()))
+            .await
+        {
+            NodeWaitOutcome::Reached => {}
+            NodeWaitOutcome::Over => return Ok(LiveScanOutcome::Again("another scan has begun".to_owned())),
+            NodeWaitOutcome::Silent(why) => return Ok(LiveScanOutcome::Again(why)),
         }
         self.await_late(row).await?;
         let found = self.storage_of(row).await?.scan_in_use(row.root.path(), account.0, guard).await?;
@@ -112,28 +115,30 @@ impl Inner {
         let amount = |usage: Usage| Amount::of(usage.bytes, usage.files);
         let walked = WalkTotals { found: amount(found.all), staged: amount(found.staged) };
         let walked = ScanWalked { account, begun: *begun, walked };
-        match self.submit_plain(AccountCommand::ScanWalked(walked)).await {
+        match self.submit_unnumbered(AccountCommand::ScanWalked(walked)).await {
             Some(Ok(_)) => {}
             // A refusal is harmless if the command was repeated after a lost reply, or the scan is already over.
-            Some(Err(refusal)) if !self.is_walked(account, *begun) => return Ok(Tried::Again(refusal.to_string())),
+            Some(Err(refusal)) if !self.is_walked(account, *begun) => {
+                return Ok(LiveScanOutcome::Again(refusal.to_string()));
+            }
             Some(Err(_)) => {}
             None => return Err(VfsError::Invalid("no quorum: the scan was not ended")),
         }
-        match self.hear(account, *begun, |_| false).await {
-            Heard::Silent(why) => Ok(Tried::Again(why)),
-            Heard::SoFar | Heard::Over => Ok(self.result(account, *begun)),
+        match self.wait_for_nodes(account, *begun, |_| false).await {
+            NodeWaitOutcome::Silent(why) => Ok(LiveScanOutcome::Again(why)),
+            NodeWaitOutcome::Reached | NodeWaitOutcome::Over => Ok(self.result(account, *begun)),
         }
     }
 
-    fn result(&self, account: AccountId, begun: LogIndex) -> Tried {
+    fn result(&self, account: AccountId, begun: LogIndex) -> LiveScanOutcome {
         let state = self.cluster.state();
-        let Some(row) = state.account(account) else { return Tried::Done };
+        let Some(row) = state.account(account) else { return LiveScanOutcome::Done };
         if row.scan_committed <= begun {
             let why = "files were renamed or made shorter, or removed while they were open, each time it was scanned";
-            return Tried::Again(why.to_owned());
+            return LiveScanOutcome::Again(why.to_owned());
         }
         tracing::info!(account = account.0, used = ?row.used, exact = !row.marked, "account scanned in use");
-        Tried::Done
+        LiveScanOutcome::Done
     }
 
     /// Returns whether the log has the scan's walk, or the scan is over.
@@ -145,29 +150,36 @@ impl Inner {
 
     /// Waits until the scan satisfies the predicate or is over. Gives up after `scan_answers`, or when an awaited node
     /// loses its lease.
-    async fn hear(&self, account: AccountId, begun: LogIndex, is_so_far: impl Fn(&Scan) -> bool) -> Heard {
+    async fn wait_for_nodes(
+        &self,
+        account: AccountId,
+        begun: LogIndex,
+        is_reached: impl Fn(&Scan) -> bool,
+    ) -> NodeWaitOutcome {
         let until = Instant::now() + self.config.scan_answers;
         let mut applied = self.cluster.applied();
         loop {
             let state = self.cluster.state();
             // This node may not have applied the `ScanBegin` yet.
             if state.applied_index() >= begun {
-                let Some(scan) = state.account(account).and_then(|row| scan_of(row, begun)) else { return Heard::Over };
-                if is_so_far(&scan) {
-                    return Heard::SoFar;
+                let Some(scan) = state.account(account).and_then(|row| scan_of(row, begun)) else {
+                    return NodeWaitOutcome::Over;
+                };
+                if is_reached(&scan) {
+                    return NodeWaitOutcome::Reached;
                 }
                 let awaited = awaited(&scan);
                 if let Some(node) = awaited.iter().find(|(node, epoch)| !state.epoch_alive(*node, *epoch)) {
-                    return Heard::Silent(format!("the lease of node {} ended during the scan", node.0));
+                    return NodeWaitOutcome::Silent(format!("the lease of node {} ended during the scan", node.0));
                 }
             }
             if timeout_at(until, applied.changed()).await.is_err() {
-                return Heard::Silent(self.who_is_silent(&state, account, begun));
+                return NodeWaitOutcome::Silent(self.describe_silent_nodes(&state, account, begun));
             }
         }
     }
 
-    fn who_is_silent(&self, state: &State, account: AccountId, begun: LogIndex) -> String {
+    fn describe_silent_nodes(&self, state: &State, account: AccountId, begun: LogIndex) -> String {
         let scan = state.account(account).and_then(|row| scan_of(row, begun));
         let nodes: Vec<String> = scan.iter().flat_map(awaited).map(|(node, _): (NodeId, _)| node.to_string()).collect();
         let seconds = self.config.scan_answers.as_secs();

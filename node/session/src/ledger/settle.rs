@@ -24,9 +24,9 @@ impl Inner {
     /// Submits all due settlements, in commands of bounded size.
     async fn settle_due(self: &Arc<Self>) {
         let due = std::mem::take(&mut *self.due.lock().expect("no panic while locked"));
-        let mut books: Vec<Arc<Driver>> = due.into_iter().filter_map(|key| self.book(key)).collect();
-        books.sort_by_key(|book| book.key.epoch);
-        for of_one_lease in books.chunk_by(|one, other| one.key.epoch == other.key.epoch) {
+        let mut engines: Vec<Arc<Driver>> = due.into_iter().filter_map(|key| self.engine(key)).collect();
+        engines.sort_by_key(|engine| engine.key.epoch);
+        for of_one_lease in engines.chunk_by(|one, other| one.key.epoch == other.key.epoch) {
             let mut left = of_one_lease.iter();
             while left.len() > 0 {
                 self.settle_some(&mut left).await;
@@ -35,19 +35,19 @@ impl Inner {
     }
 
     /// Settles as many quota engines as fit into one command.
-    async fn settle_some(&self, books: &mut std::slice::Iter<'_, Arc<Driver>>) {
+    async fn settle_some(&self, engines: &mut std::slice::Iter<'_, Arc<Driver>>) {
         let applied = self.cluster.state().applied_index();
         let (mut packed, mut accounts, mut credits) = (Vec::new(), Vec::new(), 0);
         while accounts.len() < MAX_SETTLED_ACCOUNTS && credits < 2 * MAX_CREDITS {
-            let Some(book) = books.next() else { break };
-            if let Some(Action::Settle(settlement)) = book.lock().on(Event::Settle(applied)).pop() {
+            let Some(engine) = engines.next() else { break };
+            if let Some(Action::Settle(settlement)) = engine.lock().on(Event::Settle(applied)).pop() {
                 credits += settlement.credits.len();
                 accounts.push(settlement);
-                packed.push(book);
+                packed.push(engine);
             }
         }
         let Some(first) = packed.first() else { return };
-        let reply = self.submit_parcel(&first.lease, AccountCommand::Settle(Settle { accounts })).await;
-        packed.iter().for_each(|book| book.heard(ProposalKind::Settlement, reply.as_ref()));
+        let reply = self.submit_settlement(&first.lease, AccountCommand::Settle(Settle { accounts })).await;
+        packed.iter().for_each(|engine| engine.on_reply(ProposalKind::Settlement, reply.as_ref()));
     }
 }

@@ -9,25 +9,25 @@ use flotilla_model::{Command, CommandId, Reply};
 use super::Inner;
 
 /// The pause before retrying an unanswered command.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Inner {
     /// Submits a numbered command until it is answered. Returns `None` if the epoch has ended or the node is shutting
     /// down.
-    pub(super) async fn submit_owed(
+    pub(super) async fn submit_numbered(
         &self,
         lease: &Lease,
         command: AccountCommand,
         numbered: impl FnMut(u64) + Send,
     ) -> Option<Reply> {
-        let owed = RetriedCommand::new(lease, counted(command), RetryPolicy::Endless);
-        Some(self.stop.run_until_cancelled(self.cluster.submit_with_retry(owed, numbered)).await?.ok()?.reply)
+        let retried = RetriedCommand::new(lease, counted(command), RetryPolicy::Endless);
+        Some(self.stop.run_until_cancelled(self.cluster.submit_with_retry(retried, numbered)).await?.ok()?.reply)
     }
 
     /// Submits a settlement. Pauses if the log does not accept it, because the quota engine will send it again.
-    pub(super) async fn submit_parcel(&self, lease: &Lease, command: AccountCommand) -> Option<Reply> {
+    pub(super) async fn submit_settlement(&self, lease: &Lease, command: AccountCommand) -> Option<Reply> {
         let verb = verb(&command);
-        let reply = self.submit_owed(lease, command, drop).await;
+        let reply = self.submit_numbered(lease, command, drop).await;
         if let Some(Err(refusal)) = &reply {
             tracing::warn!(verb, %refusal, "the log does not take a settlement: it comes again");
         }
@@ -38,7 +38,7 @@ impl Inner {
     }
 
     /// Submits an idempotent command, and retries for twice `submit_deadline`. Returns `None` if there is no answer.
-    pub(super) async fn submit_plain(&self, command: AccountCommand) -> Option<Reply> {
+    pub(super) async fn submit_unnumbered(&self, command: AccountCommand) -> Option<Reply> {
         let (verb, command) = (verb(&command), counted(command));
         let (actor, deadline) = (format!("node {}", self.cluster.node()), self.config.submit_deadline);
         let begun = tokio::time::Instant::now();
@@ -48,7 +48,7 @@ impl Inner {
                 Err(SubmitError::Closed) => return None,
                 Err(error) => tracing::debug!(verb, %error, "quota command has no answer yet"),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
         None
     }

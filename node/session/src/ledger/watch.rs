@@ -21,9 +21,9 @@ pub(super) async fn run(inner: Arc<Inner>) {
         }
         for account in touched {
             inner.open_unknown_holders(account);
-            for book in inner.books_of(account) {
-                book.look();
-                inner.forget_if_over(&book);
+            for engine in inner.engines_of(account) {
+                engine.reconcile();
+                inner.forget_if_over(&engine);
             }
         }
     }
@@ -48,17 +48,17 @@ impl Inner {
                 Ordering::Greater => continue,
             };
             if holder.start == own.start && !holder.settled {
-                self.open_book(row, &lease, |_| false);
+                self.open_engine(row, &lease, |_| false);
             }
         }
     }
 
-    fn forget_if_over(&self, book: &Arc<Driver>) {
-        let mut books = self.books.lock().expect("no panic while locked");
+    fn forget_if_over(&self, engine: &Arc<Driver>) {
+        let mut engines = self.engines.lock().expect("no panic while locked");
         // Read the state under the lock that entering sessions take. An older state may lack the row of a session that
         // has entered and left since.
-        if book.lock().book().is_finished(&self.cluster.state()) {
-            books.remove(&book.key);
+        if engine.lock().engine().is_finished(&self.cluster.state()) {
+            engines.remove(&engine.key);
         }
     }
 }

@@ -10,14 +10,14 @@ use flotilla_model::{Epoch, Refusal, SessionId, User, method_of_key};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::judge::{Login, unknown_user};
 use super::owner::{self, OpenReport};
+use super::verify::{Login, unknown_user};
 use crate::connection::Job;
-use crate::door::{Cause, Why};
 use crate::filters;
 use crate::login::{Credential, PublicKey};
+use crate::login_monitor::{RefusalCause, RefusalReason};
 use crate::session::{Lifecycle, Session};
-use crate::slot::{self, Asker, NoSlot};
+use crate::slot::{self, SlotError, SlotRequest};
 
 /// The maximum wait for a new lease after the current one has ended.
 const LEASE_WAIT: Duration = Duration::from_secs(8);
@@ -27,14 +27,14 @@ const ANSWER_TIME: Duration = Duration::from_millis(250);
 pub(super) enum Admission {
     Admitted(Arc<Session>),
     /// The user's record has changed, so the credential must be verified again.
-    Moved,
-    Rejected(Why),
-    Refused(Why),
+    UserChanged,
+    Rejected(RefusalReason),
+    Refused(RefusalReason),
     Unavailable(String),
 }
 
 /// A login that has proposed its `OpenSession`. Dropping it releases the slot, unless `kept` is set.
-struct Pending {
+struct PendingLogin {
     lifecycle: Arc<Lifecycle>,
     kept: bool,
     /// Keeps competing logins from treating the client as dead while it silently waits for the reply.
@@ -42,13 +42,13 @@ struct Pending {
 }
 
 /// A slot that the log has granted, with the session's id and lease.
-struct Open {
-    pending: Pending,
+struct GrantedSlot {
+    pending: PendingLogin,
     lease: Arc<Lease>,
     id: SessionId,
 }
 
-impl Drop for Pending {
+impl Drop for PendingLogin {
     fn drop(&mut self) {
         if !self.kept {
             self.lifecycle.end("the login was not completed");
@@ -57,7 +57,7 @@ impl Drop for Pending {
 }
 
 pub(super) async fn run(login: &Login<'_>, user: &Arc<User>) -> Admission {
-    let asker = Asker {
+    let asker = SlotRequest {
         cluster: &*login.core.services.cluster,
         connection: login.connection,
         username: &user.username,
@@ -67,9 +67,9 @@ pub(super) async fn run(login: &Login<'_>, user: &Arc<User>) -> Admission {
     };
     match slot::take(&asker, || open(login, user)).await {
         Ok(open) => finish(login, user, open).await,
-        Err(NoSlot::Full(text)) => Admission::Refused(Cause::SessionLimit.because(text)),
-        Err(NoSlot::Unavailable(why)) => Admission::Unavailable(why),
-        Err(NoSlot::Refused(refusal)) => refused(refusal),
+        Err(SlotError::Full(text)) => Admission::Refused(RefusalCause::SessionLimit.because(text)),
+        Err(SlotError::Unavailable(why)) => Admission::Unavailable(why),
+        Err(SlotError::Refused(refusal)) => refused(refusal),
     }
 }
 
@@ -78,13 +78,13 @@ fn refused(refusal: Refusal) -> Admission {
         Refusal::UserChanged { .. }
         | Refusal::UserNotFound { .. }
         | Refusal::UserDisabled { .. }
-        | Refusal::UserExpired { .. } => Admission::Moved,
-        other => Admission::Refused(Cause::NoSession.because(other.to_string())),
+        | Refusal::UserExpired { .. } => Admission::UserChanged,
+        other => Admission::Refused(RefusalCause::NoSession.because(other.to_string())),
     }
 }
 
 /// Proposes `OpenSession` under the node's lease. Retries under the next lease if the log has ended that one.
-async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
+async fn open(login: &Login<'_>, user: &User) -> Result<GrantedSlot, SlotError> {
     let until = (Instant::now() + LEASE_WAIT).min(login.deadline - ANSWER_TIME);
     let mut over = None;
     loop {
@@ -93,17 +93,17 @@ async fn open(login: &Login<'_>, user: &User) -> Result<Open, NoSlot> {
                 None => "this node has no lease in the cluster, it cannot reach a quorum",
                 Some(_) => "this node lost its lease in the cluster",
             };
-            return Err(NoSlot::Unavailable(why.into()));
+            return Err(SlotError::Unavailable(why.into()));
         };
-        let (pending, report) = propose(login, user, &lease).await.map_err(NoSlot::Unavailable)?;
+        let (pending, report) = propose(login, user, &lease).await.map_err(SlotError::Unavailable)?;
         match report {
-            OpenReport::Opened(id) => return Ok(Open { pending, lease, id }),
-            OpenReport::Unavailable(why) => return Err(NoSlot::Unavailable(why)),
+            OpenReport::Opened(id) => return Ok(GrantedSlot { pending, lease, id }),
+            OpenReport::Unavailable(why) => return Err(SlotError::Unavailable(why)),
             OpenReport::LeaseOver if Instant::now() < until => over = Some(lease.epoch()),
             OpenReport::LeaseOver => {
-                return Err(NoSlot::Unavailable("this node lost its lease in the cluster".into()));
+                return Err(SlotError::Unavailable("this node lost its lease in the cluster".into()));
             }
-            OpenReport::Refused(refusal) => return Err(NoSlot::Refused(refusal)),
+            OpenReport::Refused(refusal) => return Err(SlotError::Refused(refusal)),
         }
     }
 }
@@ -118,7 +118,7 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
 
 /// Hands the `OpenSession` to an owner task, which outlives this login. Waits for the outcome as long as for an
 /// election.
-async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(Pending, OpenReport), String> {
+async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(PendingLogin, OpenReport), String> {
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,
@@ -130,7 +130,7 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
     };
     let wait = login.election_wait();
     let (lifecycle, report) = owner::start(login.core, login.connection, lease, open, wait);
-    let pending = Pending { lifecycle, kept: false, _job: login.connection.job() };
+    let pending = PendingLogin { lifecycle, kept: false, _job: login.connection.job() };
     match tokio::time::timeout(wait, report).await {
         Ok(Ok(report)) => Ok((pending, report)),
         Ok(Err(_)) => Err("this node is shutting down".into()),
@@ -156,20 +156,20 @@ fn is_key(line: &str, key: &PublicKey) -> bool {
 
 /// Checks the login filters again after the slot is taken, and creates the session. The state is at least as new as the
 /// open, and any later revocation cuts the gate.
-async fn finish(login: &Login<'_>, user: &User, open: Open) -> Admission {
-    let Open { mut pending, lease, id } = open;
+async fn finish(login: &Login<'_>, user: &User, open: GrantedSlot) -> Admission {
+    let GrantedSlot { mut pending, lease, id } = open;
     let current = login.core.services.cluster.state().user(&user.username).cloned();
     let Some(current) = current.filter(|now| now.incarnation == user.incarnation) else {
         return Admission::Rejected(unknown_user());
     };
-    if let Err(forbidden) = filters::judge(&current, login.attempt()) {
-        return Admission::Rejected(forbidden.why());
+    if let Err(forbidden) = filters::check_login(&current, login.attempt()) {
+        return Admission::Rejected(forbidden.reason());
     }
     match Session::enter(&login.core.services, login.connection, &pending.lifecycle, lease, id, &current).await {
         Ok(session) => {
             pending.kept = true;
             Admission::Admitted(session)
         }
-        Err(why) => Admission::Refused(Cause::NoSession.because(why)),
+        Err(why) => Admission::Refused(RefusalCause::NoSession.because(why)),
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::admit::{self, Admission};
-use super::judge::{Judged, Login};
+use super::verify::{Login, LoginVerdict};
 use crate::connection::Connection;
 use crate::core::Core;
-use crate::door::{Cause, Visitor, Why};
-use crate::login::{Admitted, AuthOutcome, Credential};
+use crate::login::{AdmittedSession, AuthOutcome, Credential};
+use crate::login_monitor::{RefusalCause, RefusalReason, RefusedClient};
 use crate::text::bounded_text;
 
 /// The maximum number of admission attempts while the user's record keeps changing.
@@ -20,10 +20,10 @@ const UNSIGNED: &str = "the client offered a key of the user's and gave no valid
 
 /// An [`AuthOutcome`] with the detailed reasons that only operators see.
 enum Decision {
-    Accepted(Admitted),
+    Accepted(AdmittedSession),
     KeyAcceptable,
-    Rejected(Why),
-    AcceptedButRefused(Why),
+    Rejected(RefusalReason),
+    AcceptedButRefused(RefusalReason),
     Unavailable(String),
 }
 
@@ -63,12 +63,12 @@ async fn decide(login: &Login<'_>) -> Decision {
     if login.core.is_draining() {
         return Decision::Unavailable("this node is shutting down".into());
     }
-    let mut judged = login.judge_fresh().await;
+    let mut verdict = login.verify_fresh().await;
     for _ in 0..MAX_ROUNDS {
-        let user = match login.or_outside(judged).await {
-            Judged::Right(user) => user,
-            Judged::Wrong(why) => return Decision::Rejected(why),
-            Judged::Unavailable(why) => return Decision::Unavailable(why),
+        let user = match login.or_external(verdict).await {
+            LoginVerdict::Valid(user) => user,
+            LoginVerdict::Rejected(why) => return Decision::Rejected(why),
+            LoginVerdict::Unavailable(why) => return Decision::Unavailable(why),
         };
         if matches!(login.credential, Credential::PublicKeyOffer(_)) {
             return Decision::KeyAcceptable;
@@ -76,13 +76,13 @@ async fn decide(login: &Login<'_>) -> Decision {
         match admit::run(login, &user).await {
             Admission::Admitted(session) => {
                 super::upgrade::begin(login, &user);
-                return Decision::Accepted(Admitted::new(session));
+                return Decision::Accepted(AdmittedSession::new(session));
             }
             Admission::Rejected(why) => return Decision::Rejected(why),
             Admission::Refused(why) => return Decision::AcceptedButRefused(why),
             Admission::Unavailable(why) => return Decision::Unavailable(why),
             // The state that refused the open is newer than the attempt, so no read barrier is needed.
-            Admission::Moved => judged = login.judge_local().await.1,
+            Admission::UserChanged => verdict = login.verify_local().await.1,
         }
     }
     Decision::Unavailable("the user is being changed, try again later".into())
@@ -93,7 +93,7 @@ fn record(login: &Login<'_>, decision: &Decision) {
     let offers = &login.connection.offers;
     let result = match decision {
         Decision::KeyAcceptable => {
-            return offers.note(login.username, true, Cause::NoKeyTaken.because(UNSIGNED));
+            return offers.note(login.username, true, RefusalCause::NoKeyTaken.because(UNSIGNED));
         }
         Decision::Rejected(why) if matches!(login.credential, Credential::PublicKeyOffer(_)) => {
             return offers.note(login.username, login.record().is_some(), why.clone());
@@ -111,7 +111,7 @@ fn record(login: &Login<'_>, decision: &Decision) {
             "rejected"
         }
         Decision::Unavailable(why) => {
-            refused(login, &Cause::Unavailable.because(why.clone()));
+            refused(login, &RefusalCause::Unavailable.because(why.clone()));
             "unavailable"
         }
     };
@@ -119,9 +119,9 @@ fn record(login: &Login<'_>, decision: &Decision) {
     metrics::counter!("flotilla_logins_total", "result" => result, "method" => login.credential.method()).increment(1);
 }
 
-fn refused(login: &Login<'_>, why: &Why) {
+fn refused(login: &Login<'_>, why: &RefusalReason) {
     let connection = login.connection;
-    let visitor = Visitor {
+    let visitor = RefusedClient {
         address: connection.remote().ip(),
         client: connection.client(),
         username: login.username,
@@ -129,10 +129,10 @@ fn refused(login: &Login<'_>, why: &Why) {
         is_user: login.record().is_some(),
         guessed_nothing: false,
     };
-    login.core.services.door.refused(&visitor, connection.protocol().name(), why);
+    login.core.services.login_monitor.refused(&visitor, connection.protocol().name(), why);
 }
 
-fn log_success(login: &Login<'_>, admitted: &Admitted) {
+fn log_success(login: &Login<'_>, admitted: &AdmittedSession) {
     tracing::info!(
         sender = "login",
         ip = %login.connection.remote().ip(),

@@ -7,33 +7,33 @@ use flotilla_auth::name;
 
 use crate::connection::Connection;
 use crate::core::Core;
-use crate::door::{Cause, Offer, Visitor};
+use crate::login_monitor::{KeyOffer, RefusalCause, RefusedClient};
 
 impl Core {
     /// Records that the client has sent a username but no credential yet.
     pub fn begin_login(&self, connection: &Connection, username: &str) {
-        let why = Cause::NothingTried.because("the client tried neither a password nor a key");
-        let offer = Offer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
+        let why = RefusalCause::NothingTried.because("the client tried neither a password nor a key");
+        let offer = KeyOffer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
         connection.offers.slot().get_or_insert(offer);
     }
 
     /// Records the offer of a key whose type is not accepted for any user. `text` names the type.
     pub fn refuse_kind_of_key(&self, connection: &Connection, username: &str, text: String) {
-        connection.offers.note(username, is_user(self, username), Cause::NoKeyTaken.because(text));
+        connection.offers.note(username, is_user(self, username), RefusalCause::NoKeyTaken.because(text));
     }
 
     /// Reports a connection that ended without a login, if its client only offered keys or tried nothing.
     pub fn left_without_login(&self, connection: &Connection) {
         let Some(offer) = connection.offers.slot().take() else { return };
         let why = match offer.why.cause {
-            Cause::WrongCredential if offer.times == 1 => {
-                Cause::NoKeyTaken.because("the key that the client offered is none of the user's")
+            RefusalCause::WrongCredential if offer.times == 1 => {
+                RefusalCause::NoKeyTaken.because("the key that the client offered is none of the user's")
             }
-            Cause::WrongCredential => Cause::NoKeyTaken
+            RefusalCause::WrongCredential => RefusalCause::NoKeyTaken
                 .because(format!("none of the {} keys that the client offered is the user's", offer.times)),
             _ => offer.why,
         };
-        let visitor = Visitor {
+        let visitor = RefusedClient {
             address: connection.remote().ip(),
             client: connection.client(),
             username: &offer.username,
@@ -41,7 +41,7 @@ impl Core {
             is_user: offer.is_user,
             guessed_nothing: true,
         };
-        self.services.door.refused(&visitor, connection.protocol().name(), &why);
+        self.services.login_monitor.refused(&visitor, connection.protocol().name(), &why);
     }
 }
 

@@ -22,10 +22,10 @@ use crate::registry::Entry;
 use crate::session::Lifecycle;
 
 /// The time allowed for the last requests of a client that has left. It is shorter than a login's wait for the slot.
-const LAST_REQUESTS: Duration = Duration::from_secs(5);
+const LAST_REQUESTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The additional wait for a CLOSE in progress, which covers a hook's longest timeout. libssh2 reports an SCP upload as
 /// done without waiting for the CLOSE.
-const LAST_CLOSE: Duration = Duration::from_secs(330);
+const LAST_CLOSE_TIMEOUT: Duration = Duration::from_secs(330);
 
 pub(super) enum OpenReport {
     Opened(SessionId),
@@ -35,38 +35,38 @@ pub(super) enum OpenReport {
     Unavailable(String),
 }
 
-struct Owner {
+struct SlotOwner {
     core: Arc<Core>,
     lease: Arc<Lease>,
     connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
 }
 
-/// Spawns the task that proposes the open. `patience` is the time that the login can wait.
+/// Spawns the task that proposes the open. `timeout` is the time that the login can wait.
 pub(super) fn start(
     core: &Arc<Core>,
     connection: &Arc<Connection>,
     lease: &Arc<Lease>,
     open: OpenSession,
-    patience: Duration,
+    timeout: Duration,
 ) -> (Arc<Lifecycle>, oneshot::Receiver<OpenReport>) {
     let lifecycle = Arc::new(Lifecycle::default());
     let (core, lease, connection) = (Arc::clone(core), Arc::clone(lease), Arc::clone(connection));
-    let owner = Owner { core, lease, connection, lifecycle: Arc::clone(&lifecycle) };
+    let owner = SlotOwner { core, lease, connection, lifecycle: Arc::clone(&lifecycle) };
     let (report, outcome) = oneshot::channel();
-    tokio::spawn(owner.run(open, patience, report));
+    tokio::spawn(owner.run(open, timeout, report));
     (lifecycle, outcome)
 }
 
-impl Owner {
-    async fn run(self, open: OpenSession, patience: Duration, report: oneshot::Sender<OpenReport>) {
+impl SlotOwner {
+    async fn run(self, open: OpenSession, timeout: Duration, report: oneshot::Sender<OpenReport>) {
         let mut entry = None;
-        let outcome = self.open(open, patience, &mut entry).await;
+        let outcome = self.open(open, timeout, &mut entry).await;
         let is_open = matches!(outcome, OpenReport::Opened(_));
         let _ = report.send(outcome);
         if let Some(entry) = entry {
             if is_open {
-                self.keep(&entry).await;
+                self.close_when_ended(&entry).await;
             }
             self.core.registry.remove(&entry);
         }
@@ -75,7 +75,7 @@ impl Owner {
 
     /// Proposes the open, whose command number identifies the session. The gate is registered first (protocol rule
     /// 3.3).
-    async fn open(&self, open: OpenSession, patience: Duration, entry: &mut Option<Arc<Entry>>) -> OpenReport {
+    async fn open(&self, open: OpenSession, timeout: Duration, entry: &mut Option<Arc<Entry>>) -> OpenReport {
         let (registry, username) = (&self.core.registry, open.username.clone());
         if registry.len() >= self.core.services.config.sessions {
             return OpenReport::Unavailable("this node has reached its maximum number of sessions".into());
@@ -88,8 +88,8 @@ impl Owner {
                 registry.remove(&not_taken);
             }
         };
-        let owed = RetriedCommand::new(&self.lease, Command::OpenSession(open), RetryPolicy::UnlessSent(patience));
-        match self.core.services.cluster.submit_with_retry(owed, enter).await {
+        let retried = RetriedCommand::new(&self.lease, Command::OpenSession(open), RetryPolicy::UnlessSent(timeout));
+        match self.core.services.cluster.submit_with_retry(retried, enter).await {
             Ok(submitted) => submitted.reply.map_or_else(OpenReport::Refused, |_| OpenReport::Opened(id)),
             Err(RetryError::Over) => OpenReport::LeaseOver,
             Err(why) => OpenReport::Unavailable(why.to_string()),
@@ -97,7 +97,7 @@ impl Owner {
     }
 
     /// Waits for the session to end, cleans up, and releases all slots of the connection together (protocol rule 2.2).
-    async fn keep(&self, entry: &Entry) {
+    async fn close_when_ended(&self, entry: &Entry) {
         let reason = self.lifecycle.ended().await;
         entry.closing.store(true, Ordering::Release);
         let gate = entry.connection.gate();
@@ -106,8 +106,8 @@ impl Owner {
         if let Some(session) = &session {
             // A client that left by itself may not have waited for the replies to its last requests.
             let finished = async {
-                let _ = tokio::time::timeout(LAST_REQUESTS, session.channels_closed()).await;
-                let _ = tokio::time::timeout(LAST_CLOSE, session.publishing.write()).await;
+                let _ = tokio::time::timeout(LAST_REQUESTS_TIMEOUT, session.channels_closed()).await;
+                let _ = tokio::time::timeout(LAST_CLOSE_TIMEOUT, session.publishing.write()).await;
             };
             tokio::select! {
                 () = finished => {}
@@ -119,12 +119,12 @@ impl Owner {
         let reason = gate.ended().map_or_else(|| reason.to_owned(), ToString::to_string);
         let (mut bytes_uploaded, mut bytes_downloaded) = (0, 0);
         if let Some(session) = session {
-            session.clear_away(&reason).await;
+            session.clean_up(&reason).await;
             (bytes_uploaded, bytes_downloaded) = session.bytes_moved();
         }
         let close = CloseSession { session: entry.id, reason, bytes_uploaded, bytes_downloaded };
-        let owed = RetriedCommand::new(&self.lease, Command::CloseSession(close), RetryPolicy::Endless);
+        let retried = RetriedCommand::new(&self.lease, Command::CloseSession(close), RetryPolicy::Endless);
         // Without an answer, the end of the epoch closes the session.
-        let _ = self.core.services.cluster.submit_with_retry(owed, drop).await;
+        let _ = self.core.services.cluster.submit_with_retry(retried, drop).await;
     }
 }

@@ -6,7 +6,7 @@ use flotilla_model::command::PasswordOwner;
 use flotilla_model::{Command, CommandId, User};
 
 use super::Credential;
-use super::judge::{ELECTION_WAIT, Login};
+use super::verify::{ELECTION_WAIT, Login};
 
 /// Starts the upgrade in the background. A failure is not retried until the next login.
 pub(super) fn begin(login: &Login<'_>, user: &User) {

@@ -9,7 +9,7 @@ use flotilla_vfs::{
 };
 
 use super::Mount;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::ledger::AccountHandle;
 use crate::session::Work;
 
@@ -36,7 +36,7 @@ impl Deref for Change<'_> {
 }
 
 impl Mount {
-    pub(crate) async fn begin_change<'a>(&'a self, work: &'a Work) -> Result<Change<'a>, Failure> {
+    pub(crate) async fn begin_change<'a>(&'a self, work: &'a Work) -> Result<Change<'a>, FileError> {
         self.end_download_series();
         let account = self.account()?;
         account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
@@ -45,7 +45,7 @@ impl Mount {
 
     /// Fences again after a change, before the reply. An epoch may have ended during a sync, and its late publish must
     /// not undo an acknowledged change.
-    pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), Failure> {
+    pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), FileError> {
         self.begin_change(work).await.map(drop)
     }
 }

@@ -5,7 +5,7 @@ use flotilla_vfs::SetStat;
 
 use super::Mount;
 use crate::path::VPath;
-use crate::session::Via;
+use crate::session::RequestSource;
 
 /// The command-specific fields of a log line. Fields that are `None` are omitted.
 #[derive(Default)]
@@ -28,11 +28,20 @@ impl Mount {
         ];
         for (name, attributes) in kinds.into_iter().filter(|(_, attributes)| *attributes != none) {
             let sender = [self.config().sender_prefix, name].concat();
-            self.log_command(&sender, Via::current(), Line { path: Some(path), attributes, ..Line::default() });
+            self.log_command(
+                &sender,
+                RequestSource::current(),
+                Line { path: Some(path), attributes, ..Line::default() },
+            );
         }
     }
 
-    pub(crate) fn log_command(&self, sender: &str, via: Via, Line { path, target, attributes, ssh_command }: Line<'_>) {
+    pub(crate) fn log_command(
+        &self,
+        sender: &str,
+        via: RequestSource,
+        Line { path, target, attributes, ssh_command }: Line<'_>,
+    ) {
         let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
         tracing::info!(
             sender,
@@ -41,8 +50,8 @@ impl Mount {
             username = %self.session.username,
             file_path = path.map(|path| self.file_path(path)),
             target_path = target.map(|target| self.file_path(target)),
-            virtual_path = path.map(VPath::shown),
-            virtual_target_path = target.map(VPath::shown),
+            virtual_path = path.map(VPath::to_log_string),
+            virtual_target_path = target.map(VPath::to_log_string),
             filemode = attributes.mode.map(|mode| format!("{:04o}", mode & 0o777)),
             uid = attributes.owner.map(|(uid, _)| uid),
             gid = attributes.owner.map(|(_, gid)| gid),

@@ -7,14 +7,14 @@ use flotilla_vfs::InodeName;
 
 use super::Mount;
 use super::command_log::Line;
-use crate::actions::Call;
-use crate::files::{Failure, OpenFlags};
+use crate::actions::HookCall;
+use crate::files::{FileError, OpenFlags};
 use crate::path::VPath;
 use crate::rights;
-use crate::session::Via;
+use crate::session::RequestSource;
 
 impl Mount {
-    pub(crate) fn event(&self, verb: FileVerb, via: Via, path: Option<&VPath>) -> FileEvent {
+    pub(crate) fn event(&self, verb: FileVerb, via: RequestSource, path: Option<&VPath>) -> FileEvent {
         FileEvent {
             verb,
             status: FileStatus::Ok,
@@ -36,13 +36,13 @@ impl Mount {
     /// Calls the verb's `pre-` hook. Returns the file's size if the hook was called for an existing file.
     ///
     /// Skips the hook if the user has none of the `any` permissions, because the verb is refused anyway.
-    pub(crate) async fn ask_hook(
+    pub(crate) async fn call_pre_hook(
         &self,
         verb: FileVerb,
         path: &VPath,
         any: &[Permission],
         flags: OpenFlags,
-    ) -> Result<Option<u64>, Failure> {
+    ) -> Result<Option<u64>, FileError> {
         let Some(actions) = &self.config().actions else { return Ok(None) };
         let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(None) };
         let (work, user) = (self.begin().await?, self.user()?);
@@ -50,11 +50,11 @@ impl Mount {
             return Ok(None);
         }
         let size = self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size);
-        let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, Via::current(), Some(path)) };
-        let call = Call { action, event, id: None, flags, staged: None };
+        let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, RequestSource::current(), Some(path)) };
+        let call = HookCall { action, event, id: None, flags, staged: None };
         tokio::select! {
-            agrees = actions.call(call) => agrees.then_some(size).ok_or(Failure::RefusedByHook),
-            reason = self.session.connection.gate().closed() => Err(Failure::SessionOver(reason.to_string())),
+            agrees = actions.call(call) => agrees.then_some(size).ok_or(FileError::RefusedByHook),
+            reason = self.session.connection.gate().closed() => Err(FileError::SessionOver(reason.to_string())),
         }
     }
 
@@ -65,47 +65,49 @@ impl Mount {
         config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
     }
 
-    pub(crate) async fn tell_removal(&self, path: &VPath, size: u64) -> Result<(), Failure> {
+    pub(crate) async fn report_removal(&self, path: &VPath, size: u64) -> Result<(), FileError> {
         self.log_command(
             &self.session.sender(FileVerb::Delete),
-            Via::current(),
+            RequestSource::current(),
             Line { path: Some(path), ..Line::default() },
         );
-        self.session.tell(FileEvent { size, ..self.event(FileVerb::Delete, Via::current(), Some(path)) }).await
+        self.session
+            .report(FileEvent { size, ..self.event(FileVerb::Delete, RequestSource::current(), Some(path)) })
+            .await
     }
 
     /// Removes an upload that the hook has refused, regardless of the user's permissions. Does nothing if another file
     /// has taken its name.
-    pub(crate) async fn take_back(&self, path: &VPath, file: InodeName) -> Result<(), Failure> {
+    pub(crate) async fn remove_refused_upload(&self, path: &VPath, file: InodeName) -> Result<(), FileError> {
         // This must also run if the client left before the hook's verdict.
-        let work = self.session.begin_clearing_up().await?;
+        let work = self.session.begin_cleanup().await?;
         let (change, path) = (self.begin_change(&work).await?, self.real_path(&work, path).await?);
         if self.root.stat(path.as_bytes(), false, &work.guard).await?.inode != file {
             return Ok(());
         }
-        let (measuring, durability) = (change.account.measuring(), self.config().durability);
+        let (measuring, durability) = (change.account.begin_capture(), self.config().durability);
         let removed = change.root().remove(path.as_bytes(), self.session.epoch(), durability, &work.guard).await;
         self.credit_taken(change.account, measuring, removed.map(Some)).await
     }
 
     /// Logs and reports a command that created, renamed or removed a name.
-    pub(crate) async fn tell_command(
+    pub(crate) async fn report_command(
         &self,
         verb: FileVerb,
         path: &VPath,
         target: Option<&VPath>,
-    ) -> Result<(), Failure> {
-        let mut event = self.event(verb, Via::current(), Some(path));
+    ) -> Result<(), FileError> {
+        let mut event = self.event(verb, RequestSource::current(), Some(path));
         event.target = target.map(VPath::absolute).unwrap_or_default();
         self.log_command(
             &self.session.sender(verb),
-            Via::current(),
+            RequestSource::current(),
             Line { path: Some(path), target, ..Line::default() },
         );
-        self.session.tell(event).await
+        self.session.report(event).await
     }
 
     pub(crate) fn file_path(&self, path: &VPath) -> String {
-        self.config().storage_paths.of(&self.location, path.shown().as_bytes()).display().to_string()
+        self.config().storage_paths.of(&self.location, path.to_log_string().as_bytes()).display().to_string()
     }
 }

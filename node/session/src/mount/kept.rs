@@ -9,28 +9,28 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::Mount;
-use crate::session::{Work, named};
-use crate::{Failure, VPath};
+use crate::session::{Work, credited_inode};
+use crate::{FileError, VPath};
 
 /// The time for which a shown size is remembered. A client requests the size just before it resumes.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
 /// The maximum number of remembered sizes. It equals the limit on an account's notes.
 const MAX_SHOWN: usize = 1_024;
-const BARRIER_WITHIN: Duration = Duration::from_secs(5);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The source of a size that the client was shown. It will send only the bytes after that size.
 #[derive(PartialEq)]
-enum Size {
+enum ShownSize {
     OfPart(String, u64),
     OfStored(u64),
 }
 
 /// The sizes that the client was shown at names with a note.
 #[derive(Default)]
-pub(super) struct Shown(Mutex<VecDeque<(UploadTarget, Size, Instant)>>);
+pub(super) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
 
-impl Shown {
-    fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, Size, Instant)>> {
+impl ShownSizes {
+    fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, ShownSize, Instant)>> {
         let mut all = self.0.lock();
         all.retain(|(.., since)| since.elapsed() < SHOWN_FOR);
         all
@@ -44,13 +44,13 @@ impl Shown {
         self.all().retain(|(target, ..)| !at(target));
     }
 
-    fn take(&self, target: &UploadTarget) -> Option<Size> {
+    fn take(&self, target: &UploadTarget) -> Option<ShownSize> {
         let mut all = self.all();
         let at = all.iter().position(|(other, ..)| other == target)?;
         all.remove(at).map(|(_, size, _)| size)
     }
 
-    fn add(&self, target: &UploadTarget, size: Size) {
+    fn add(&self, target: &UploadTarget, size: ShownSize) {
         self.take(target);
         let mut all = self.all();
         all.push_front((target.clone(), size, Instant::now()));
@@ -70,8 +70,8 @@ pub(crate) enum Resume {
 }
 
 /// Returns the error for a client that tries to read or rename an interrupted upload.
-fn interrupted(length: u64) -> Failure {
-    Failure::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
+fn interrupted(length: u64) -> FileError {
+    FileError::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
 }
 
 impl Mount {
@@ -82,9 +82,11 @@ impl Mount {
         };
         if notes(&self.session.state()).iter().any(|noted| noted.writer != Some(self.session.id)) {
             // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
-            let _ = self.session.services.cluster.barrier(BARRIER_WITHIN).await;
+            let _ = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
             self.session
-                .outwait_ghosts(|state| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect())
+                .await_dead_sessions(|state| {
+                    notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect()
+                })
                 .await;
         }
         notes(&self.session.state())
@@ -92,7 +94,7 @@ impl Mount {
 
     /// Returns whether the user sees this upload in the place of the `stored` file.
     fn is_offered(&self, noted: &NotedUpload, stored: Option<&FileStat>) -> bool {
-        let hides = |stored: &FileStat| stored.kind == FileKind::File && self.session.log_knows_replacements();
+        let hides = |stored: &FileStat| stored.kind == FileKind::File && self.session.log_supports_replacements();
         self.session.state().living_writer(noted).is_none()
             && !noted.has_failed()
             && stored.map_or(noted.length > 0, hides)
@@ -106,11 +108,11 @@ impl Mount {
         path: &VPath,
         noted: &NotedUpload,
         stored: Option<&FileStat>,
-    ) -> Result<Option<FileStat>, Failure> {
+    ) -> Result<Option<FileStat>, FileError> {
         // curl asks for a download's size after its OPEN.
-        let is_read = || self.session.transfers().iter().any(|open| !open.upload && open.path == path.shown());
+        let is_read = || self.session.transfers().iter().any(|open| !open.upload && open.path == path.to_log_string());
         if !self.is_offered(noted, stored) || is_read() {
-            stored.inspect(|stored| self.shown.add(&noted.target, Size::OfStored(stored.size)));
+            stored.inspect(|stored| self.shown_sizes.add(&noted.target, ShownSize::OfStored(stored.size)));
             return Ok(None);
         }
         let owner = match stored {
@@ -121,21 +123,21 @@ impl Mount {
                 .await
                 .map_err(|error| self.failure(error))?,
         };
-        self.shown.add(&noted.target, Size::OfPart(noted.file.clone(), noted.length));
+        self.shown_sizes.add(&noted.target, ShownSize::OfPart(noted.file.clone(), noted.length));
         let time = ((noted.modified.0 / 1_000).cast_signed(), 0);
         let (kind, size, inode) = (FileKind::File, noted.length, InodeName::default());
         Ok(Some(FileStat { kind, size, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..owner }))
     }
 
     /// Like [`Self::noted_target`], but follows a final symlink, as an upload does.
-    async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
-        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown.any(|_| true) {
+    async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
+        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown_sizes.any(|_| true) {
             return Ok(None);
         }
         self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
     }
 
-    async fn stored_at(&self, work: &Work, path: &VPath, follow: bool) -> Result<Option<FileStat>, Failure> {
+    async fn stored_at(&self, work: &Work, path: &VPath, follow: bool) -> Result<Option<FileStat>, FileError> {
         match self.root.stat(path.as_bytes(), follow, &work.guard).await {
             Err(VfsError::NotFound) => Ok(None),
             found => found.map(Some).map_err(|error| self.failure(error)),
@@ -148,13 +150,13 @@ impl Mount {
         &self,
         work: &Work,
         path: &VPath,
-        stat: impl Future<Output = Result<FileStat, Failure>>,
-    ) -> Result<FileStat, Failure> {
+        stat: impl Future<Output = Result<FileStat, FileError>>,
+    ) -> Result<FileStat, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return stat.await };
-        self.shown.take(&target);
+        self.shown_sizes.take(&target);
         match (self.current_notes(|at| *at == target).await.pop(), stat.await) {
             (_, Ok(other)) if other.kind != FileKind::File => Ok(other),
-            (Some(noted), found @ (Ok(_) | Err(Failure::NotFound))) => {
+            (Some(noted), found @ (Ok(_) | Err(FileError::NotFound))) => {
                 self.show(work, path, &noted, found.as_ref().ok()).await?.map_or(found, Ok)
             }
             (_, found) => found,
@@ -162,33 +164,36 @@ impl Mount {
     }
 
     /// Replaces a `NotFound` with a clearer error if an interrupted upload has that path.
-    pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: Failure) -> Failure {
+    pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: FileError) -> FileError {
         self.or_kept(work, path, async { Err(failure) })
             .await
             .map_or_else(|failure| failure, |kept| interrupted(kept.size))
     }
 
     /// Refuses the stored file to a client that was shown another size for it. That client would cut its copy short.
-    pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), Failure> {
+    pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
         if self.own_notes(&self.session.state(), |noted| noted.target == target).is_empty() {
             return Ok(());
         }
-        match self.shown.all().iter().find(|(other, ..)| *other == target) {
-            Some((_, Size::OfPart(_, length), _)) => Err(interrupted(*length)),
+        match self.shown_sizes.all().iter().find(|(other, ..)| *other == target) {
+            Some((_, ShownSize::OfPart(_, length), _)) => Err(interrupted(*length)),
             _ => Ok(()),
         }
     }
 
     /// Returns the interrupted uploads of a folder, for its listing.
-    pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Result<Vec<DirEntry>, Failure> {
+    pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Result<Vec<DirEntry>, FileError> {
         if self.own_notes(&self.session.state(), |_| true).is_empty() {
             return Ok(Vec::new());
         }
         let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
         let mut entries = Vec::<DirEntry>::new();
-        for noted in
-            self.current_notes(|at| at.folder == named(folder)).await.into_iter().filter(|noted| !noted.has_failed())
+        for noted in self
+            .current_notes(|at| at.folder == credited_inode(folder))
+            .await
+            .into_iter()
+            .filter(|noted| !noted.has_failed())
         {
             let path = path.join(&noted.target.name);
             let shown = self.show(work, &path, &noted, self.stored_at(work, &path, false).await?.as_ref()).await?;
@@ -200,21 +205,21 @@ impl Mount {
 
     /// Decides how an OPEN without TRUNC resumes. Fails if the size shown to the client is outdated, since it would
     /// write at the wrong offset.
-    pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, Failure> {
+    pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(Resume::No) };
         let noted = self.current_notes(|at| at.covers(&target)).await.pop();
         let stored = self.stored_at(work, path, true).await?;
         let old_size = stored.as_ref().map(|stored| stored.size);
         let otherwise = old_size
-            .filter(|_| noted.is_some() && self.session.log_knows_replacements())
+            .filter(|_| noted.is_some() && self.session.log_supports_replacements())
             .map_or(Resume::No, Resume::OnlyWhole);
-        match (self.shown.take(&target), noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
-            (Some(shown), Some(noted)) if shown == Size::OfPart(noted.file.clone(), noted.length) => {
+        match (self.shown_sizes.take(&target), noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
+            (Some(shown), Some(noted)) if shown == ShownSize::OfPart(noted.file.clone(), noted.length) => {
                 Ok(if noted.length == 0 { Resume::FromStart } else { Resume::Part(noted) })
             }
             (None, Some(noted)) if noted.length > 0 => Ok(Resume::Part(noted)),
-            (shown, _) if shown.is_none() || shown == old_size.map(Size::OfStored) => Ok(otherwise),
-            _ => Err(Failure::UploadTaken),
+            (shown, _) if shown.is_none() || shown == old_size.map(ShownSize::OfStored) => Ok(otherwise),
+            _ => Err(FileError::UploadTaken),
         }
     }
 }

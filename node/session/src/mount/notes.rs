@@ -5,19 +5,19 @@ use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
 use flotilla_vfs::{InodeName, Parts, VfsError};
 
 use super::Mount;
-use crate::session::{Work, named};
-use crate::{Failure, VPath};
+use crate::session::{Work, credited_inode};
+use crate::{FileError, VPath};
 
 /// The maximum number of kept uploads per account. The oldest is evicted first.
 const MAX_KEPT: usize = 16;
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
-    UploadTarget { folder: named(folder), name: path.name().to_vec() }
+    UploadTarget { folder: credited_inode(folder), name: path.name().to_vec() }
 }
 
 impl Mount {
-    pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, Failure> {
-        self.storage.storage.parts(self.account_id.0).ok_or(Failure::Unsupported("resuming on this storage"))
+    pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, FileError> {
+        self.storage.storage.parts(self.account_id.0).ok_or(FileError::Unsupported("resuming on this storage"))
     }
 
     pub(super) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
@@ -28,9 +28,9 @@ impl Mount {
     }
 
     /// Returns the upload target at `path`. Returns `None` without a storage call if no known upload has that name.
-    pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, Failure> {
+    pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         let is_named = |target: &UploadTarget| target.name == path.name();
-        if !self.shown.any(is_named)
+        if !self.shown_sizes.any(is_named)
             && self.own_notes(&self.session.state(), |noted| is_named(&noted.target)).is_empty()
         {
             return Ok(None);
@@ -44,7 +44,7 @@ impl Mount {
 
     /// Ends the user's earlier uploads to a name that gets a new file, so that none is resumed with other content.
     /// Returns whether one of them was a kept upload.
-    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, Failure> {
+    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
         self.end_notes(|at| at.covers(&target), None).await
     }
@@ -54,8 +54,8 @@ impl Mount {
         &self,
         at: impl Fn(&UploadTarget) -> bool,
         except: Option<&str>,
-    ) -> Result<bool, Failure> {
-        self.shown.forget(&at);
+    ) -> Result<bool, FileError> {
+        self.shown_sizes.forget(&at);
         let state = self.session.state();
         let notes = self.own_notes(&state, |noted| at(&noted.target) && Some(&*noted.file) != except);
         for noted in &notes {
@@ -76,7 +76,7 @@ impl Mount {
 
     /// Removes the oldest kept uploads until `room` is freed and at most [`MAX_KEPT`] remain. It ignores `room` if all
     /// of them together would not free that much.
-    pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), Failure> {
+    pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), FileError> {
         let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
         let helps = room.fits(kept.iter().map(size).sum());
         for (removed, noted) in kept.iter().enumerate() {
@@ -89,8 +89,8 @@ impl Mount {
     }
 
     /// Removes a note's part. The note stays, because the upload may have been a replacement (protocol rule 11.7).
-    pub(crate) async fn remove_part(&self, file: &str) -> Result<(), Failure> {
-        let step = if self.session.log_knows_replacements() {
+    pub(crate) async fn remove_part(&self, file: &str) -> Result<(), FileError> {
+        let step = if self.session.log_supports_replacements() {
             NoteStep::DropPart { has_failed: false }
         } else {
             NoteStep::Forget
@@ -100,11 +100,11 @@ impl Mount {
 
     /// Deletes and credits a part that the log no longer offers. A file still in staging is left to its writer or a
     /// fence.
-    pub(crate) async fn delete_part(&self, file: &str) -> Result<(), Failure> {
+    pub(crate) async fn delete_part(&self, file: &str) -> Result<(), FileError> {
         let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
-        let measuring = account.measuring();
+        let measuring = account.begin_capture();
         match parts.remove(file, self.session.epoch(), &self.session.lease_guard()).await {
-            Ok(caught) => self.credit(account, measuring, caught).await,
+            Ok(captured) => self.credit(account, measuring, captured).await,
             Err(VfsError::NotFound) => {}
             Err(_) => account.mark(),
         }

@@ -8,51 +8,51 @@ use flotilla_model::command::RecountCause;
 use flotilla_vfs::{File, VfsError};
 
 use super::{Mount, ReadOnly};
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::ledger::{AccountHandle, QuotaError};
-use crate::open_inodes::OpenHere;
+use crate::open_inodes::InodeHandle;
 use crate::path::VPath;
-use crate::rights::{self, Member, Rights};
+use crate::rights::{self, RightsGuard, StorageUser};
 use crate::session::Work;
 
 impl Mount {
     /// Begins an operation. It fails if the session has ended or the storage is not usable.
-    pub(crate) async fn begin(&self) -> Result<Work, Failure> {
+    pub(crate) async fn begin(&self) -> Result<Work, FileError> {
         let work = self.session.begin_job().await?;
         self.storage.check()?;
         Ok(work)
     }
     /// Returns the user's record from the local state. Added permissions apply at once, and revoked ones have already
     /// cut the session.
-    pub(crate) fn user(&self) -> Result<Member, Failure> {
-        Ok(Member::new(self.session.user_record()?, self.storage.storage.capability().case_folding))
+    pub(crate) fn user(&self) -> Result<StorageUser, FileError> {
+        Ok(StorageUser::new(self.session.user_record()?, self.storage.storage.capability().case_folding))
     }
 
-    pub(crate) fn account(&self) -> Result<Arc<AccountHandle>, Failure> {
+    pub(crate) fn account(&self) -> Result<Arc<AccountHandle>, FileError> {
         let account = self.account.lock().clone();
-        account.ok_or_else(|| self.session.over())
+        account.ok_or_else(|| self.session.session_over_error())
     }
 
-    pub(crate) fn failure(&self, error: VfsError) -> Failure {
+    pub(crate) fn failure(&self, error: VfsError) -> FileError {
         match error {
-            VfsError::Stopped(_) => self.session.over(),
+            VfsError::Stopped(_) => self.session.session_over_error(),
             VfsError::Made(after) => self.failure(*after),
-            VfsError::NotFound => Failure::NotFound,
-            VfsError::Exists => Failure::Exists,
-            VfsError::Denied => Failure::Denied,
-            VfsError::NotAllowed(right) => Failure::NotAllowed(right),
-            other => Failure::Storage(other),
+            VfsError::NotFound => FileError::NotFound,
+            VfsError::Exists => FileError::Exists,
+            VfsError::Denied => FileError::Denied,
+            VfsError::NotAllowed(right) => FileError::NotAllowed(right),
+            other => FileError::Storage(other),
         }
     }
 
-    pub(crate) fn quota_failure(&self, refused: QuotaError) -> Failure {
+    pub(crate) fn quota_failure(&self, refused: QuotaError) -> FileError {
         match refused {
             QuotaError::Exceeded(text) => {
                 self.session.services.ledger.request_recount(self.account_id, RecountCause::Refusal);
-                Failure::QuotaExceeded(self.with_held(text))
+                FileError::QuotaExceeded(self.with_held(text))
             }
-            QuotaError::Unavailable(text) => Failure::Unavailable(text),
-            QuotaError::Stopped => self.session.over(),
+            QuotaError::Unavailable(text) => FileError::Unavailable(text),
+            QuotaError::Stopped => self.session.session_over_error(),
         }
     }
 
@@ -68,26 +68,31 @@ impl Mount {
 
     /// Requires the `needed` permissions in the folder that the client named. Returns the guard that requires them in
     /// the resolved folder too.
-    pub(crate) fn authorize(&self, work: &Work, folder: &VPath, needed: &[Permission]) -> Result<Arc<Rights>, Failure> {
-        let user = self.user()?;
-        rights::demand(&user, folder, needed)?;
-        Ok(Rights::new(&work.guard, user, needed))
-    }
-
-    /// Like [`Self::authorize`], for operations whose path the storage does not resolve. It resolves `folder` now, and
-    /// checks the result too.
-    pub(crate) async fn authorize_led_to(
+    pub(crate) fn authorize(
         &self,
         work: &Work,
         folder: &VPath,
         needed: &[Permission],
-    ) -> Result<(), Failure> {
+    ) -> Result<Arc<RightsGuard>, FileError> {
+        let user = self.user()?;
+        rights::require(&user, folder, needed)?;
+        Ok(RightsGuard::new(&work.guard, user, needed))
+    }
+
+    /// Like [`Self::authorize`], for operations whose path the storage does not resolve. It resolves `folder` now, and
+    /// checks the result too.
+    pub(crate) async fn authorize_resolved(
+        &self,
+        work: &Work,
+        folder: &VPath,
+        needed: &[Permission],
+    ) -> Result<(), FileError> {
         self.authorize(work, folder, needed)?;
         let user = self.user()?;
         if !rights::differ_by_folder(&user) || folder.is_root() {
             return Ok(());
         }
-        rights::demand(&user, &self.real_path(work, folder).await?, needed)
+        rights::require(&user, &self.real_path(work, folder).await?, needed)
     }
 
     /// Registers the inode of a newly opened file, so that its quota is not freed while it is open. Fails with
@@ -96,15 +101,15 @@ impl Mount {
         &self,
         work: &Work,
         file: Arc<dyn File>,
-    ) -> Result<(ReadOnly<dyn File>, OpenHere), Failure> {
+    ) -> Result<(ReadOnly<dyn File>, InodeHandle), FileError> {
         let here = self.session.services.open_inodes.enter(self.account_id, self.session.epoch(), file.inode());
         let stat = file.stat(&work.guard).await.map_err(|error| self.failure(error))?;
         if stat.links == 0 {
-            return Err(Failure::NotFound);
+            return Err(FileError::NotFound);
         }
-        here.inode().found(stat.size);
+        here.inode().observe_size(stat.size);
         if work.makes_a_file.swap(false, Ordering::Relaxed) && stat.size == 0 {
-            here.inode().made_here();
+            here.inode().set_created_locally();
         }
         Ok((ReadOnly::new(file), here))
     }

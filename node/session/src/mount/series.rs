@@ -11,8 +11,8 @@ use super::Mount;
 
 #[derive(Default)]
 pub(super) struct Series {
-    downloads: downloads::Listed,
-    uploads: Option<uploads::Filling>,
+    downloads: downloads::DownloadSeries,
+    uploads: Option<uploads::UploadSeries>,
 }
 
 impl Mount {

@@ -7,8 +7,8 @@ use flotilla_vfs::{CapturedFile, CreditClaim, FileKind, NoGuard, VfsError, VfsRe
 
 use super::Mount;
 use crate::file::Upload;
-use crate::files::Failure;
-use crate::ledger::{AccountHandle, Measuring};
+use crate::files::FileError;
+use crate::ledger::{AccountHandle, CaptureGuard};
 use crate::path::VPath;
 use crate::rights;
 use crate::session::Work;
@@ -30,7 +30,7 @@ impl Mount {
     }
 
     /// Returns the session's unpublished upload at `path`, following symlinks.
-    pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, Failure> {
+    pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
         if path.is_root() || self.all_uploads().is_empty() {
             return Ok(None);
         }
@@ -50,7 +50,7 @@ impl Mount {
         }
     }
 
-    async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, Failure> {
+    async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
         let parent = match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
             Ok(parent) => parent,
             Err(flotilla_vfs::VfsError::Stopped(stopped)) => return Err(self.failure(stopped.into())),
@@ -71,7 +71,7 @@ impl Mount {
         path: &VPath,
         upload: &Upload,
         needed: &[Permission],
-    ) -> Result<Option<VPath>, Failure> {
+    ) -> Result<Option<VPath>, FileError> {
         self.authorize(work, &path.parent(), needed)?;
         let user = self.user()?;
         if !rights::differ_by_folder(&user) {
@@ -85,17 +85,17 @@ impl Mount {
             } else {
                 self.real_path(work, path).await?.parent()
             };
-            rights::demand(&user, &folder, needed)?;
+            rights::require(&user, &folder, needed)?;
             let found = self.root.folder_name(folder.as_bytes(), &work.guard).await;
             if found.map_err(|error| self.failure(error))? == holding {
                 return Ok(Some(folder));
             }
         }
         // The path no longer leads to the upload.
-        Err(Failure::NotFound)
+        Err(FileError::NotFound)
     }
 
-    pub(super) async fn real_path(&self, work: &Work, path: &VPath) -> Result<VPath, Failure> {
+    pub(super) async fn real_path(&self, work: &Work, path: &VPath) -> Result<VPath, FileError> {
         let real = self.root.real_path(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
         Ok(VPath::from_storage(real))
     }
@@ -105,16 +105,16 @@ impl Mount {
     pub(crate) async fn credit_taken(
         &self,
         account: Arc<AccountHandle>,
-        measuring: Measuring,
+        measuring: CaptureGuard,
         taken: VfsResult<Option<Box<dyn CapturedFile>>>,
-    ) -> Result<(), Failure> {
-        let (caught, done) = match taken {
-            Ok(caught) => (caught, Ok(())),
-            Err(VfsError::Taken { caught, after }) => (Some(caught), Err(*after)),
+    ) -> Result<(), FileError> {
+        let (captured, done) = match taken {
+            Ok(captured) => (captured, Ok(())),
+            Err(VfsError::Taken { caught: captured, after }) => (Some(captured), Err(*after)),
             Err(error) => (None, Err(error)),
         };
-        if let Some(caught) = caught {
-            self.credit(account, measuring, caught).await;
+        if let Some(captured) = captured {
+            self.credit(account, measuring, captured).await;
         }
         done.map_err(|error| self.failure(error))
     }
@@ -125,16 +125,16 @@ impl Mount {
     pub(crate) async fn credit(
         &self,
         account: Arc<AccountHandle>,
-        mut measuring: Measuring,
-        caught: Box<dyn CapturedFile>,
+        mut measuring: CaptureGuard,
+        captured: Box<dyn CapturedFile>,
     ) {
-        if caught.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
+        if captured.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
             return self.note_uncredited();
         }
-        if !caught.is_stored() {
+        if !captured.is_stored() {
             // An object counts as measured before its removal, because a scan since then may already have missed it
             // (protocol rule 13.3).
-            return measure(account, caught).await.map_or((), |claim| measuring.credit(claim));
+            return measure(account, captured).await.map_or((), |claim| measuring.credit(claim));
         }
         let job = self.session.connection.job();
         let (services, epoch) = (Arc::clone(&self.session.services), self.session.epoch());
@@ -144,7 +144,7 @@ impl Mount {
             // Dropped last, because the session must not leave its account before the credit.
             let _job = job;
             measuring.measure_now();
-            if let Some(claim) = measure(account, caught).await {
+            if let Some(claim) = measure(account, captured).await {
                 services.open_inodes.credit(account_id, epoch, measuring, claim);
             }
             drop(capture);
@@ -161,9 +161,9 @@ impl Mount {
     }
 }
 
-async fn measure(account: Arc<AccountHandle>, caught: Box<dyn CapturedFile>) -> Option<CreditClaim> {
+async fn measure(account: Arc<AccountHandle>, captured: Box<dyn CapturedFile>) -> Option<CreditClaim> {
     // No guard, because the cleanup must also run after a cut.
-    match caught.measure_and_unlink(&NoGuard::shared()).await {
+    match captured.measure_and_unlink(&NoGuard::shared()).await {
         Ok(Some(claim)) => return Some(claim),
         Ok(None) => account.mark(),
         Err(error) => {

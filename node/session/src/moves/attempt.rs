@@ -18,9 +18,9 @@ use crate::ledger::LeaseGuard;
 use crate::services::Services;
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) struct Attempt {
+pub(super) struct MoveAttempt {
     pub services: Arc<Services>,
     pub lease: Arc<Lease>,
     /// The move's row at adoption. A command that changes the move recalls the runner.
@@ -32,34 +32,34 @@ pub(super) struct Attempt {
 }
 
 /// An error that ends an attempt.
-pub(super) enum Trouble {
+pub(super) enum MoveError {
     /// A transient error. The next attempt may succeed.
-    Passing(String),
+    Transient(String),
     /// An error that needs an operator.
-    Lasting(String),
+    Permanent(String),
 }
 
-impl From<VfsError> for Trouble {
+impl From<VfsError> for MoveError {
     fn from(error: VfsError) -> Self {
-        Trouble::at("", &error)
+        MoveError::at("", &error)
     }
 }
 
-impl Trouble {
+impl MoveError {
     pub fn at(place: &str, error: &VfsError) -> Self {
         let why = if place.is_empty() { error.to_string() } else { format!("{place}: {error}") };
         match error {
-            VfsError::Made(after) | VfsError::Taken { after, .. } => Trouble::at(place, after),
-            VfsError::Io(_) | VfsError::StorageRefused(_) | VfsError::Stopped(_) => Trouble::Passing(why),
-            VfsError::Fenced | VfsError::NoSpace | VfsError::NotFound => Trouble::Passing(why),
-            _ => Trouble::Lasting(why),
+            VfsError::Made(after) | VfsError::Taken { after, .. } => MoveError::at(place, after),
+            VfsError::Io(_) | VfsError::StorageRefused(_) | VfsError::Stopped(_) => MoveError::Transient(why),
+            VfsError::Fenced | VfsError::NoSpace | VfsError::NotFound => MoveError::Transient(why),
+            _ => MoveError::Permanent(why),
         }
     }
 }
 
-struct WhileRunner(Arc<Lease>, CancellationToken);
+struct RunnerGuard(Arc<Lease>, CancellationToken);
 
-impl Guard for WhileRunner {
+impl Guard for RunnerGuard {
     fn check(&self) -> Result<(), Stopped> {
         if self.1.is_cancelled() { Err(Stopped) } else { self.check_lease() }
     }
@@ -72,13 +72,13 @@ impl Guard for WhileRunner {
 pub(super) async fn run(services: Arc<Services>, lease: Arc<Lease>, username: Username, stop: CancellationToken) {
     let adopted = submit(&services, &lease, &username, RunnerStep::Adopt).await;
     let Some(row) = adopted.ok().and(services.cluster.state().move_of(&username).cloned()) else { return };
-    let guard = Arc::new(WhileRunner(Arc::clone(&lease), stop.clone()));
+    let guard = Arc::new(RunnerGuard(Arc::clone(&lease), stop.clone()));
     let progress = Mutex::new(row.progress.clone());
-    let attempt = Attempt { services, lease, row, guard, has_advanced: AtomicBool::new(false), progress, stop };
+    let attempt = MoveAttempt { services, lease, row, guard, has_advanced: AtomicBool::new(false), progress, stop };
     // Catch panics, because a runner that never releases the move would keep its user locked out.
     let work = AssertUnwindSafe(attempt.work()).catch_unwind();
     let outcome = tokio::select! {
-        outcome = work => outcome.unwrap_or_else(|_| Err(Trouble::Lasting("a bug in the program: see the node's log".into()))),
+        outcome = work => outcome.unwrap_or_else(|_| Err(MoveError::Permanent("a bug in the program: see the node's log".into()))),
         never = attempt.watch() => never,
     };
     if let Err(trouble) = outcome {
@@ -86,16 +86,16 @@ pub(super) async fn run(services: Arc<Services>, lease: Arc<Lease>, username: Us
     }
 }
 
-async fn submit(services: &Services, lease: &Lease, username: &Username, step: RunnerStep) -> Result<(), Trouble> {
+async fn submit(services: &Services, lease: &Lease, username: &Username, step: RunnerStep) -> Result<(), MoveError> {
     let command = Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Run(step) });
     let submitted =
         services.cluster.submit_with_retry(RetriedCommand::new(lease, command, RetryPolicy::Endless), drop).await;
-    let reply = submitted.map_err(|why| Trouble::Passing(why.to_string()))?.reply;
-    reply.map(drop).map_err(|refusal| Trouble::Passing(refusal.to_string()))
+    let reply = submitted.map_err(|why| MoveError::Transient(why.to_string()))?.reply;
+    reply.map(drop).map_err(|refusal| MoveError::Transient(refusal.to_string()))
 }
 
-impl Attempt {
-    pub async fn step(&self, step: RunnerStep) -> Result<(), Trouble> {
+impl MoveAttempt {
+    pub async fn step(&self, step: RunnerStep) -> Result<(), MoveError> {
         submit(&self.services, &self.lease, &self.row.username, step).await
     }
 
@@ -108,7 +108,7 @@ impl Attempt {
         self.progress.lock()
     }
 
-    pub async fn report(&self) -> Result<(), Trouble> {
+    pub async fn report(&self) -> Result<(), MoveError> {
         let progress = self.progress().clone();
         let is_known =
             self.services.cluster.state().move_of(&self.row.username).is_some_and(|row| row.progress == progress);
@@ -129,9 +129,9 @@ impl Attempt {
         }
     }
 
-    async fn release(&self, trouble: Trouble) {
-        let is_lasting = matches!(trouble, Trouble::Lasting(_));
-        let (Trouble::Passing(why) | Trouble::Lasting(why)) = trouble;
+    async fn release(&self, trouble: MoveError) {
+        let is_lasting = matches!(trouble, MoveError::Permanent(_));
+        let (MoveError::Transient(why) | MoveError::Permanent(why)) = trouble;
         let has_advanced = self.has_advanced.load(Ordering::Acquire);
         let failure = self.guard.check().ok().map(|()| MoveFailure { why, is_lasting, has_advanced });
         if let Some(MoveFailure { why: error, .. }) = &failure {
@@ -150,13 +150,13 @@ impl Attempt {
         &self,
         what: &str,
         deadline: Instant,
-        is_so: impl Fn(&State) -> bool,
-    ) -> Result<bool, Trouble> {
+        condition: impl Fn(&State) -> bool,
+    ) -> Result<bool, MoveError> {
         what.clone_into(&mut self.progress().waits_for);
-        while !is_so(&self.services.cluster.state()) && Instant::now() < deadline {
-            self.sleep_until(Instant::now() + LOOK_EVERY).await.map_err(VfsError::from)?;
+        while !condition(&self.services.cluster.state()) && Instant::now() < deadline {
+            self.sleep_until(Instant::now() + POLL_INTERVAL).await.map_err(VfsError::from)?;
         }
         self.progress().waits_for.clear();
-        Ok(is_so(&self.services.cluster.state()))
+        Ok(condition(&self.services.cluster.state()))
     }
 }

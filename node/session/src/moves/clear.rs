@@ -7,14 +7,14 @@ use flotilla_model::MoveStage;
 use flotilla_model::command::RunnerStep;
 use flotilla_vfs::FileKind;
 
-use super::attempt::{Attempt, Trouble};
+use super::attempt::{MoveAttempt, MoveError};
 use super::home::Home;
 use super::journal::Journal;
 use super::removal::Removal;
 use crate::VPath;
 
-impl Attempt {
-    pub async fn clear(&self) -> Result<(), Trouble> {
+impl MoveAttempt {
+    pub async fn clear(&self) -> Result<(), MoveError> {
         let row = &self.row;
         if !row.options.keeps_files {
             let (given_up, kept, journal) = match row.stage {
@@ -26,7 +26,7 @@ impl Attempt {
                 // A deleted user's keys are gone. Then the journal alone decides which files may be removed.
                 let (twin, journal) = (Home::open(self, kept).await.ok(), Journal::load(journal.clone(), &home).await?);
                 let spared = self.homes_within(&home).await;
-                Removal { home: &home, journal: &journal, twin: twin.as_ref(), spared: &spared }
+                Removal { home: &home, journal: &journal, other_home: twin.as_ref(), spared: &spared }
                     .run(&VPath::root(), FileKind::Directory)
                     .await?;
             }
@@ -60,7 +60,7 @@ impl Attempt {
     }
 
     /// Fails if files remain in `home`. It uses a scan, which also counts object keys that no client can name.
-    async fn check_empty(&self, home: &Home) -> Result<(), Trouble> {
+    async fn check_empty(&self, home: &Home) -> Result<(), MoveError> {
         let scan = || home.storage.scan(home.place.path(), self.row.number.0, &home.guard);
         let mut left = scan().await?;
         if left.files > 0 {
@@ -70,7 +70,7 @@ impl Attempt {
         if left.files == 0 {
             return Ok(());
         }
-        Err(Trouble::Lasting(format!(
+        Err(MoveError::Permanent(format!(
             "{} files of {} bytes stay in {}: they were added or changed by another program, have names that clients \
              cannot use, or lie in another user's home. Move them by hand and resume, or cancel with --keep-files",
             left.files, left.bytes, home.place

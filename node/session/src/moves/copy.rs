@@ -10,23 +10,23 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::attempt::Attempt;
-use super::careful::Careful;
+use super::attempt::MoveAttempt;
 use super::home::Home;
 use super::journal::{Entry, Journal};
+use super::no_clobber::NoClobberGuard;
 use crate::path::VPath;
 
 pub(super) const CHUNK: usize = 256 << 10;
 const READ: OpenHow = OpenHow { read: true, write: false, append: false, exclusive: false, mode: 0 };
 
 pub(super) struct Copier<'a> {
-    pub attempt: &'a Attempt,
+    pub attempt: &'a MoveAttempt,
     pub old: &'a Home,
     pub new: &'a Home,
     /// The limit for all files together in KiB/s, or 0 for none.
     bandwidth: u64,
     /// The time at which the bytes admitted so far are within the bandwidth limit.
-    paid_at: Mutex<Instant>,
+    throttled_until: Mutex<Instant>,
 }
 
 /// Returns the mode and times to set on a copy. A store that does not support them ignores them.
@@ -39,8 +39,8 @@ pub(super) fn attributes_of(original: &FileStat) -> SetStat {
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(attempt: &'a Attempt, old: &'a Home, new: &'a Home, bandwidth: u64) -> Self {
-        Copier { attempt, old, new, bandwidth, paid_at: Mutex::new(Instant::now()) }
+    pub fn new(attempt: &'a MoveAttempt, old: &'a Home, new: &'a Home, bandwidth: u64) -> Self {
+        Copier { attempt, old, new, bandwidth, throttled_until: Mutex::new(Instant::now()) }
     }
 
     /// Copies a file to a free name, and returns the copy's stat. Calls `counted` with the length of each chunk.
@@ -74,14 +74,14 @@ impl<'a> Copier<'a> {
             for offset in (0..original.size).step_by(CHUNK) {
                 let chunk = self.chunk(file, offset, original.size).await?;
                 let length = chunk.len() as u64;
-                self.pay(length).await?;
+                self.throttle(length).await?;
                 digest.update(&chunk);
                 staged.write(offset, chunk, &new.guard).await?;
                 counted(length);
             }
             staged.set_stat(attributes_of(original), &new.guard).await
         };
-        let made = new.store(path, &Careful::guard(&new.guard, None), fill).await?;
+        let made = new.store(path, &NoClobberGuard::guard(&new.guard, None), fill).await?;
         let copy = self.record(path, Some(made), journal).await?;
         self.read_back(path, original.size, sent).await.map(|()| copy)
     }
@@ -109,12 +109,12 @@ impl<'a> Copier<'a> {
         chunk.ok_or_else(|| std::io::Error::other("it is shorter than its storage says").into())
     }
 
-    async fn pay(&self, bytes: u64) -> VfsResult<()> {
+    async fn throttle(&self, bytes: u64) -> VfsResult<()> {
         if self.bandwidth == 0 {
             return Ok(());
         }
         let paid_at = {
-            let mut paid_at = self.paid_at.lock();
+            let mut paid_at = self.throttled_until.lock();
             let cost = Duration::from_secs_f64(bytes as f64 / 1024.0 / self.bandwidth as f64);
             *paid_at = Instant::now().max(*paid_at) + cost;
             *paid_at

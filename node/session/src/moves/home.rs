@@ -8,19 +8,19 @@ use flotilla_vfs::{
     Durability, FileKind, FileStat, GuardRef, InodeName, NoGuard, Owner, StagedUpload, Storage, VfsError, VfsResult,
 };
 
-use super::attempt::{Attempt, Trouble};
-use super::careful::Careful;
+use super::attempt::{MoveAttempt, MoveError};
+use super::no_clobber::NoClobberGuard;
 use crate::path::VPath;
 use crate::storages::StorageState;
 
 /// The number of files that are checked, copied or removed concurrently.
-pub(super) const LANES: usize = 8;
+pub(super) const MAX_CONCURRENT_FILES: usize = 8;
 /// The maximum number of files in a move. The journal takes about 120 bytes of memory for each, and a listing holds a
 /// whole folder.
-pub(super) const MOST_FILES: usize = 5_000_000;
+pub(super) const MAX_FILES: usize = 5_000_000;
 pub(super) const TOO_MANY: VfsError = VfsError::Unsupported("moving more than 5,000,000 files and folders");
 /// The maximum path length. It bounds the walk, because folders in a Tahoe grid can form cycles.
-const LONGEST_PATH: usize = 4_096;
+const MAX_PATH_BYTES: usize = 4_096;
 
 pub(super) struct Home {
     pub storage: Arc<dyn Storage>,
@@ -34,11 +34,11 @@ pub(super) struct Home {
 
 impl Home {
     /// Opens a home, and destroys the drafts that earlier runners left there (protocol rule 15.2).
-    pub async fn open(attempt: &Attempt, place: &Root) -> Result<Home, Trouble> {
-        Home::try_open(attempt, place).await.map_err(|error| Trouble::at(&place.to_string(), &error))
+    pub async fn open(attempt: &MoveAttempt, place: &Root) -> Result<Home, MoveError> {
+        Home::try_open(attempt, place).await.map_err(|error| MoveError::at(&place.to_string(), &error))
     }
 
-    async fn try_open(attempt: &Attempt, place: &Root) -> VfsResult<Home> {
+    async fn try_open(attempt: &MoveAttempt, place: &Root) -> VfsResult<Home> {
         let (row, storages, state) = (&attempt.row, &attempt.services.storages, attempt.services.cluster.state());
         let user = state.user(&row.username);
         let secret = match user.is_some_and(|user| user.home == *place) {
@@ -61,12 +61,12 @@ impl Home {
     }
 
     /// Fails if another folder has replaced the storage's, because the results of a walk are then meaningless.
-    pub fn check_storage(&self) -> Result<(), Trouble> {
+    pub fn check_storage(&self) -> Result<(), MoveError> {
         Ok(self.state.check()?)
     }
 
-    pub fn trouble(&self, path: &VPath, error: &VfsError) -> Trouble {
-        Trouble::at(&format!("{} in {}", path.shown(), self.place), error)
+    pub fn error_at(&self, path: &VPath, error: &VfsError) -> MoveError {
+        MoveError::at(&format!("{} in {}", path.to_log_string(), self.place), error)
     }
 
     pub async fn stat(&self, path: &VPath) -> VfsResult<Option<FileStat>> {
@@ -74,13 +74,13 @@ impl Home {
     }
 
     /// Lists a folder. The result is empty if a subfolder no longer exists.
-    pub async fn list(&self, folder: &VPath) -> Result<BTreeMap<Vec<u8>, FileStat>, Trouble> {
+    pub async fn list(&self, folder: &VPath) -> Result<BTreeMap<Vec<u8>, FileStat>, MoveError> {
         let listed = async {
-            if folder.as_bytes().len() > LONGEST_PATH {
+            if folder.as_bytes().len() > MAX_PATH_BYTES {
                 return Err(VfsError::NameTooLong);
             }
             let (mut dir, mut all) = (self.root.open_dir(folder.as_bytes(), &self.guard).await?, BTreeMap::new());
-            while all.len() <= MOST_FILES {
+            while all.len() <= MAX_FILES {
                 let entries = dir.next(1_000, &self.guard).await?;
                 if entries.is_empty() {
                     return Ok(all);
@@ -90,7 +90,7 @@ impl Home {
             Err(TOO_MANY)
         };
         let listed = if folder.is_root() { listed.await.map(Some) } else { unless_gone(listed.await) };
-        listed.map(Option::unwrap_or_default).map_err(|error| self.trouble(folder, &error))
+        listed.map(Option::unwrap_or_default).map_err(|error| self.error_at(folder, &error))
     }
 
     /// Atomically stores the content that `fill` writes. Returns the new file's inode.
@@ -119,7 +119,7 @@ impl Home {
 
     /// Removes the file that `seen` describes. Returns `false` if another file has taken its name.
     pub async fn remove_seen(&self, path: &VPath, seen: &FileStat) -> VfsResult<bool> {
-        match self.remove(path, &Careful::guard(&self.guard, Some(seen))).await {
+        match self.remove(path, &NoClobberGuard::guard(&self.guard, Some(seen))).await {
             Err(VfsError::Exists) => Ok(false),
             removed => removed.map(|()| true),
         }
@@ -132,13 +132,13 @@ impl Home {
 
     pub async fn remove(&self, path: &VPath, guard: &GuardRef) -> VfsResult<()> {
         match unless_gone(self.root.remove(path.as_bytes(), self.epoch, Durability::Close, guard).await)? {
-            Some(caught) => caught.measure_and_unlink(&NoGuard::shared()).await.map(drop),
+            Some(captured) => captured.measure_and_unlink(&NoGuard::shared()).await.map(drop),
             None => Ok(()),
         }
     }
 
     /// Removes this move's staged files from the home.
-    pub async fn leave(&self) -> Result<(), Trouble> {
+    pub async fn leave(&self) -> Result<(), MoveError> {
         // Fence only object stores. On a file system a fence would block this epoch's next attempt, and `forget` needs
         // none.
         if self.root.objects().is_some() {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::copy::CHUNK;
-use super::home::{Home, MOST_FILES, TOO_MANY, unless_gone};
+use super::home::{Home, MAX_FILES, TOO_MANY, unless_gone};
 use crate::path::VPath;
 
 /// A file that changed within this time gets no entry. A second change in the same tick of the storage's clock would
@@ -84,7 +84,7 @@ impl Journal {
         let mut all = HashMap::new();
         let how = OpenHow { read: true, ..OpenHow::default() };
         if let Some(file) = unless_gone(home.root.open(path.as_bytes(), how, &home.guard).await)? {
-            for offset in (0..file.stat(&home.guard).await?.size).step_by(CHUNK).take(4 * MOST_FILES * 16 / CHUNK) {
+            for offset in (0..file.stat(&home.guard).await?.size).step_by(CHUNK).take(4 * MAX_FILES * 16 / CHUNK) {
                 let chunk = file.read(offset, CHUNK, &home.guard).await?;
                 all.extend(chunk.as_chunks().0.iter().map(|entry| (Entry(*entry), false)));
             }
@@ -92,7 +92,7 @@ impl Journal {
         Ok(Journal { path, entries: Mutex::new(Entries { all, is_unsaved: false }) })
     }
 
-    pub fn meets(&self, entry: Entry) -> bool {
+    pub fn visit(&self, entry: Entry) -> bool {
         self.entries.lock().all.get_mut(&entry).map(|is_met| *is_met = true).is_some()
     }
 
@@ -100,7 +100,7 @@ impl Journal {
         let mut entries = self.entries.lock();
         entries.all.insert(entry, true);
         entries.is_unsaved = true;
-        if entries.all.len() > 4 * MOST_FILES { Err(TOO_MANY) } else { Ok(()) }
+        if entries.all.len() > 4 * MAX_FILES { Err(TOO_MANY) } else { Ok(()) }
     }
 
     /// Drops the entries that the pass has not visited.

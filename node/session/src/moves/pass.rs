@@ -9,9 +9,9 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::attempt::Trouble;
+use super::attempt::MoveError;
 use super::copy::{Copier, attributes_of, have_same_content};
-use super::home::{LANES, size_of};
+use super::home::{MAX_CONCURRENT_FILES, size_of};
 use super::journal::{Entry, FRESH_SECONDS, Journal, shows_changes};
 use super::removal::Removal;
 use crate::path::VPath;
@@ -40,7 +40,7 @@ struct Tally {
     refused: u64,
     first_refusal: String,
     /// The transient error that ends the pass.
-    passing: Option<String>,
+    transient_error: Option<String>,
 }
 
 impl<'a> Pass<'a> {
@@ -51,13 +51,13 @@ impl<'a> Pass<'a> {
 
     /// Runs the pass, and returns the usage of the new home. It continues after a refused file, so that one error
     /// counts them all.
-    pub async fn run(&self) -> Result<Amount, Trouble> {
+    pub async fn run(&self) -> Result<Amount, MoveError> {
         let mut folders = vec![(VPath::root(), None)];
         while let Some((folder, stat)) = folders.pop() {
             let outcome = self.folder(&folder, stat, &mut folders).await;
             self.note(outcome);
-            if let Some(why) = self.tally.lock().passing.take() {
-                return Err(Trouble::Passing(why));
+            if let Some(why) = self.tally.lock().transient_error.take() {
+                return Err(MoveError::Transient(why));
             }
         }
         if self.tally.lock().refused == 0 {
@@ -65,20 +65,20 @@ impl<'a> Pass<'a> {
         }
         match &*self.tally.lock() {
             Tally { refused: 0, copied, .. } => Ok(*copied),
-            Tally { refused: 1, first_refusal, .. } => Err(Trouble::Lasting(first_refusal.clone())),
+            Tally { refused: 1, first_refusal, .. } => Err(MoveError::Permanent(first_refusal.clone())),
             Tally { refused, first_refusal, .. } => {
-                Err(Trouble::Lasting(format!("{first_refusal} (and {} more)", refused - 1)))
+                Err(MoveError::Permanent(format!("{first_refusal} (and {} more)", refused - 1)))
             }
         }
     }
 
-    fn note(&self, outcome: Result<(), Trouble>) {
+    fn note(&self, outcome: Result<(), MoveError>) {
         let mut tally = self.tally.lock();
         match outcome {
             Ok(()) => {}
-            Err(Trouble::Passing(why)) => _ = tally.passing.get_or_insert(why),
-            Err(Trouble::Lasting(why)) if tally.refused == 0 => (tally.refused, tally.first_refusal) = (1, why),
-            Err(Trouble::Lasting(_)) => tally.refused += 1,
+            Err(MoveError::Transient(why)) => _ = tally.transient_error.get_or_insert(why),
+            Err(MoveError::Permanent(why)) if tally.refused == 0 => (tally.refused, tally.first_refusal) = (1, why),
+            Err(MoveError::Permanent(_)) => tally.refused += 1,
         }
     }
 
@@ -95,7 +95,7 @@ impl<'a> Pass<'a> {
         folder: &VPath,
         stat: Option<FileStat>,
         later: &mut Vec<(VPath, Option<FileStat>)>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), MoveError> {
         let Copier { old, new, .. } = self.copier;
         let (originals, copies) = (old.list(folder).await?, new.list(folder).await?);
         self.check_names(folder, &originals)?;
@@ -110,17 +110,17 @@ impl<'a> Pass<'a> {
             };
             match made {
                 Ok(()) | Err(VfsError::Exists) => later.push((path, Some(stat))),
-                Err(error) => self.note(Err(new.trouble(&path, &error))),
+                Err(error) => self.note(Err(new.error_at(&path, &error))),
             }
         }
         // Let running copies finish after an error, because a dropped one would leave its draft behind.
-        let files =
-            futures::stream::iter(files).take_while(|_| std::future::ready(self.tally.lock().passing.is_none()));
+        let files = futures::stream::iter(files)
+            .take_while(|_| std::future::ready(self.tally.lock().transient_error.is_none()));
         let copies = &copies;
         let file = |(name, _): (Vec<u8>, _)| async move {
             self.note(self.file(&folder.join(&name), copies.contains(&name)).await)
         };
-        files.for_each_concurrent(LANES, file).await;
+        files.for_each_concurrent(MAX_CONCURRENT_FILES, file).await;
         let Some(stat) = stat else { return Ok(()) };
         // Keep the folder writable for the next pass. Folders in an object store have no times.
         let SetStat { mode, times, .. } = attributes_of(&stat);
@@ -129,11 +129,11 @@ impl<'a> Pass<'a> {
             times: times.filter(|_| old.root.objects().is_none()),
             ..SetStat::default()
         };
-        new.root.set_stat(folder.as_bytes(), wanted, &new.guard).await.map_err(|error| new.trouble(folder, &error))
+        new.root.set_stat(folder.as_bytes(), wanted, &new.guard).await.map_err(|error| new.error_at(folder, &error))
     }
 
-    fn check_names(&self, folder: &VPath, originals: &Listing) -> Result<(), Trouble> {
-        let refuse = |name: &[u8], why| Err(self.copier.old.trouble(&folder.join(name), &VfsError::Invalid(why)));
+    fn check_names(&self, folder: &VPath, originals: &Listing) -> Result<(), MoveError> {
+        let refuse = |name: &[u8], why| Err(self.copier.old.error_at(&folder.join(name), &VfsError::Invalid(why)));
         if originals.contains_key(self.journal.path.name()) {
             return refuse(self.journal.path.name(), "the move needs this name");
         }
@@ -152,29 +152,30 @@ impl<'a> Pass<'a> {
         folder: &VPath,
         originals: &Listing,
         copies: Listing,
-    ) -> Result<BTreeSet<Vec<u8>>, Trouble> {
+    ) -> Result<BTreeSet<Vec<u8>>, MoveError> {
         let (new, mut left) = (self.copier.new, BTreeSet::new());
         for (name, copy) in copies {
             let path = folder.join(&name);
             if originals.get(&name).is_some_and(|original| original.kind == copy.kind) || path == self.journal.path {
                 left.insert(name);
             } else if self.remove_copy(&path, copy.kind).await? && originals.contains_key(&name) {
-                return Err(new.trouble(&path, &NOT_OURS));
+                return Err(new.error_at(&path, &NOT_OURS));
             }
         }
         Ok(left)
     }
 
     /// Removes the move's own copies at `path`. Returns whether any file remains.
-    async fn remove_copy(&self, path: &VPath, kind: FileKind) -> Result<bool, Trouble> {
-        let left =
-            Removal { home: self.copier.new, journal: self.journal, twin: None, spared: &[] }.run(path, kind).await?;
+    async fn remove_copy(&self, path: &VPath, kind: FileKind) -> Result<bool, MoveError> {
+        let left = Removal { home: self.copier.new, journal: self.journal, other_home: None, spared: &[] }
+            .run(path, kind)
+            .await?;
         self.count(left);
         Ok(!left.is_zero())
     }
 
-    async fn file(&self, path: &VPath, has_copy: bool) -> Result<(), Trouble> {
-        let (old, trouble) = (self.copier.old, |error| self.copier.old.trouble(path, &error));
+    async fn file(&self, path: &VPath, has_copy: bool) -> Result<(), MoveError> {
+        let (old, trouble) = (self.copier.old, |error| self.copier.old.error_at(path, &error));
         let Some(original) = old.stat(path).await.map_err(trouble)? else {
             // A stale listing can name a removed file.
             return self.remove_copy(path, FileKind::File).await.map(drop);
@@ -183,15 +184,18 @@ impl<'a> Pass<'a> {
             self.copier.attempt.sleep_until(self.settled_at).await.map_err(VfsError::from)?;
         }
         let shows_changes = shows_changes(&original, old);
-        if let Some(copied) = self.bring(path, &original, has_copy).await.transpose() {
+        if let Some(copied) = self.update_copy(path, &original, has_copy).await.transpose() {
             match (old.is_unchanged(path, &original).await.map_err(trouble)?, copied) {
                 (false, _) if self.originals.is_none() => return Ok(()),
                 (false, _) => {
-                    return Err(Trouble::Passing(format!("{}: another program is changing it", path.shown())));
+                    return Err(MoveError::Transient(format!(
+                        "{}: another program is changing it",
+                        path.to_log_string()
+                    )));
                 }
                 (true, Ok(copy)) if shows_changes => self.journal.add(Entry::of(path, &original, &copy))?,
                 (true, Ok(_)) => return Ok(()),
-                (true, Err(error)) => return Err(Trouble::at(&path.shown(), &error)),
+                (true, Err(error)) => return Err(MoveError::at(&path.to_log_string(), &error)),
             }
         }
         Ok(self.originals.map_or(Ok(()), |originals| originals.add(Entry::removable(path, &original)))?)
@@ -199,16 +203,16 @@ impl<'a> Pass<'a> {
 
     /// Brings one file's copy up to date, and returns its stat. Returns `None` if the journal already lists it as
     /// current.
-    async fn bring(&self, path: &VPath, original: &FileStat, has_copy: bool) -> VfsResult<Option<FileStat>> {
+    async fn update_copy(&self, path: &VPath, original: &FileStat, has_copy: bool) -> VfsResult<Option<FileStat>> {
         let Copier { old, new, .. } = self.copier;
         if has_copy && let Some(copy) = new.stat(path).await? {
-            if !self.journal.meets(Entry::removable(path, &copy)) {
+            if !self.journal.visit(Entry::removable(path, &copy)) {
                 // The copy may be from a runner that died before saving its last entries.
                 have_same_content(old, new, path).await?.then_some(()).ok_or(NOT_OURS)?;
                 self.count(size_of(original));
                 return self.journal.add(Entry::removable(path, &copy)).map(|()| Some(copy));
             }
-            if self.journal.meets(Entry::of(path, original, &copy)) {
+            if self.journal.visit(Entry::of(path, original, &copy)) {
                 self.count(size_of(original));
                 return Ok(None);
             }

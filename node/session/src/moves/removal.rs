@@ -4,9 +4,9 @@ use flotilla_model::Amount;
 use flotilla_vfs::{Durability, FileKind, FileStat, SetStat, VfsError, VfsResult};
 use futures::{StreamExt, TryStreamExt};
 
-use super::attempt::Trouble;
+use super::attempt::MoveError;
 use super::copy::have_same_content;
-use super::home::{Home, LANES, size_of, unless_gone};
+use super::home::{Home, MAX_CONCURRENT_FILES, size_of, unless_gone};
 use super::journal::{Entry, Journal};
 use crate::VPath;
 
@@ -15,14 +15,14 @@ pub(super) struct Removal<'a> {
     /// A file may be removed if it matches an entry in this journal.
     pub journal: &'a Journal,
     /// A file may also be removed if this other home has the same content at its path.
-    pub twin: Option<&'a Home>,
+    pub other_home: Option<&'a Home>,
     /// Folders to leave untouched, because they may be other users' homes.
     pub spared: &'a [VPath],
 }
 
 impl Removal<'_> {
     /// Removes a file or a tree, and returns the usage of the remaining files. The home's root folder is never removed.
-    pub async fn run(&self, path: &VPath, kind: FileKind) -> Result<Amount, Trouble> {
+    pub async fn run(&self, path: &VPath, kind: FileKind) -> Result<Amount, MoveError> {
         match self.home.root.objects().filter(|objects| objects.links_folders()) {
             _ if kind != FileKind::Directory => self.file(path, true).await,
             None => self.tree(path, true).await,
@@ -45,7 +45,7 @@ impl Removal<'_> {
     }
 
     /// Removes a tree, and returns the usage of the remaining files. If `removes` is false, it is a dry run.
-    async fn tree(&self, top: &VPath, removes: bool) -> Result<Amount, Trouble> {
+    async fn tree(&self, top: &VPath, removes: bool) -> Result<Amount, MoveError> {
         // Each folder is visited twice, first to list it and later to remove it.
         let (home, mut folders, mut left) = (self.home, vec![(top.clone(), false)], Amount::ZERO);
         while let Some((folder, is_emptied)) = folders.pop() {
@@ -56,7 +56,7 @@ impl Removal<'_> {
             if is_emptied {
                 match unless_gone(home.root.remove_dir(folder.as_bytes(), Durability::Close, &home.guard).await) {
                     Ok(_) | Err(VfsError::NotEmpty) => continue,
-                    Err(error) => return Err(home.trouble(&folder, &error)),
+                    Err(error) => return Err(home.error_at(&folder, &error)),
                 }
             }
             folders.extend((removes && !folder.is_root()).then(|| (folder.clone(), true)));
@@ -74,23 +74,27 @@ impl Removal<'_> {
                 folders.push((path, false));
             }
             let each = futures::stream::iter(files).map(|path| async move { self.file(&path, removes).await });
-            left = each.buffer_unordered(LANES).try_fold(left, |sum, more| async move { Ok(sum + more) }).await?;
+            left = each
+                .buffer_unordered(MAX_CONCURRENT_FILES)
+                .try_fold(left, |sum, more| async move { Ok(sum + more) })
+                .await?;
         }
         Ok(left)
     }
 
-    async fn file(&self, path: &VPath, removes: bool) -> Result<Amount, Trouble> {
+    async fn file(&self, path: &VPath, removes: bool) -> Result<Amount, MoveError> {
         let left = async {
             let Some(found) = self.home.stat(path).await? else { return Ok(Amount::ZERO) };
-            let is_gone = self.may_go(path, &found).await? && (!removes || self.home.remove_seen(path, &found).await?);
+            let is_gone =
+                self.may_remove(path, &found).await? && (!removes || self.home.remove_seen(path, &found).await?);
             Ok(if is_gone { Amount::ZERO } else { size_of(&found) })
         };
-        left.await.map_err(|error| self.home.trouble(path, &error))
+        left.await.map_err(|error| self.home.error_at(path, &error))
     }
 
-    async fn may_go(&self, path: &VPath, found: &FileStat) -> VfsResult<bool> {
-        match self.twin {
-            _ if self.journal.meets(Entry::removable(path, found)) => Ok(true),
+    async fn may_remove(&self, path: &VPath, found: &FileStat) -> VfsResult<bool> {
+        match self.other_home {
+            _ if self.journal.visit(Entry::removable(path, found)) => Ok(true),
             Some(twin) => {
                 Ok(have_same_content(self.home, twin, path).await? && self.home.is_unchanged(path, found).await?)
             }

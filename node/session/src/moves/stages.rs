@@ -10,17 +10,17 @@ use flotilla_vfs::{Durability, FileKind};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::attempt::{Attempt, Trouble};
+use super::attempt::{MoveAttempt, MoveError};
 use super::copy::Copier;
-use super::home::{Home, MOST_FILES, TOO_MANY};
+use super::home::{Home, MAX_FILES, TOO_MANY};
 use super::journal::Journal;
 use super::pass::Pass;
 use crate::path::VPath;
 
 /// A pass no longer than this leaves few changes for the last pass.
-const SHORT: Duration = Duration::from_secs(10);
+const SHORT_PASS: Duration = Duration::from_secs(10);
 /// The maximum wait for cut sessions to end, or for their node's lease to expire.
-const LEAVING: Duration = Duration::from_secs(30);
+const SESSION_END_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum pause between saves of the journal. The pause is also at least twenty times the duration of a save.
 const SAVE_EVERY: Duration = Duration::from_secs(2);
 
@@ -30,12 +30,12 @@ struct Homes {
     journal: Journal,
 }
 
-impl Attempt {
-    pub async fn work(&self) -> Result<(), Trouble> {
-        if self.row.is_before_switch() { self.bring_over().await } else { self.clear().await }
+impl MoveAttempt {
+    pub async fn work(&self) -> Result<(), MoveError> {
+        if self.row.is_before_switch() { self.copy_and_switch().await } else { self.clear().await }
     }
 
-    async fn bring_over(&self) -> Result<(), Trouble> {
+    async fn copy_and_switch(&self) -> Result<(), MoveError> {
         let (old, new) = (Home::open(self, &self.row.from).await?, Home::open(self, &self.row.to).await?);
         if !self.row.owns_target {
             self.claim(&old, &new).await?;
@@ -60,7 +60,7 @@ impl Attempt {
         switched
     }
 
-    async fn switch(&self, homes: &Homes, found: Amount) -> Result<(), Trouble> {
+    async fn switch(&self, homes: &Homes, found: Amount) -> Result<(), MoveError> {
         homes.new.remove_file(&homes.journal.path).await?;
         homes.old.check_storage().and(homes.new.check_storage())?;
         homes.new.leave().await?;
@@ -73,23 +73,25 @@ impl Attempt {
     ///
     /// One location can have two names. So this creates the journal in the new home, and searches for it in the old
     /// one.
-    async fn claim(&self, old: &Home, new: &Home) -> Result<(), Trouble> {
+    async fn claim(&self, old: &Home, new: &Home) -> Result<(), MoveError> {
         let journal = Journal::path_of(&self.row);
         let check_empty = async || match new.list(&VPath::root()).await?.keys().all(|name| name == journal.name()) {
             true => Ok(()),
-            false => Err(Trouble::Lasting(format!("the new home {} is not empty", new.place))),
+            false => Err(MoveError::Permanent(format!("the new home {} is not empty", new.place))),
         };
         check_empty().await?;
-        new.store(&journal, &new.guard, |_| async { Ok(()) }).await.map_err(|error| new.trouble(&journal, &error))?;
+        new.store(&journal, &new.guard, |_| async { Ok(()) }).await.map_err(|error| new.error_at(&journal, &error))?;
         check_empty().await?;
         let (mut folders, mut total, mut seen) = (vec![VPath::root()], Amount::ZERO, 0);
         while let Some(folder) = folders.pop() {
             let entries = old.list(&folder).await?;
             // Stat the name, since a listing may be stale.
             if old.stat(&folder.join(journal.name())).await?.is_some() {
-                return Err(Trouble::Lasting("the new home is the old one under another name, or lies in it".into()));
+                return Err(MoveError::Permanent(
+                    "the new home is the old one under another name, or lies in it".into(),
+                ));
             }
-            seen = Some(seen + entries.len()).filter(|seen| *seen <= MOST_FILES).ok_or(TOO_MANY)?;
+            seen = Some(seen + entries.len()).filter(|seen| *seen <= MAX_FILES).ok_or(TOO_MANY)?;
             for (name, stat) in entries {
                 match stat.kind {
                     FileKind::Directory => folders.push(folder.join(&name)),
@@ -112,10 +114,10 @@ impl Attempt {
 
     /// Runs passes while the user is active. Returns when few changes are left, and the user has logged out or the
     /// grace period is over.
-    async fn catch_up(&self, homes: &Homes) -> Result<(), Trouble> {
+    async fn catch_up(&self, homes: &Homes) -> Result<(), MoveError> {
         let (mut began, mut before) = (Instant::now(), Duration::MAX);
         self.pass(homes, None).await?;
-        while began.elapsed() > SHORT && began.elapsed() < before / 2 {
+        while began.elapsed() > SHORT_PASS && began.elapsed() < before / 2 {
             (before, began) = (began.elapsed(), Instant::now());
             self.pass(homes, None).await?;
         }
@@ -132,10 +134,10 @@ impl Attempt {
     }
 
     /// Locks the user out, and waits until nothing can change the old home (protocol rule 15.4).
-    async fn lock(&self, homes: &Homes) -> Result<(), Trouble> {
+    async fn lock(&self, homes: &Homes) -> Result<(), MoveError> {
         let obstacle = |state: &State| state.scan_obstacle(state.account_by_root(&self.row.from)?, false);
         let check = || match obstacle(&self.services.cluster.state()) {
-            Some(AccountRefusal::MayStillWrite { node, .. }) => Err(Trouble::Passing(format!(
+            Some(AccountRefusal::MayStillWrite { node, .. }) => Err(MoveError::Transient(format!(
                 "node {node} has stopped while it used the old home: start it again, or remove it"
             ))),
             _ => Ok(()),
@@ -143,22 +145,26 @@ impl Attempt {
         check()?;
         self.step(RunnerStep::Lock).await?;
         let is_free = |state: &State| obstacle(state) != Some(AccountRefusal::InUse);
-        if !self.wait_for("the cut sessions to end", Instant::now() + LEAVING, is_free).await? {
-            return Err(Trouble::Passing("the user's cut sessions do not end".into()));
+        if !self.wait_for("the cut sessions to end", Instant::now() + SESSION_END_TIMEOUT, is_free).await? {
+            return Err(MoveError::Transient("the user's cut sessions do not end".into()));
         }
         check()?;
         self.services.ledger.fence_ended(&self.row.from, &self.guard).await?;
         self.await_late(&homes.old).await
     }
 
-    pub async fn await_late(&self, home: &Home) -> Result<(), Trouble> {
+    pub async fn await_late(&self, home: &Home) -> Result<(), MoveError> {
         let deadline = Instant::now() + home.storage.max_lag();
         self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
     }
 
     /// Runs one pass, and saves the journal even if the pass is stopped. The last pass is not throttled, since the user
     /// waits for it.
-    async fn pass(&self, Homes { old, new, journal }: &Homes, originals: Option<&Journal>) -> Result<Amount, Trouble> {
+    async fn pass(
+        &self,
+        Homes { old, new, journal }: &Homes,
+        originals: Option<&Journal>,
+    ) -> Result<Amount, MoveError> {
         let copier = Copier::new(self, old, new, if originals.is_some() { 0 } else { self.row.options.bandwidth });
         let (over, lease) = (CancellationToken::new(), &self.lease_guard());
         let before = self.progress().done.files;
@@ -179,6 +185,6 @@ impl Attempt {
         let (found, saved) = tokio::join!(walk, save);
         self.has_advanced.fetch_or(self.progress().done.files > before, Ordering::AcqRel);
         let found = found?;
-        saved.map(|()| found).map_err(|error| new.trouble(&journal.path, &error))
+        saved.map(|()| found).map_err(|error| new.error_at(&journal.path, &error))
     }
 }

@@ -12,8 +12,8 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::Session;
-use crate::door::{Cause, Visitor};
-use crate::slot::{self, Asker, GHOST_WAIT, NoSlot};
+use crate::login_monitor::{RefusalCause, RefusedClient};
+use crate::slot::{self, DEAD_SESSION_WAIT, SlotError, SlotRequest};
 use crate::text::bounded_text;
 
 /// The time that an additional channel waits for a quorum, as a login does.
@@ -39,7 +39,7 @@ pub(super) struct Channels {
     /// Notified when a channel closes.
     left: Notify,
     /// Serializes slot requests, since the next channel may find a free slot.
-    asking: Arc<tokio::sync::Mutex<()>>,
+    request_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Default for Channels {
@@ -47,7 +47,7 @@ impl Default for Channels {
         Channels {
             counts: Mutex::new(Counts { open: 0, ending: 0, slots: 1 }),
             left: Notify::new(),
-            asking: Arc::default(),
+            request_lock: Arc::default(),
         }
     }
 }
@@ -61,7 +61,7 @@ impl Channels {
     }
 
     /// Like [`Self::take_free`], but waits for the slot of a channel that is ending.
-    async fn take_left(&self, until: Instant) -> bool {
+    async fn take_or_wait(&self, until: Instant) -> bool {
         loop {
             let left = self.left.notified();
             tokio::pin!(left);
@@ -83,19 +83,19 @@ impl Session {
     /// Call it at the `subsystem` or `exec` request, from a separate task, because it may wait.
     pub async fn open_channel(&self) -> Result<(), ChannelRefused> {
         self.connection.gate().check().map_err(|reason| ChannelRefused(reason.to_string()))?;
-        let until = Instant::now() + SLOT_WAIT + GHOST_WAIT;
-        let one_at_a_time = timeout_at(until, Arc::clone(&self.channels.asking).lock_owned()).await;
+        let until = Instant::now() + SLOT_WAIT + DEAD_SESSION_WAIT;
+        let one_at_a_time = timeout_at(until, Arc::clone(&self.channels.request_lock).lock_owned()).await;
         let one_at_a_time = one_at_a_time
             .map_err(|_| ChannelRefused("another channel of this connection waits for a slot: try again".into()))?;
-        if self.channels.take_left(until - GHOST_WAIT).await {
+        if self.channels.take_or_wait(until - DEAD_SESSION_WAIT).await {
             return Ok(());
         }
         let asker = CancellationToken::new();
         let (session, gone) = (self.arc(), asker.clone());
-        let _says_that_it_is_gone = asker.drop_guard();
+        let _cancel_on_drop = asker.drop_guard();
         // Spawn a task, because a numbered command must reach an outcome even if the caller is gone. A late slot goes
         // to the next channel, which requests none until then.
-        let asked = tokio::spawn(async move { (session.ask_for_slot(until - ANSWER_TIME, gone).await, one_at_a_time) });
+        let asked = tokio::spawn(async move { (session.request_slot(until - ANSWER_TIME, gone).await, one_at_a_time) });
         let _one_at_a_time = match timeout_at(until, asked).await {
             Ok(Ok((outcome, one_at_a_time))) => outcome.map(|()| one_at_a_time)?,
             Ok(Err(_)) | Err(_) => return Err(ChannelRefused("no quorum answered in time".into())),
@@ -104,8 +104,8 @@ impl Session {
     }
 
     /// Requests a slot. Gives up if live sessions hold all slots, `latest` passes or `gone` is cancelled.
-    async fn ask_for_slot(&self, latest: Instant, gone: CancellationToken) -> Result<(), ChannelRefused> {
-        let asker = Asker {
+    async fn request_slot(&self, latest: Instant, gone: CancellationToken) -> Result<(), ChannelRefused> {
+        let asker = SlotRequest {
             cluster: &*self.services.cluster,
             connection: &self.connection,
             username: &self.username,
@@ -114,20 +114,20 @@ impl Session {
             latest,
         };
         let refused = |refusal| match refusal {
-            NoSlot::Full(text) => {
-                self.tell_of_limit(&text);
+            SlotError::Full(text) => {
+                self.report_limit(&text);
                 ChannelRefused(bounded_text(text))
             }
-            NoSlot::Unavailable(text) => ChannelRefused(bounded_text(text)),
-            NoSlot::Refused(refusal) => ChannelRefused(bounded_text(refusal.to_string())),
+            SlotError::Unavailable(text) => ChannelRefused(bounded_text(text)),
+            SlotError::Refused(refusal) => ChannelRefused(bounded_text(refusal.to_string())),
         };
         slot::take(&asker, || self.add_slot()).await.map_err(refused)
     }
 
     /// Reports a refused channel to the login monitor. Clients that open a channel per transfer hit the limit here, not
     /// at login.
-    fn tell_of_limit(&self, text: &str) {
-        let visitor = Visitor {
+    fn report_limit(&self, text: &str) {
+        let visitor = RefusedClient {
             address: self.connection.remote().ip(),
             client: self.connection.client(),
             username: self.username.as_str(),
@@ -135,15 +135,15 @@ impl Session {
             is_user: true,
             guessed_nothing: false,
         };
-        let why = Cause::SessionLimit.because(format!("a further channel of a connection: {text}"));
-        self.services.door.refused(&visitor, self.connection.protocol().name(), &why);
+        let why = RefusalCause::SessionLimit.because(format!("a further channel of a connection: {text}"));
+        self.services.login_monitor.refused(&visitor, self.connection.protocol().name(), &why);
     }
 
-    async fn add_slot(&self) -> Result<(), NoSlot> {
+    async fn add_slot(&self) -> Result<(), SlotError> {
         let command = Command::AddSlot(AddSlot { session: self.id });
-        let owed = RetriedCommand::new(&self.lease, command, RetryPolicy::UnlessSent(SLOT_WAIT));
-        let added = self.services.cluster.submit_with_retry(owed, drop).await;
-        added.map_err(|why| NoSlot::Unavailable(why.to_string()))?.reply.map_err(NoSlot::Refused)?;
+        let retried = RetriedCommand::new(&self.lease, command, RetryPolicy::UnlessSent(SLOT_WAIT));
+        let added = self.services.cluster.submit_with_retry(retried, drop).await;
+        added.map_err(|why| SlotError::Unavailable(why.to_string()))?.reply.map_err(SlotError::Refused)?;
         self.channels.counts.lock().slots += 1;
         Ok(())
     }

@@ -21,7 +21,7 @@ impl Session {
     /// Abandons open files and leaves the account. Call it after all jobs have returned and no new one can begin.
     ///
     /// The end is logged before the account is left, because leaving may wait for a quorum.
-    pub(crate) async fn clear_away(&self, reason: &str) {
+    pub(crate) async fn clean_up(&self, reason: &str) {
         let open: Vec<_> = {
             let mut files = self.open_files.lock();
             files.drain().map(|(_, file)| file).collect()

@@ -11,11 +11,11 @@ use flotilla_vfs::{GuardRef, InodeName};
 use tokio::time::{sleep, timeout};
 
 use super::Session;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::ledger::{LeaseGuard, counted};
-use crate::slot::{self, GHOST_WAIT};
+use crate::slot::{self, DEAD_SESSION_WAIT};
 
-pub(crate) fn named(InodeName { inode, birth_ns }: InodeName) -> CreditedInode {
+pub(crate) fn credited_inode(InodeName { inode, birth_ns }: InodeName) -> CreditedInode {
     CreditedInode { inode, birth_ns }
 }
 
@@ -24,11 +24,11 @@ impl Session {
         self.services.cluster.state()
     }
 
-    pub(crate) fn log_knows_uploads(&self) -> bool {
+    pub(crate) fn log_supports_uploads(&self) -> bool {
         self.state().feature_level() >= TRANSFERS
     }
 
-    pub(crate) fn log_knows_replacements(&self) -> bool {
+    pub(crate) fn log_supports_replacements(&self) -> bool {
         self.state().feature_level() >= REPLACEMENTS
     }
 
@@ -38,27 +38,27 @@ impl Session {
     }
 
     /// Submits a command until it is answered. An error means that the lease is over and the outcome is unknown.
-    pub(crate) async fn submit(&self, command: Command) -> Result<SubmitOutcome, Failure> {
+    pub(crate) async fn submit(&self, command: Command) -> Result<SubmitOutcome, FileError> {
         let lease_ends = async {
             while !self.lease.is_dead() {
                 sleep(Duration::from_millis(100)).await;
             }
         };
-        let owed = RetriedCommand::new(&self.lease, command, RetryPolicy::Endless);
+        let retried = RetriedCommand::new(&self.lease, command, RetryPolicy::Endless);
         let submitted = tokio::select! {
             biased;
             () = lease_ends => Err(flotilla_cluster::RetryError::Over),
-            submitted = self.services.cluster.submit_with_retry(owed, drop) => submitted,
+            submitted = self.services.cluster.submit_with_retry(retried, drop) => submitted,
         };
-        submitted.map_err(|why| Failure::SessionOver(why.to_string()))
+        submitted.map_err(|why| FileError::SessionOver(why.to_string()))
     }
 
-    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<SubmitOutcome, Failure> {
+    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<SubmitOutcome, FileError> {
         self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
     }
 
     /// Submits a change to an upload's note, and returns whether the log accepted it.
-    pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, Failure> {
+    pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, FileError> {
         Ok(self.submit_upload(UploadCommand::Note { file: file.to_owned(), step }).await?.reply.is_ok())
     }
 
@@ -68,18 +68,18 @@ impl Session {
         let mut applied = self.services.cluster.applied();
         let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
         tokio::select! {
-            _ = timeout(GHOST_WAIT, wait) => holds(&self.state()),
+            _ = timeout(DEAD_SESSION_WAIT, wait) => holds(&self.state()),
             _ = self.connection.gate().closed() => false,
         }
     }
 
     /// Probes the other sessions that `hold` returns, and waits for the dead ones to end. A client that lost its
     /// connection can be back before its old session is found dead.
-    pub(crate) async fn outwait_ghosts(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
+    pub(crate) async fn await_dead_sessions(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
         let mut others = hold(&self.state());
         others.retain(|other| *other != self.id);
         if !others.is_empty() {
-            let ending = slot::ending(&*self.services.cluster, others).await;
+            let ending = slot::ending_sessions(&*self.services.cluster, others).await;
             self.await_state(|state| hold(state).iter().all(|other| !ending.contains(other))).await;
         }
     }

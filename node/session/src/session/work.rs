@@ -10,7 +10,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::Session;
 use crate::connection::Job;
-use crate::files::{Failure, OpenFile};
+use crate::files::{FileError, OpenFile};
 
 /// A running operation. The session keeps its slots until this is dropped.
 pub(crate) struct Work {
@@ -30,10 +30,10 @@ impl Work {
 
 impl Session {
     /// Checks the gate and takes a job permit.
-    pub(crate) async fn begin_job(&self) -> Result<Work, Failure> {
+    pub(crate) async fn begin_job(&self) -> Result<Work, FileError> {
         self.check()?;
         let job = self.connection.job();
-        let permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.over())?;
+        let permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.session_over_error())?;
         // Check again now that the job is counted and the wait is over. The session's end waits for every operation
         // that passes here.
         self.check()?;
@@ -43,8 +43,8 @@ impl Session {
     }
 
     /// Begins cleanup work that a cut does not stop. Call it from within a job of the session.
-    pub(crate) async fn begin_clearing_up(&self) -> Result<Work, Failure> {
-        let _permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.over())?;
+    pub(crate) async fn begin_cleanup(&self) -> Result<Work, FileError> {
+        let _permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.session_over_error())?;
         Ok(Work {
             guard: self.lease_guard(),
             makes_a_file: AtomicBool::new(false),
@@ -55,27 +55,27 @@ impl Session {
 
     /// Records a request and checks the gate (protocol rule 2.3). Every request passes here, including those that are
     /// answered without a job.
-    pub(crate) fn check(&self) -> Result<(), Failure> {
+    pub(crate) fn check(&self) -> Result<(), FileError> {
         self.connection.note_request();
-        self.connection.gate().check().map_err(|reason| Failure::SessionOver(reason.to_string()))
+        self.connection.gate().check().map_err(|reason| FileError::SessionOver(reason.to_string()))
     }
 
-    pub(crate) fn over(&self) -> Failure {
+    pub(crate) fn session_over_error(&self) -> FileError {
         match self.connection.gate().check() {
-            Err(reason) => Failure::SessionOver(reason.to_string()),
-            Ok(()) => Failure::SessionOver("the session is ending".into()),
+            Err(reason) => FileError::SessionOver(reason.to_string()),
+            Ok(()) => FileError::SessionOver("the session is ending".into()),
         }
     }
 
     /// Returns the user's current record. It fails once the user is deleted, even if the name exists again.
-    pub(crate) fn user_record(&self) -> Result<Arc<User>, Failure> {
+    pub(crate) fn user_record(&self) -> Result<Arc<User>, FileError> {
         let user = self.services.cluster.state().user(&self.username).cloned();
-        user.filter(|user| user.incarnation == self.incarnation).ok_or_else(|| self.over())
+        user.filter(|user| user.incarnation == self.incarnation).ok_or_else(|| self.session_over_error())
     }
 
     /// Takes a permit for one open file or directory.
-    pub(crate) fn take_handle(&self) -> Result<OwnedSemaphorePermit, Failure> {
-        Arc::clone(&self.handles).try_acquire_owned().map_err(|_| Failure::TooManyHandles)
+    pub(crate) fn take_handle(&self) -> Result<OwnedSemaphorePermit, FileError> {
+        Arc::clone(&self.handles).try_acquire_owned().map_err(|_| FileError::TooManyHandles)
     }
 
     pub(crate) fn next_handle(&self) -> u64 {

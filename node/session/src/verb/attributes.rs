@@ -5,7 +5,7 @@ use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
 use crate::file::Transfer;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::Mount;
 use crate::rights;
 use crate::session::Session;
@@ -23,22 +23,22 @@ pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
 
 impl Mount {
     /// Authorizes an attribute change on an open file, in both the named and the resolved folder.
-    pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), Failure> {
+    pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), FileError> {
         let (user, needed) = (self.user()?, needed(wanted));
-        rights::demand(&user, &transfer.path().parent(), &needed)?;
-        transfer.folder().map_or(Ok(()), |folder| rights::demand(&user, folder, &needed))
+        rights::require(&user, &transfer.path().parent(), &needed)?;
+        transfer.folder().map_or(Ok(()), |folder| rights::require(&user, folder, &needed))
     }
 
     /// Fails if `size` exceeds the user's `max_upload_file_size`.
-    pub(crate) fn check_size(&self, size: u64) -> Result<(), Failure> {
+    pub(crate) fn check_size(&self, size: u64) -> Result<(), FileError> {
         let limit = self.user()?.filters.max_upload_file_size;
-        if limit != 0 && size > limit { Err(Failure::FileTooLarge { limit }) } else { Ok(()) }
+        if limit != 0 && size > limit { Err(FileError::FileTooLarge { limit }) } else { Ok(()) }
     }
 }
 
 impl Session {
     /// Returns the requested attributes that this node applies. With `ignore_attributes`, that is only the size.
-    pub(crate) fn heeded(&self, wanted: SetStat) -> SetStat {
+    pub(crate) fn effective_attributes(&self, wanted: SetStat) -> SetStat {
         if self.services.config.ignore_attributes {
             SetStat { size: wanted.size, ..SetStat::default() }
         } else {

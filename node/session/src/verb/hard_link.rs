@@ -4,14 +4,14 @@
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::FileKind;
 
-use super::mover::Mover;
 use super::open_write::end_uncertain;
-use crate::files::Failure;
+use super::rename_guard::RenameGuard;
+use crate::files::FileError;
 use crate::mount::{Mount, settle};
 use crate::rights;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
     let (mount, from, to) = session.resolve_pair(from, to)?;
     let work = mount.begin().await?;
     let needed = needed(&mount)?;
@@ -19,14 +19,14 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     let rights = mount.authorize(&work, &to.parent(), &needed)?;
     let found = mount.root.stat(from.as_bytes(), false, &rights.guard()).await.map_err(|error| mount.failure(error))?;
     if found.kind != FileKind::File {
-        return Err(Failure::Invalid("only a regular file can be linked".into()));
+        return Err(FileError::Invalid("only a regular file can be linked".into()));
     }
     if to.is_root() || mount.find_upload(&work, &to).await?.is_some() {
-        return Err(Failure::Exists);
+        return Err(FileError::Exists);
     }
     let change = mount.begin_change(&work).await?;
     let charge = mount.charge_now(&work, found.size, 1).await?;
-    let (durability, guard) = (mount.config().durability, Mover::guard(&mount, &change, &rights));
+    let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, &rights));
     if let Err(error) = change.root().hard_link(from.as_bytes(), to.as_bytes(), durability, &guard).await {
         end_uncertain(&mount, charge, &error)?;
         return Err(mount.failure(error));
@@ -36,12 +36,12 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     change.account.mark();
     mount.end_notes_at(&work, &to).await?;
     mount.before_answer(&work).await?;
-    mount.tell_command(FileVerb::Hardlink, &from, Some(&to)).await
+    mount.report_command(FileVerb::Hardlink, &from, Some(&to)).await
 }
 
 /// Returns the permissions that both folders must grant. Both names lead to one file, so these include each file
 /// permission that the user has anywhere.
-fn needed(mount: &Mount) -> Result<Vec<Permission>, Failure> {
+fn needed(mount: &Mount) -> Result<Vec<Permission>, FileError> {
     use Permission::*;
     let user = mount.user()?;
     let is_held = |wanted: &Permission| user.permissions.values().flatten().any(|held| rights::covers(*held, *wanted));

@@ -3,7 +3,7 @@
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::SetStat;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::Session;
@@ -11,12 +11,12 @@ use crate::session::Session;
 /// The default mode of a new folder. The backend's umask applies.
 const NEW_FOLDER_MODE: u32 = 0o777;
 
-pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::CreateDirs])?;
     if path.is_root() {
-        return Err(Failure::Exists);
+        return Err(FileError::Exists);
     }
     let change = mount.begin_change(&work).await?;
     let mode = attributes.mode.unwrap_or(NEW_FOLDER_MODE) & 0o777;
@@ -25,11 +25,11 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     mount.end_upload_series();
     made.map_err(|error| mount.failure(error))?;
     mount.end_notes_at(&work, &path).await?;
-    mount.tell_command(FileVerb::Mkdir, &path, None).await
+    mount.report_command(FileVerb::Mkdir, &path, None).await
 }
 
 /// Creates `folder` and its missing ancestors, each as MKDIR would.
-pub(super) async fn with_parents(mount: &Mount, mut folder: VPath) -> Result<(), Failure> {
+pub(super) async fn with_parents(mount: &Mount, mut folder: VPath) -> Result<(), FileError> {
     let (mut missing, work) = (Vec::new(), mount.begin().await?);
     while !folder.is_root() && mount.root.stat(folder.as_bytes(), true, &work.guard).await.is_err() {
         missing.push(folder.absolute());
@@ -38,7 +38,7 @@ pub(super) async fn with_parents(mount: &Mount, mut folder: VPath) -> Result<(),
     drop(work);
     while let Some(folder) = missing.pop() {
         match run(&mount.session, &folder, SetStat::default()).await {
-            Err(Failure::Exists) => {}
+            Err(FileError::Exists) => {}
             made => made?,
         }
     }

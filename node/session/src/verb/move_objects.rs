@@ -4,26 +4,26 @@ use std::sync::Arc;
 
 use flotilla_vfs::{Durability, FileKind, FileStat, GuardRef, ObjectOps, StagedUpload, UploadStart, VfsError};
 
-use crate::file::{Place, UploadRoom};
-use crate::files::Failure;
+use crate::file::{PublishTarget, UploadQuota};
+use crate::files::FileError;
 use crate::mount::{Change, Mount};
 use crate::path::VPath;
 
-pub(super) struct Move<'a> {
+pub(super) struct ObjectRename<'a> {
     pub mount: &'a Mount,
     pub change: &'a Change<'a>,
     pub objects: &'a dyn ObjectOps,
     pub replaces: bool,
 }
 
-impl Move<'_> {
-    pub async fn run(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
+impl ObjectRename<'_> {
+    pub async fn run(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), FileError> {
         let moved = self.walk(from, to, guard).await;
         self.mount.end_upload_series();
         moved
     }
 
-    async fn walk(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), Failure> {
+    async fn walk(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<(), FileError> {
         // Each folder is visited twice, first to move its contents and later to remove it.
         let mut folders: Vec<_> =
             self.step(from, to, guard).await?.then(|| (from.clone(), Some(to.clone()))).into_iter().collect();
@@ -39,9 +39,9 @@ impl Move<'_> {
             let mut listing = root.open_dir(from.as_bytes(), guard).await.map_err(|error| self.failure(error))?;
             while let Some(entry) = listing.next(1, guard).await.map_err(|error| self.failure(error))?.pop() {
                 let (from, to) = (from.join(&entry.name), to.join(&entry.name));
-                match (Move { replaces: false, ..*self }).step(&from, &to, guard).await {
+                match (ObjectRename { replaces: false, ..*self }).step(&from, &to, guard).await {
                     Ok(true) => folders.push((from, Some(to))),
-                    Ok(false) | Err(Failure::NotFound) => {}
+                    Ok(false) | Err(FileError::NotFound) => {}
                     Err(failure) => return Err(failure),
                 }
             }
@@ -49,12 +49,12 @@ impl Move<'_> {
         Ok(())
     }
 
-    fn failure(&self, error: VfsError) -> Failure {
+    fn failure(&self, error: VfsError) -> FileError {
         self.mount.failure(error)
     }
 
     /// Moves one entry. Returns `true` for a folder whose contents must still be moved.
-    async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, Failure> {
+    async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, FileError> {
         let source = self.objects.authorize_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
         let source = source.map_err(|error| self.failure(error))?;
         if source.kind == FileKind::Directory {
@@ -63,7 +63,7 @@ impl Move<'_> {
         if from == to {
             return Ok(false);
         }
-        let room = UploadRoom::new(self.change.account.charge(), None);
+        let room = UploadQuota::new(self.change.account.charge(), None);
         let moved = self.file(&room, &source, from, to, guard).await;
         room.give_back(self.mount).await;
         moved.map(|()| false)
@@ -73,11 +73,13 @@ impl Move<'_> {
     ///
     /// Fails while the account has a live loan. An upload to a store is bound to its path, so the file that it borrows
     /// from must stay there (protocol rule 10.2).
-    async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, Failure> {
-        let (_moving, state) = (self.change.account.moving(), self.mount.session.state());
+    async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, FileError> {
+        let (_moving, state) = (self.change.account.begin_rename(), self.mount.session.state());
         let mut borrowers = state.loans(self.mount.account_id).iter().map(|loan| loan.borrower);
         if borrowers.any(|borrower| state.epoch_alive(borrower.node, borrower.epoch)) {
-            return Err(Failure::QuotaExceeded("a file is being replaced, and the quota has no room for both".into()));
+            return Err(FileError::QuotaExceeded(
+                "a file is being replaced, and the quota has no room for both".into(),
+            ));
         }
         self.objects
             .move_folder(from.as_bytes(), to.as_bytes(), &self.change.guard)
@@ -87,14 +89,14 @@ impl Move<'_> {
 
     async fn file(
         &self,
-        room: &UploadRoom,
+        room: &UploadQuota,
         of: &FileStat,
         from: &VPath,
         to: &VPath,
         guard: &GuardRef,
-    ) -> Result<(), Failure> {
-        let Move { mount, change, replaces, .. } = *self;
-        room.raise_to(mount, change, of.size, Place::Path(from)).await?;
+    ) -> Result<(), FileError> {
+        let ObjectRename { mount, change, replaces, .. } = *self;
+        room.raise_to(mount, change, of.size, PublishTarget::Path(from)).await?;
         let begin = UploadStart::Move { from: from.as_bytes(), of, replaces };
         let copy = change.root().stage_as(to.as_bytes(), begin, mount.session.epoch(), guard).await;
         let copy = copy.map_err(|error| self.failure(error))?;
@@ -110,18 +112,18 @@ impl Move<'_> {
     async fn publish(
         &self,
         copy: &dyn StagedUpload,
-        room: &UploadRoom,
+        room: &UploadQuota,
         size: u64,
         guard: &GuardRef,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), FileError> {
         let (mount, account) = (self.mount, &self.change.account);
-        let (measuring, replaced) = (account.measuring(), copy.publish(Durability::Close, guard).await);
+        let (measuring, replaced) = (account.begin_capture(), copy.publish(Durability::Close, guard).await);
         if copy.is_published() {
             room.publish(size);
         }
         mount.credit_taken(Arc::clone(account), measuring, replaced).await?;
         // A cut must not leave both names.
-        let (measuring, removed) = (account.measuring(), copy.remove_source(&mount.session.lease_guard()).await);
+        let (measuring, removed) = (account.begin_capture(), copy.remove_source(&mount.session.lease_guard()).await);
         mount.credit_taken(Arc::clone(account), measuring, removed).await
     }
 }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use flotilla_model::{FileVerb, Permission};
 
 use super::{make_dir, open_read, open_write};
-use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
+use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::Session;
@@ -28,17 +28,17 @@ pub(super) async fn run(
     path: &[u8],
     flags: OpenFlags,
     attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let (mount, path) = session.resolve(path)?;
     let changes = flags.write || flags.append || flags.create;
     if changes {
-        mount.ask_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
+        mount.call_pre_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
     }
     if flags.read || !(flags.write || flags.append) {
-        mount.ask_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
+        mount.call_pre_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
     }
     match open(&mount, path.clone(), flags, attributes).await {
-        Err(Failure::NotFound) if flags.create && mount.config().create_missing_folders => {
+        Err(FileError::NotFound) if flags.create && mount.config().create_missing_folders => {
             make_dir::with_parents(&mount, path.parent()).await?;
             open(&mount, path, flags, attributes).await
         }
@@ -46,13 +46,18 @@ pub(super) async fn run(
     }
 }
 
-async fn open(mount: &Mount, path: VPath, flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, Failure> {
+async fn open(
+    mount: &Mount,
+    path: VPath,
+    flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let work = mount.begin().await?;
     if flags.write || flags.append {
         return open_write::run(mount, &work, path, OpenFlags { write: true, ..flags }, attributes).await;
     }
     if flags.truncate {
-        return Err(Failure::Invalid("truncate needs write".into()));
+        return Err(FileError::Invalid("truncate needs write".into()));
     }
     if flags.create {
         return open_read::run_or_make(mount, &work, path, flags, attributes).await;

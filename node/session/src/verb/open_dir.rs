@@ -3,10 +3,10 @@
 use flotilla_model::Permission;
 
 use crate::file::OpenDirectory;
-use crate::files::{Failure, OpenDir};
+use crate::files::{FileError, OpenDir};
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDir>, Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path, &[Permission::List])?;

@@ -6,20 +6,20 @@ use flotilla_model::Permission;
 use flotilla_vfs::VfsError;
 
 use super::open_write;
-use crate::file::{InPlace, Transfer, UploadHandle};
-use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
+use crate::file::{InPlaceFile, Transfer, UploadHandle};
+use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::Work;
 
 /// The maximum number of attempts to open or create. Other sessions may create and remove the name in between.
-const TRIES: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
-pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<dyn OpenFile>, Failure> {
+pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<dyn OpenFile>, FileError> {
     let rights = mount.authorize(work, &path.parent(), &[Permission::Download])?;
     let handle = mount.session.take_handle()?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
-        mount.authorize_led_to(work, &path.parent(), &[Permission::Download]).await?;
+        mount.authorize_resolved(work, &path.parent(), &[Permission::Download]).await?;
         if upload.join(mount, None).await? {
             let flags = OpenFlags { read: true, ..OpenFlags::default() };
             return Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, None), flags, handle));
@@ -32,7 +32,7 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
         Err(error) => return Err(mount.explain(work, &path, mount.failure(error)).await),
     };
     let file = mount.note_inode(work, file).await?;
-    Ok(InPlace::open(mount.clone(), file, Transfer::new(path, rights.reached()), true, None, handle))
+    Ok(InPlaceFile::open(mount.clone(), file, Transfer::new(path, rights.reached()), true, None, handle))
 }
 
 /// Opens a file for reading, and creates it if it is missing, as OpenSSH's server does. flock(1) opens its lock files
@@ -45,22 +45,22 @@ pub(super) async fn run_or_make(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     mount.authorize(work, &path.parent(), &[Permission::Download])?;
     let exclusive = OpenFlags { read: true, exclusive: true, ..flags };
     if flags.exclusive {
         return open_write::run(mount, work, path, exclusive, attributes).await;
     }
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         match run(mount, work, path.clone()).await {
-            Err(Failure::NotFound | Failure::Storage(VfsError::NotFound)) => {}
+            Err(FileError::NotFound | FileError::Storage(VfsError::NotFound)) => {}
             opened => return opened,
         }
         match open_write::run(mount, work, path.clone(), exclusive, attributes).await {
-            Err(Failure::Exists | Failure::Storage(VfsError::Exists)) => {}
+            Err(FileError::Exists | FileError::Storage(VfsError::Exists)) => {}
             made => return made,
         }
     }
     // The name is a dangling symlink. Its target is not created.
-    Err(Failure::NotFound)
+    Err(FileError::NotFound)
 }

@@ -9,13 +9,13 @@ use flotilla_vfs::SetStat;
 use super::resume;
 use super::stage::stage;
 use crate::file::{Transfer, Upload, UploadHandle};
-use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::mount::{Change, Mount, Resume};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 
 /// The state of an upload's name at its OPEN.
-pub(super) struct Start {
+pub(super) struct TargetState {
     pub resume: Resume,
     /// Whether a stored file has the name.
     pub replaces: bool,
@@ -25,41 +25,41 @@ pub(super) struct Start {
 pub(super) async fn begin(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-    Start { resume, replaces }: Start,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+    TargetState { resume, replaces }: TargetState,
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let (handle, config) = (mount.session.take_handle()?, mount.config());
     let is_staged = !config.in_place || mount.root.has_versions();
-    let replaces = replaces && mount.session.log_knows_replacements();
-    let (upload, least_size) = match &resume {
+    let replaces = replaces && mount.session.log_supports_replacements();
+    let (upload, min_size) = match &resume {
         Resume::Part(kept) => (resume::run(mount, change, rights, &path, kept, replaces).await?, kept.length + 1),
         // An append ignores offsets, so a missing prefix could not be detected.
-        Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(Failure::CannotResume),
+        Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(FileError::CannotResume),
         other => {
             if !replaces {
                 mount.end_notes_at(change, &path).await?;
             }
-            let least_size = match other {
+            let min_size = match other {
                 Resume::OnlyWhole(old_size) => *old_size,
                 Resume::FromStart => 1,
                 _ => 0,
             };
-            (stage(mount, change, rights, &path, attributes, None).await?, least_size)
+            (stage(mount, change, rights, &path, attributes, None).await?, min_size)
         }
     };
     upload.plan_review(mount, change, None, false).await;
     upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
     let begun = match (is_staged, replaces) {
         (false, _) => upload.close(mount, change).await,
-        (true, true) => upload.note_replacement(mount, least_size).await,
+        (true, true) => upload.note_replacement(mount, min_size).await,
         (true, false) => Ok(()),
     };
-    upload.unless_failed(mount, begun).await?;
+    upload.end_on_error(mount, begun).await?;
     if is_staged {
-        upload.keep_track(
+        upload.spawn_checkpoints(
             mount,
             if matches!(resume, Resume::Part(_)) { std::time::Duration::ZERO } else { config.keep_after },
         );
@@ -75,7 +75,7 @@ pub(super) async fn join(
     path: &VPath,
     flags: OpenFlags,
     upload: Arc<Upload>,
-) -> Result<Option<Arc<dyn OpenFile>>, Failure> {
+) -> Result<Option<Arc<dyn OpenFile>>, FileError> {
     let mut needed = vec![Permission::Upload];
     if flags.read {
         needed.push(Permission::Download);

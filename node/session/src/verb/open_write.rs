@@ -7,15 +7,15 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
 
-use super::open_upload::Start;
+use super::open_upload::TargetState;
 use super::stage::NEW_FILE_MODE;
 use super::{open_upload, version};
-use crate::file::{InPlace, Transfer};
-use crate::files::{Failure, OpenFile, OpenFlags, SetStat};
+use crate::file::{InPlaceFile, Transfer};
+use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::mount::{Change, Mount, Resume, settle};
 use crate::path::VPath;
-use crate::rights::{Rights, allows};
+use crate::rights::{RightsGuard, allows};
 use crate::session::Work;
 
 pub(super) async fn run(
@@ -24,14 +24,14 @@ pub(super) async fn run(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
     let change = mount.begin_change(work).await?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
         if flags.create && flags.exclusive {
-            return Err(Failure::Exists);
+            return Err(FileError::Exists);
         }
         if let Some(joined) = open_upload::join(mount, &change, &path, flags, upload).await? {
             return Ok(joined);
@@ -43,9 +43,9 @@ pub(super) async fn run(
     let existing = existing(mount, work, &path, flags).await?;
     let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path).await? };
     let is_resumed = !matches!(resume, Resume::No);
-    let start = Start { resume, replaces: matches!(existing, Some(Existing::File | Existing::Link)) };
+    let start = TargetState { resume, replaces: matches!(existing, Some(ExistingKind::File | ExistingKind::Link)) };
     match existing {
-        None if !flags.create && !is_resumed => Err(Failure::NotFound),
+        None if !flags.create && !is_resumed => Err(FileError::NotFound),
         None => {
             let mut wanted = vec![Permission::Upload];
             // Reading needs `download`, because another session wrote the kept bytes.
@@ -55,7 +55,7 @@ pub(super) async fn run(
         }
         Some(kind) => {
             let rights = authorize_existing(mount, work, &path, flags, kind)?;
-            if flags.truncate || is_resumed || kind == Existing::DanglingLink {
+            if flags.truncate || is_resumed || kind == ExistingKind::DanglingLink {
                 open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
             } else if mount.root.has_versions() || mount.reviews_uploads() {
                 version::open(mount, &change, &rights, path, flags, None).await
@@ -67,7 +67,7 @@ pub(super) async fn run(
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Existing {
+enum ExistingKind {
     File,
     Link,
     /// A symlink whose target is missing. An upload creates the target.
@@ -76,8 +76,13 @@ enum Existing {
 
 /// Returns the kind of file at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal
 /// whether or not it exists.
-async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Option<Existing>, Failure> {
-    let rights = Rights::to_look(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
+async fn existing(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: OpenFlags,
+) -> Result<Option<ExistingKind>, FileError> {
+    let rights = RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
     // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
     let is_whole = flags.create && flags.truncate && allows(&mount.user()?, &path.parent(), Permission::Upload);
@@ -91,13 +96,13 @@ async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) ->
         Err(error) => return Err(mount.failure(error)),
     };
     match found.kind {
-        FileKind::File => Ok(Some(Existing::File)),
+        FileKind::File => Ok(Some(ExistingKind::File)),
         FileKind::Directory => Err(VfsError::IsDirectory.into()),
         FileKind::Other => Err(VfsError::SpecialFile.into()),
         FileKind::Symlink => match stat(true).await {
             Ok(target) if target.kind == FileKind::Directory => Err(VfsError::IsDirectory.into()),
-            Ok(_) => Ok(Some(Existing::Link)),
-            Err(VfsError::NotFound) => Ok(Some(Existing::DanglingLink)),
+            Ok(_) => Ok(Some(ExistingKind::Link)),
+            Err(VfsError::NotFound) => Ok(Some(ExistingKind::DanglingLink)),
             Err(error) => Err(mount.failure(error)),
         },
     }
@@ -110,20 +115,20 @@ fn authorize_existing(
     work: &Work,
     path: &VPath,
     flags: OpenFlags,
-    existing: Existing,
-) -> Result<Arc<Rights>, Failure> {
+    existing: ExistingKind,
+) -> Result<Arc<RightsGuard>, FileError> {
     let mut wanted = vec![];
-    if existing != Existing::DanglingLink {
+    if existing != ExistingKind::DanglingLink {
         wanted.push(Permission::Overwrite);
     }
-    if existing != Existing::File {
+    if existing != ExistingKind::File {
         wanted.push(Permission::Upload);
     }
     if flags.read {
         wanted.push(Permission::Download);
     }
     let rights = mount.authorize(work, &path.parent(), &wanted)?;
-    if existing == Existing::DanglingLink && !flags.create { Err(Failure::NotFound) } else { Ok(rights) }
+    if existing == ExistingKind::DanglingLink && !flags.create { Err(FileError::NotFound) } else { Ok(rights) }
 }
 
 /// Charges one file and then creates it in place, for an OPEN with EXCL (protocol rule 8.4).
@@ -133,7 +138,7 @@ async fn exclusive(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let rights = mount.authorize(change, &path.parent(), &[Permission::Upload])?;
     if mount.root.has_objects() {
         return version::open(mount, change, &rights, path, flags, None).await;
@@ -153,7 +158,7 @@ async fn exclusive(
         Ok(file) => file,
         Err(VfsError::Exists) => {
             charge.give_back();
-            return Err(Failure::Exists);
+            return Err(FileError::Exists);
         }
         Err(error) => {
             end_uncertain(mount, charge, &error)?;
@@ -173,12 +178,12 @@ async fn exclusive(
     }
     let file = mount.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached());
-    Ok(InPlace::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
+    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
 
 /// Ends the charge of a failed creation. If the name may exist despite the error, it stays counted and the account is
 /// marked.
-pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> Result<(), Failure> {
+pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> Result<(), FileError> {
     if matches!(error, VfsError::Io(_) | VfsError::Made(_)) {
         mount.account()?.mark();
         settle(Some(charge));
@@ -191,15 +196,15 @@ pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> 
 async fn in_place(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: VPath,
     flags: OpenFlags,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let handle = mount.session.take_handle()?;
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| mount.failure(error))?;
     let file = mount.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached()).editing(true);
-    Ok(InPlace::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
+    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::{FileKind, VfsError};
 
-use super::move_objects::Move;
-use super::mover::Mover;
+use super::move_objects::ObjectRename;
 use super::rename::authorize_upload;
+use super::rename_guard::RenameGuard;
 use crate::file::Upload;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::{Change, Mount};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::{Session, Work};
 
-pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
     let (mount, from, to) = session.resolve_pair(from, to)?;
     let work = mount.begin().await?;
     if from.is_root() || to.is_root() {
-        return Err(Failure::Denied);
+        return Err(FileError::Denied);
     }
     while let Some(upload) = mount.find_upload(&work, &from).await? {
         let rights = authorize_upload(&mount, &work, &from, &to)?;
-        mount.authorize_led_to(&work, &from.parent(), &[Permission::RenameFiles]).await?;
+        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
         authorize_replace(&mount, &work, &rights, &to).await?;
         let replaced = mount.find_upload(&work, &to).await?;
         // As in rename(2), nothing happens if both names lead to the same file.
@@ -35,7 +35,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
             return Ok(());
         }
     }
-    let rights = Rights::to_move(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     authorize_replace(&mount, &work, &rights, &to).await?;
     let change = mount.begin_change(&work).await?;
     let replaced = mount.find_upload(&work, &to).await?;
@@ -44,23 +44,23 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     mount.end_notes_at(&work, &to).await?;
     mount.before_answer(&work).await?;
-    mount.tell_command(FileVerb::Rename, &from, Some(&to)).await
+    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
 }
 
 async fn replace(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     [from, to]: [&VPath; 2],
     replaced: Option<Arc<Upload>>,
-) -> Result<(), Failure> {
+) -> Result<(), FileError> {
     let (root, durability) = (change.root(), mount.config().durability);
     if let Some(objects) = root.objects() {
-        Move { mount, change, objects, replaces: true }.run(from, to, &rights.guard()).await?;
+        ObjectRename { mount, change, objects, replaces: true }.run(from, to, &rights.guard()).await?;
         replace_own(mount, replaced).await;
         return Ok(());
     }
-    let (guard, measuring) = (Mover::guard(mount, change, rights), change.account.measuring());
+    let (guard, measuring) = (RenameGuard::guard(mount, change, rights), change.account.begin_capture());
     let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
     drop(guard);
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {
@@ -79,7 +79,7 @@ async fn replace_own(mount: &Mount, replaced: Option<Arc<Upload>>) {
 /// Authorizes replacing the target. A file needs `overwrite`. A symlink needs `upload`, since no content is lost.
 ///
 /// This checks the client's path. The guard checks the resolved folder during the replacement.
-async fn authorize_replace(mount: &Mount, work: &Work, rights: &Arc<Rights>, to: &VPath) -> Result<(), Failure> {
+async fn authorize_replace(mount: &Mount, work: &Work, rights: &Arc<RightsGuard>, to: &VPath) -> Result<(), FileError> {
     let right = match mount.root.stat(to.as_bytes(), false, &rights.guard()).await {
         Ok(found) if found.kind == FileKind::Symlink => Permission::Upload,
         Ok(_) => Permission::Overwrite,

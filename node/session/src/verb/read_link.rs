@@ -2,10 +2,10 @@
 
 use flotilla_model::Permission;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Vec<u8>, Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Vec<u8>, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::List])?;

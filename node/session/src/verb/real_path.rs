@@ -2,15 +2,15 @@
 
 use flotilla_model::Permission;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::path::VPath;
 use crate::rights;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Vec<u8>, Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Vec<u8>, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
-    if path.is_root() || mount.authorize_led_to(&work, &path.parent(), &[Permission::List]).await.is_err() {
+    if path.is_root() || mount.authorize_resolved(&work, &path.parent(), &[Permission::List]).await.is_err() {
         session.check()?;
         return Ok(path.absolute());
     }

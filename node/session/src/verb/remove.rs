@@ -4,19 +4,19 @@
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;
-    let hook_saw = mount.ask_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
+    let hook_saw = mount.call_pre_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::DeleteFiles])?;
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
     while let Some(upload) = mount.find_upload(&work, &path).await? {
-        mount.authorize_led_to(&work, &path.parent(), &[Permission::DeleteFiles]).await?;
+        mount.authorize_resolved(&work, &path.parent(), &[Permission::DeleteFiles]).await?;
         if upload.fail(&mount, "its own session removed it before CLOSE").await {
             return Ok(());
         }
@@ -25,22 +25,22 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let durability = mount.config().durability;
     let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
     let found = if is_hooked { mount.root.stat(path.as_bytes(), false, &rights.guard()).await.ok() } else { None };
-    let measuring = change.account.measuring();
+    let measuring = change.account.begin_capture();
     let removed = change.root().remove(path.as_bytes(), session.epoch(), durability, &rights.guard()).await;
     if matches!(removed, Err(VfsError::IsDirectory)) {
         // The folder may have been captured and put back, which disturbs a scan.
-        drop(change.account.moving());
+        drop(change.account.begin_rename());
     }
     match mount.credit_taken(change.account, measuring, removed.map(Some)).await {
         Ok(()) => _ = mount.end_notes_at(&work, &path).await?,
         // The hook has moved the file, perhaps within the home. Only a scan can determine whether quota was freed.
-        Err(Failure::NotFound) if hook_saw.is_some() => {
+        Err(FileError::NotFound) if hook_saw.is_some() => {
             mount.end_notes_at(&work, &path).await?;
             mount.note_uncredited();
         }
-        Err(Failure::NotFound) if mount.end_notes_at(&work, &path).await? => {}
+        Err(FileError::NotFound) if mount.end_notes_at(&work, &path).await? => {}
         Err(failure) => return Err(failure),
     }
     mount.before_answer(&work).await?;
-    mount.tell_removal(&path, found.map(|found| found.size).or(hook_saw).unwrap_or(0)).await
+    mount.report_removal(&path, found.map(|found| found.size).or(hook_saw).unwrap_or(0)).await
 }

@@ -2,15 +2,15 @@
 
 use flotilla_model::{FileVerb, Permission};
 
-use crate::files::Failure;
-use crate::session::{Session, named};
+use crate::files::FileError;
+use crate::session::{Session, credited_inode};
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::DeleteDirs])?;
     if path.is_root() {
-        return Err(Failure::Denied);
+        return Err(FileError::Denied);
     }
     let change = mount.begin_change(&work).await?;
     let has_notes = !session.state().noted_uploads(mount.account_id).is_empty();
@@ -19,7 +19,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), Failure> {
     let removed = change.root().remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| mount.failure(error))?;
     if let Some(folder) = folder {
-        mount.end_notes(|target| target.folder == named(folder.inode), None).await?;
+        mount.end_notes(|target| target.folder == credited_inode(folder.inode), None).await?;
     }
-    mount.tell_command(FileVerb::Rmdir, &path, None).await
+    mount.report_command(FileVerb::Rmdir, &path, None).await
 }

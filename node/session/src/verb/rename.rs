@@ -5,41 +5,41 @@ use std::sync::Arc;
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
-use super::move_objects::Move;
-use super::mover::Mover;
-use crate::files::Failure;
+use super::move_objects::ObjectRename;
+use super::rename_guard::RenameGuard;
+use crate::files::FileError;
 use crate::mount::Mount;
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::{Session, Work};
 
-pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
     let (mount, from, to) = session.resolve_pair(from, to)?;
     let work = mount.begin().await?;
     if from.is_root() || to.is_root() {
-        return Err(Failure::Denied);
+        return Err(FileError::Denied);
     }
     while let Some(upload) = mount.find_upload(&work, &from).await? {
         let rights = authorize_upload(&mount, &work, &from, &to)?;
-        mount.authorize_led_to(&work, &from.parent(), &[Permission::RenameFiles]).await?;
+        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
         let taken = mount.find_upload(&work, &to).await?.is_some() || exists(&mount, &rights, &to).await?;
         if taken {
-            return Err(Failure::Exists);
+            return Err(FileError::Exists);
         }
         if upload.retarget(&mount, &rights, &to).await? {
             return Ok(());
         }
     }
-    let rights = Rights::to_move(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     if mount.find_upload(&work, &to).await?.is_some() {
-        return Err(Failure::Exists);
+        return Err(FileError::Exists);
     }
     let change = mount.begin_change(&work).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        Move { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
+        ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
     } else {
-        let (durability, guard) = (mount.config().durability, Mover::guard(&mount, &change, &rights));
+        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, &rights));
         root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
@@ -47,10 +47,10 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     mount.end_notes_at(&work, &to).await?;
     mount.before_answer(&work).await?;
-    mount.tell_command(FileVerb::Rename, &from, Some(&to)).await
+    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
 }
 
-async fn exists(mount: &Mount, rights: &Arc<Rights>, path: &VPath) -> Result<bool, Failure> {
+async fn exists(mount: &Mount, rights: &Arc<RightsGuard>, path: &VPath) -> Result<bool, FileError> {
     match mount.root.stat(path.as_bytes(), false, &rights.guard()).await {
         Ok(_) => Ok(true),
         Err(VfsError::NotFound) => Ok(false),
@@ -59,7 +59,12 @@ async fn exists(mount: &Mount, rights: &Arc<Rights>, path: &VPath) -> Result<boo
 }
 
 /// Authorizes renaming the session's own upload. An upload is always a file, so both folders must grant `rename_files`.
-pub(super) fn authorize_upload(mount: &Mount, work: &Work, from: &VPath, to: &VPath) -> Result<Arc<Rights>, Failure> {
+pub(super) fn authorize_upload(
+    mount: &Mount,
+    work: &Work,
+    from: &VPath,
+    to: &VPath,
+) -> Result<Arc<RightsGuard>, FileError> {
     mount.authorize(work, &from.parent(), &[Permission::RenameFiles])?;
     mount.authorize(work, &to.parent(), &[Permission::RenameFiles])
 }

@@ -8,21 +8,21 @@ use flotilla_model::command::NoteStep;
 use flotilla_vfs::{SetStat, VfsError};
 
 use super::stage::stage;
-use crate::file::{Upload, UploadRoom};
-use crate::files::Failure;
+use crate::file::{Upload, UploadQuota};
+use crate::files::FileError;
 use crate::mount::{Change, Mount, ReadOnly};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::Work;
 
 pub(super) async fn run(
     mount: &Mount,
     work: &Work,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: &VPath,
     kept: &NotedUpload,
     replaces: bool,
-) -> Result<Arc<Upload>, Failure> {
+) -> Result<Arc<Upload>, FileError> {
     let is_at_rest = mount.session.state().is_at_rest(mount.account_id, kept);
     // The fence turns a dead writer's file into a part, and the writer may have died a moment ago.
     mount.account()?.fence_now(&work.guard).await.map_err(|error| mount.failure(error))?;
@@ -31,23 +31,23 @@ pub(super) async fn run(
         true => take(mount, change, rights, path, kept, replaces).await,
         false => copy(mount, change, rights, path, kept, replaces).await,
     };
-    let Err(Failure::NotFound) = resumed else { return resumed };
+    let Err(FileError::NotFound) = resumed else { return resumed };
     mount.remove_part(&kept.file).await?;
-    Err(Failure::UploadTaken)
+    Err(FileError::UploadTaken)
 }
 
 async fn take(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: &VPath,
     NotedUpload { file, length, .. }: &NotedUpload,
     replaces: bool,
-) -> Result<Arc<Upload>, Failure> {
+) -> Result<Arc<Upload>, FileError> {
     if !mount.session.note(file, NoteStep::Resume { length: *length }).await? {
-        return Err(Failure::UploadTaken);
+        return Err(FileError::UploadTaken);
     }
-    let _moving = change.account.moving();
+    let _moving = change.account.begin_rename();
     let staged = match change.root().resume(path.as_bytes(), file, mount.session.epoch(), &rights.guard()).await {
         Ok(staged) => ReadOnly::new(staged),
         Err(error) => {
@@ -59,18 +59,18 @@ async fn take(
     };
     let guard = mount.session.lease_guard();
     let size = staged.fstat(&guard).await.map_or(0, |found| found.size);
-    let room = UploadRoom::new(change.account.charge(), Some(size.min(*length)));
+    let room = UploadQuota::new(change.account.charge(), Some(size.min(*length)));
     let upload = mount.add_upload(Upload::new(staged, room, 0));
     upload.replaces.store(replaces, Ordering::Release);
     // A killed node leaves more bytes than it noted, and all are counted. The rest of the upload needs that quota.
-    let _shrinks = (size != *length).then(|| change.account.shrinking());
-    let mut measuring = change.account.measuring();
+    let _shrinks = (size != *length).then(|| change.account.begin_shrink());
+    let mut measuring = change.account.begin_capture();
     measuring.measure_now();
     let cut = if size < *length { Err(VfsError::NotFound) } else { upload.staged().cut(*length, &guard).await };
     if cut.is_ok() && size > *length {
         measuring.credit_tail(upload.staged().inode(), size - length);
     }
-    upload.unless_failed(mount, cut.map_err(|error| mount.failure(error))).await.map(|()| upload)
+    upload.end_on_error(mount, cut.map_err(|error| mount.failure(error))).await.map(|()| upload)
 }
 
 /// Resumes from a copy of the part. The writer's node may only be frozen and write once more, so its file is never
@@ -78,11 +78,11 @@ async fn take(
 async fn copy(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: &VPath,
     kept: &NotedUpload,
     replaces: bool,
-) -> Result<Arc<Upload>, Failure> {
+) -> Result<Arc<Upload>, FileError> {
     let failure = |error| mount.failure(error);
     let part = mount.parts()?.open(&kept.file, &change.guard).await.map_err(failure)?;
     let mode = Some(part.stat(&change.guard).await.map_err(failure)?.mode);
@@ -94,5 +94,5 @@ async fn copy(
         // A replacement ends the earlier note once it has its own.
         if replaces { Ok(()) } else { mount.end_notes(|at| *at == kept.target, None).await.map(drop) }
     };
-    upload.unless_failed(mount, copied.await).await.map(|()| upload)
+    upload.end_on_error(mount, copied.await).await.map(|()| upload)
 }

@@ -4,23 +4,23 @@ use flotilla_model::Permission;
 use flotilla_vfs::{OpenHow, SetStat};
 
 use super::{attributes, version};
-use crate::file::{leave, resize};
-use crate::files::Failure;
+use crate::file::{release_inode, resize};
+use crate::files::FileError;
 use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::{Session, Work};
 
-pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;
-    let wanted = session.heeded(wanted);
+    let wanted = session.effective_attributes(wanted);
     change(&mount, &path, wanted).await.inspect(|()| mount.log_attributes(&path, wanted))
 }
 
-async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), Failure> {
+async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), FileError> {
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;
     if let Some(upload) = mount.find_upload(&work, path).await? {
-        mount.authorize_led_to(&work, &path.parent(), &attributes::needed(&wanted)).await?;
+        mount.authorize_resolved(&work, &path.parent(), &attributes::needed(&wanted)).await?;
         return upload.set_stat(mount, &work, wanted).await;
     }
     if mount.root.has_objects() {
@@ -38,9 +38,9 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), Fail
     done.map_err(|error| mount.failure(error))
 }
 
-pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), Failure> {
+pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;
-    let wanted = session.heeded(wanted);
+    let wanted = session.effective_attributes(wanted);
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;
     if wanted == SetStat::default() {
@@ -51,7 +51,7 @@ pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> 
     done.map_err(|error| mount.failure(error)).inspect(|()| mount.log_attributes(&path, wanted))
 }
 
-async fn change_size(mount: &Mount, work: &Work, path: &VPath, size: u64) -> Result<(), Failure> {
+async fn change_size(mount: &Mount, work: &Work, path: &VPath, size: u64) -> Result<(), FileError> {
     let rights = mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
     mount.check_size(size)?;
     if mount.root.has_versions() {
@@ -60,8 +60,8 @@ async fn change_size(mount: &Mount, work: &Work, path: &VPath, size: u64) -> Res
     let change = mount.begin_change(work).await?;
     let how = OpenHow { write: true, ..OpenHow::default() };
     let file = change.root().open(path.as_bytes(), how, &rights.guard()).await.map_err(|error| mount.failure(error))?;
-    let (file, here) = mount.note_inode(work, file).await?;
-    let resized = resize(mount, &change, file.writable(&change), here.inode(), size).await;
-    leave(mount, &file, here, true).await;
+    let (file, inode_handle) = mount.note_inode(work, file).await?;
+    let resized = resize(mount, &change, file.writable(&change), inode_handle.inode(), size).await;
+    release_inode(mount, &file, inode_handle, true).await;
     resized
 }

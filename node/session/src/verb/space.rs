@@ -3,20 +3,20 @@
 use flotilla_model::Permission;
 use flotilla_vfs::Space;
 
-use crate::files::{Failure, SpaceLeft};
-use crate::ledger::RoomLeft;
+use crate::files::{FileError, SpaceLeft};
+use crate::ledger::RemainingQuota;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<SpaceLeft, Failure> {
+pub(super) async fn run(session: &Session, path: &[u8]) -> Result<SpaceLeft, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
-    mount.authorize_led_to(&work, &path, &[Permission::List]).await?;
+    mount.authorize_resolved(&work, &path, &[Permission::List]).await?;
     let space = mount.root.space(&work.guard).await.map_err(|error| mount.failure(error))?;
-    let room = mount.account()?.room_left();
+    let room = mount.account()?.remaining_quota();
     Ok(SpaceLeft { space: fold(space, room), read_only: false })
 }
 
-fn fold(space: Space, room: RoomLeft) -> Space {
+fn fold(space: Space, room: RemainingQuota) -> Space {
     let mut shown = space;
     if let Some(room) = room.bytes {
         shown.total_bytes = room.limit.min(space.total_bytes);
@@ -33,7 +33,7 @@ fn fold(space: Space, room: RoomLeft) -> Space {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::Room;
+    use crate::ledger::LimitBalance;
 
     #[test]
     fn the_quota_is_shown_where_it_is_less_than_the_disk() {
@@ -45,11 +45,11 @@ mod tests {
             free_files: 5,
             ..Space::default()
         };
-        let room = RoomLeft { bytes: Some(Room { limit: 500, left: 450 }), files: None };
+        let room = RemainingQuota { bytes: Some(LimitBalance { limit: 500, left: 450 }), files: None };
         let shown = fold(disk, room);
         assert_eq!((shown.total_bytes, shown.free_bytes, shown.available_bytes), (500, 450, 400));
         // Other nodes' grants reduce the free space, but not the total.
-        let shown = fold(disk, RoomLeft { bytes: Some(Room { limit: 500, left: 100 }), files: None });
+        let shown = fold(disk, RemainingQuota { bytes: Some(LimitBalance { limit: 500, left: 100 }), files: None });
         assert_eq!((shown.total_bytes, shown.free_bytes, shown.available_bytes), (500, 100, 100));
         assert_eq!((shown.total_files, shown.free_files), (10, 5));
     }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use flotilla_vfs::{SetStat, UploadStart};
 
-use crate::file::{Place, Upload, UploadRoom};
-use crate::files::Failure;
+use crate::file::{PublishTarget, Upload, UploadQuota};
+use crate::files::FileError;
 use crate::mount::{Change, Mount, ReadOnly};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 
 /// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
@@ -17,17 +17,17 @@ pub(super) const NEW_FILE_MODE: u32 = 0o666;
 pub(super) async fn stage(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: &VPath,
     attributes: SetStat,
     begin: Option<UploadStart<'_>>,
-) -> Result<Arc<Upload>, Failure> {
+) -> Result<Arc<Upload>, FileError> {
     // A client may announce the size at OPEN, so that a lack of quota shows at once.
     let announced = attributes.size.unwrap_or(0);
     mount.check_size(announced)?;
-    let room = UploadRoom::new(change.account.charge(), None);
+    let room = UploadQuota::new(change.account.charge(), None);
     let staged = async {
-        room.raise_to(mount, change, announced, Place::Path(path)).await?;
+        room.raise_to(mount, change, announced, PublishTarget::Path(path)).await?;
         let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
         let (root, guard) = (change.root(), &rights.guard());
         let staged = match begin {
@@ -35,11 +35,11 @@ pub(super) async fn stage(
             None => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
         };
         let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
-        if room.fits(mount, change, Place::Staged(&staged)).await {
+        if room.fits(mount, change, PublishTarget::Staged(&staged)).await {
             return Ok(staged);
         }
         staged.discard().await.inspect_err(|_| room.write_off(mount))?;
-        Err(Failure::QuotaExceeded("quota exceeded: the file that this upload replaces has just changed".into()))
+        Err(FileError::QuotaExceeded("quota exceeded: the file that this upload replaces has just changed".into()))
     };
     match staged.await {
         Ok(staged) => Ok(mount.add_upload(Upload::new(staged, room, announced))),

@@ -3,10 +3,10 @@
 use flotilla_model::Permission;
 use flotilla_vfs::FileStat;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, Failure> {
+pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::List])?;

@@ -4,25 +4,25 @@
 use flotilla_model::{FileVerb, Permission};
 
 use super::open_write::end_uncertain;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::settle;
 use crate::path::VPath;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result<(), FileError> {
     let (mount, path) = session.resolve(link)?;
     let leads_to = VPath::parse_from(&path.parent(), target)?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::CreateSymlinks])?;
-    mount.authorize_led_to(&work, &leads_to.parent(), &[Permission::CreateSymlinks]).await.or_else(|failure| {
+    mount.authorize_resolved(&work, &leads_to.parent(), &[Permission::CreateSymlinks]).await.or_else(|failure| {
         match failure {
             // A missing folder has no contents for the link to expose.
-            Failure::NotFound => Ok(()),
+            FileError::NotFound => Ok(()),
             other => Err(other),
         }
     })?;
     if mount.find_upload(&work, &path).await?.is_some() {
-        return Err(Failure::Exists);
+        return Err(FileError::Exists);
     }
     let change = mount.begin_change(&work).await?;
     let charge = mount.charge_now(&work, 0, 1).await?;
@@ -32,7 +32,7 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
             settle(Some(charge));
             mount.end_notes_at(&work, &path).await?;
             mount.before_answer(&work).await?;
-            mount.tell_command(FileVerb::Symlink, &path, Some(&leads_to)).await
+            mount.report_command(FileVerb::Symlink, &path, Some(&leads_to)).await
         }
         Err(error) => {
             end_uncertain(&mount, charge, &error)?;

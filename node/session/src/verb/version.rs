@@ -9,18 +9,18 @@ use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
 
 use super::stage::stage;
-use crate::file::{InPlace, Transfer, Upload, UploadHandle};
-use crate::files::{Failure, OpenFile, OpenFlags};
+use crate::file::{InPlaceFile, Transfer, Upload, UploadHandle};
+use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::mount::{Change, Mount};
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::Work;
 
 /// A path, with the guard that authorizes its change.
 struct Target<'a> {
     mount: &'a Mount,
     change: &'a Change<'a>,
-    rights: &'a Arc<Rights>,
+    rights: &'a Arc<RightsGuard>,
     path: &'a VPath,
 }
 
@@ -29,11 +29,11 @@ struct Target<'a> {
 pub(super) async fn open(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: VPath,
     flags: OpenFlags,
     made: Option<FileStat>,
-) -> Result<Arc<dyn OpenFile>, Failure> {
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let (target, handle) = (Target { mount, change, rights, path: &path }, mount.session.take_handle()?);
     let base = if let Some(empty) = made {
         empty
@@ -51,16 +51,16 @@ pub(super) async fn open(
         return Ok(UploadHandle::open(mount.clone(), upload, transfer, flags, handle));
     }
     let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;
-    Ok(InPlace::open(mount.clone(), mount.note_inode(change, file).await?, transfer, true, None, handle))
+    Ok(InPlaceFile::open(mount.clone(), mount.note_inode(change, file).await?, transfer, true, None, handle))
 }
 
 pub(super) async fn set_stat(
     mount: &Mount,
     work: &Work,
-    rights: &Arc<Rights>,
+    rights: &Arc<RightsGuard>,
     path: &VPath,
     wanted: SetStat,
-) -> Result<(), Failure> {
+) -> Result<(), FileError> {
     let change = &mount.begin_change(work).await?;
     let keeps_any = change.root().objects().is_some_and(|objects| objects.stores_attributes(&wanted));
     if wanted.size.is_some() {
@@ -81,7 +81,7 @@ impl Mount {
     pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
         let Some(wanted) = upload.staged().unstored().await else { return };
         let stored = async {
-            let (change, rights) = (&self.begin_change(work).await?, &Rights::new(&work.guard, self.user()?, &[]));
+            let (change, rights) = (&self.begin_change(work).await?, &RightsGuard::new(&work.guard, self.user()?, &[]));
             let target = Target { mount: self, change, rights, path: &VPath::from_storage(upload.target().1) };
             target.publish(&*target.version(&upload.stat(self, work).await?).await?, wanted).await
         };
@@ -92,36 +92,36 @@ impl Mount {
 }
 
 impl Target<'_> {
-    async fn stored(&self) -> Result<FileStat, Failure> {
+    async fn stored(&self) -> Result<FileStat, FileError> {
         let found = self.mount.root.stat(self.path.as_bytes(), true, &self.rights.guard()).await;
         found.map_err(|error| self.mount.failure(error))
     }
 
-    async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, Failure> {
+    async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, FileError> {
         let sized = SetStat { size: Some(base.size), ..SetStat::default() };
         let (mount, begin) = (self.mount, self.mount.root.has_versions().then_some(UploadStart::Version(base)));
         let upload = stage(mount, self.change, self.rights, self.path, sized, begin).await?;
         if begin.is_none() && base.size > 0 {
-            upload.unless_failed(mount, self.copy_base(&upload, base).await).await?;
+            upload.end_on_error(mount, self.copy_base(&upload, base).await).await?;
         }
         upload.inherit(base.size);
         Ok(upload)
     }
 
     /// Copies the base file into the upload, because a plain file system has no versions.
-    async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), Failure> {
+    async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), FileError> {
         let opened = self.mount.root.open(self.path.as_bytes(), &self.rights.guard()).await;
         let file = Some(opened.map_err(|error| self.mount.failure(error))?).filter(|file| file.inode() == base.inode);
-        upload.copy_from(self.mount, self.change, &*file.ok_or(Failure::NotFound)?, base.size).await
+        upload.copy_from(self.mount, self.change, &*file.ok_or(FileError::NotFound)?, base.size).await
     }
 
     /// Sets attributes on an upload that has no client handle, and publishes it.
-    async fn publish(&self, upload: &Upload, wanted: SetStat) -> Result<(), Failure> {
+    async fn publish(&self, upload: &Upload, wanted: SetStat) -> Result<(), FileError> {
         let done = match upload.set_stat(self.mount, self.change, wanted).await {
             Ok(()) => upload.close(self.mount, self.change).await,
             failed => failed,
         };
-        let done = upload.unless_failed(self.mount, done).await;
+        let done = upload.end_on_error(self.mount, done).await;
         upload.remove_handle(self.mount).await;
         done
     }

@@ -24,7 +24,7 @@ fn passes(session: &Session) -> bool {
 
 /// Returns whether the gate refuses both socket writes and file operations.
 async fn is_over(session: &Session) -> bool {
-    !passes(session) && matches!(session.stat(b"/").await, Err(Failure::SessionOver(_)))
+    !passes(session) && matches!(session.stat(b"/").await, Err(FileError::SessionOver(_)))
 }
 
 #[tokio::test]
@@ -54,7 +54,7 @@ async fn commands_that_take_something_away_have_ended_the_session_when_they_are_
         let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
         change(&house, &user);
         assert!(is_over(session).await, "change {at}");
-        assert!(matches!(file.write(0, b"late".to_vec().into()).await, Err(Failure::SessionOver(_))));
+        assert!(matches!(file.write(0, b"late".to_vec().into()).await, Err(FileError::SessionOver(_))));
         assert!(file.close().await.is_err());
         assert_eq!(aborted.load(Ordering::SeqCst), 1, "the connection is reset once");
         assert!(session.open_channel().await.is_err(), "no new channel on it");
@@ -72,7 +72,7 @@ async fn what_only_adds_does_not_cut_and_is_taken_up_at_the_next_request() {
     });
     let admitted = house.session("demo").await;
     let session = admitted.session();
-    assert!(matches!(put(session, "/f", b"x").await, Err(Failure::NotAllowed("upload"))));
+    assert!(matches!(put(session, "/f", b"x").await, Err(FileError::NotAllowed("upload"))));
     let wider = [("/".to_owned(), vec![Permission::List, Permission::Upload])].into();
     house.update("demo", UserPatch { permissions: Some(wider), quota_size: Some(20), ..UserPatch::default() });
     put(session, "/f", &[b'x'; 20]).await.unwrap();
@@ -146,7 +146,7 @@ async fn past_the_lease_nothing_passes_even_if_no_timer_runs_and_it_never_revive
     file.write(0, b"x".to_vec().into()).await.unwrap();
     house.clock.pass(Duration::from_secs(6));
     assert!(is_over(session).await);
-    assert!(matches!(file.close().await, Err(Failure::SessionOver(_) | Failure::UploadFailed(_))));
+    assert!(matches!(file.close().await, Err(FileError::SessionOver(_) | FileError::UploadFailed(_))));
     house.cluster.renew();
     assert!(is_over(session).await, "a renewal applied later does not revive it");
     house.cluster.register();
@@ -286,7 +286,7 @@ fn slot_waits_for_unlink(end: impl FnOnce(Arc<dyn OpenFile>) -> tokio::task::Joi
 }
 
 /// An operation on the session, or on a file that it has open in place.
-type Late = fn(Arc<Session>, Arc<dyn OpenFile>) -> BoxFuture<'static, Result<(), Failure>>;
+type Late = fn(Arc<Session>, Arc<dyn OpenFile>) -> BoxFuture<'static, Result<(), FileError>>;
 
 const LATE: [(&str, Late); 12] = [
     ("write", |_, file| async move { file.write(0, b"late".to_vec().into()).await }.boxed()),
@@ -349,7 +349,7 @@ fn what_waits_past_the_lease_does_nothing() {
             house.clock.pass(Duration::from_secs(6));
             free.send(()).unwrap();
             let ended = waiting.await.unwrap();
-            assert!(matches!(ended, Err(Failure::SessionOver(_))), "{verb} past the lease: {ended:?}");
+            assert!(matches!(ended, Err(FileError::SessionOver(_))), "{verb} past the lease: {ended:?}");
             assert_eq!(tree(&house.path("demo")), before, "{verb} past the lease");
             taken.await.unwrap().unwrap();
             file.abandon().await;

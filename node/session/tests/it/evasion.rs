@@ -13,15 +13,15 @@ use crate::house::*;
 
 const QUOTA: u64 = 1000;
 
-async fn limited() -> (House, Admitted) {
+async fn limited() -> (House, AdmittedSession) {
     let house = House::build().await;
     house.create("demo", |user| user.quota_size = QUOTA);
     let admitted = house.session("demo").await;
     (house, admitted)
 }
 
-fn exceeded<T>(result: Result<T, Failure>) -> bool {
-    matches!(result, Err(Failure::QuotaExceeded(_)))
+fn exceeded<T>(result: Result<T, FileError>) -> bool {
+    matches!(result, Err(FileError::QuotaExceeded(_)))
 }
 
 #[tokio::test]
@@ -90,14 +90,14 @@ async fn a_size_that_was_set_is_charged_although_the_owner_beside_it_was_refused
     let wanted = SetStat { size: Some(700), owner: Some((4242, 4242)), ..SetStat::default() };
     let (by_handle, by_path) = (b"/by-handle", b"/by-path");
     let file = session.open(by_handle, WRITE, SetStat::default()).await.unwrap();
-    assert!(matches!(file.set_stat(wanted).await, Err(Failure::Denied)));
+    assert!(matches!(file.set_stat(wanted).await, Err(FileError::Denied)));
     assert!(exceeded(put(session, "/more", &[b'm'; 301]).await), "it takes its room while it is staged");
     file.close().await.unwrap();
     assert_eq!(house.read("demo/by-handle").len(), 700);
     put(session, "/by-path", b"").await.unwrap();
     let file = session.open(by_path, WRITE_IN_PLACE, SetStat::default()).await.unwrap();
     let wanted = SetStat { size: Some(200), ..wanted };
-    assert!(matches!(file.set_stat(wanted).await, Err(Failure::Denied)));
+    assert!(matches!(file.set_stat(wanted).await, Err(FileError::Denied)));
     file.close().await.unwrap();
     let wanted = SetStat { size: Some(300), ..wanted };
     let _ = session.set_stat(by_path, wanted).await;
@@ -128,7 +128,7 @@ const WRITE_IN_PLACE: OpenFlags =
 /// Returns whether an upload of 700 bytes is refused because a removed file is still open.
 async fn is_held(session: &Session) -> bool {
     match put(session, "/next", &[b'n'; 700]).await {
-        Err(Failure::QuotaExceeded(text)) => {
+        Err(FileError::QuotaExceeded(text)) => {
             assert!(text.contains("bytes of removed files are still open here"), "{text}");
             true
         }
@@ -271,7 +271,7 @@ fn what_was_removed_and_credited_between_an_open_and_its_first_look_is_not_opene
             }
             session.remove(b"/f").await.unwrap();
             put(session, "/f", &[b'g'; 700]).await.unwrap();
-            assert!(matches!(opening.await, Err(Failure::NotFound)), "{flags:?}");
+            assert!(matches!(opening.await, Err(FileError::NotFound)), "{flags:?}");
         }
         house.leave(admitted).await;
         assert_eq!(house.used("demo"), Amount::new(700, 1));

@@ -10,7 +10,7 @@ use flotilla_cluster::*;
 use flotilla_model::command::*;
 use flotilla_model::*;
 use flotilla_session::Storages;
-use flotilla_session::ledger::{AccountHandle, Entering, Ledger, LedgerConfig, Progress};
+use flotilla_session::ledger::{AccountHandle, EnterRequest, Ledger, LedgerConfig, Progress};
 use flotilla_vfs::{GuardRef, Marker, Storage, Usage, UsageInUse, VfsError, VfsResult};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -364,7 +364,7 @@ impl FleetNode {
         let session = self.open_only(username).await;
         let row = self.fleet().state().session(session).cloned().expect("it was opened");
         let (account, incarnation) = (row.account, row.incarnation);
-        let who = Entering { session, account, username: name(username), incarnation, progress };
+        let who = EnterRequest { session, account, username: name(username), incarnation, progress };
         (session, self.ledger().enter(who, self.lease().unwrap()).await.unwrap())
     }
 

@@ -21,7 +21,7 @@ async fn house_of_one() -> House {
 }
 
 /// Ends the session when its connection is cut, as a front end does.
-fn ends_when_cut(admitted: Admitted) -> tokio::task::JoinHandle<()> {
+fn ends_when_cut(admitted: AdmittedSession) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         admitted.session().connection().gate().closed().await;
     })
@@ -97,13 +97,13 @@ async fn a_session_rests_from_its_last_request_on_whatever_its_client_sends_to_s
     let connection = session.connection();
     tokio::time::sleep(minute).await;
     connection.note_received();
-    assert!(connection.rest() >= minute, "a keepalive is no request");
+    assert!(connection.idle_time() >= minute, "a keepalive is no request");
     session.stat(b"/").await.unwrap();
-    assert!(connection.rest() < minute);
+    assert!(connection.idle_time() < minute);
     tokio::time::sleep(minute).await;
-    assert!(connection.rest() >= minute);
+    assert!(connection.idle_time() >= minute);
     let _job = connection.job();
-    assert_eq!(connection.rest(), Duration::ZERO, "what runs is no rest");
+    assert_eq!(connection.idle_time(), Duration::ZERO, "what runs is no rest");
 }
 
 #[tokio::test(start_paused = true)]

@@ -130,7 +130,7 @@ impl House {
     }
 
     /// Logs in, and panics if the session is not admitted.
-    pub async fn session(&self, user: &str) -> Admitted {
+    pub async fn session(&self, user: &str) -> AdmittedSession {
         match self.login(user, PASSWORD).await {
             AuthOutcome::Accepted(admitted) => admitted,
             other => panic!("{user} is not admitted: {}", told(&other)),
@@ -138,7 +138,7 @@ impl House {
     }
 
     /// Ends a session and waits until its slots are back.
-    pub async fn leave(&self, admitted: Admitted) {
+    pub async fn leave(&self, admitted: AdmittedSession) {
         let session = Arc::clone(admitted.session());
         drop(admitted);
         session.closed().await;
@@ -187,7 +187,7 @@ pub const READ: OpenFlags =
     OpenFlags { read: true, write: false, append: false, create: false, truncate: false, exclusive: false };
 
 /// Uploads a file as `put` does.
-pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), Failure> {
+pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), FileError> {
     let file = session.open(path.as_bytes(), WRITE, SetStat::default()).await?;
     let written = file.write(0, content.to_vec().into()).await;
     let closed = file.close().await;
@@ -195,7 +195,7 @@ pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), Fa
 }
 
 /// Downloads a file as `get` does.
-pub async fn get(session: &Session, path: &str) -> Result<Vec<u8>, Failure> {
+pub async fn get(session: &Session, path: &str) -> Result<Vec<u8>, FileError> {
     let file = session.open(path.as_bytes(), READ, SetStat::default()).await?;
     let mut content = Vec::new();
     loop {
@@ -209,7 +209,7 @@ pub async fn get(session: &Session, path: &str) -> Result<Vec<u8>, Failure> {
     Ok(content)
 }
 
-pub async fn list(session: &Session, path: &str) -> Result<Vec<String>, Failure> {
+pub async fn list(session: &Session, path: &str) -> Result<Vec<String>, FileError> {
     let mut dir = session.open_dir(path.as_bytes()).await?;
     let mut names = Vec::new();
     loop {

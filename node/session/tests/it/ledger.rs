@@ -80,7 +80,7 @@ async fn a_removed_file_makes_room_for_the_next_at_a_full_quota() {
     let refused = second.raise(1, 1, &NoGuard::shared()).await.unwrap_err();
     assert!(matches!(&refused, QuotaError::Exceeded(text) if text.contains("10485760")), "{refused}");
     second.give_back();
-    let measuring = account.measuring();
+    let measuring = account.begin_capture();
     let inode = InodeName { inode: 7, birth_ns: 1 };
     measuring.credit(CreditClaim { bytes: 10 * MIB, files: 1, inode, handle: None });
     let third = account.charge();
@@ -300,9 +300,9 @@ async fn a_slow_capture_that_holds_up_names_causes_no_commands() {
     let fleet = Fleet::start(9, 1);
     fleet.create("demo", 10 * MIB, 0);
     let (_session, account) = fleet.nodes[0].open("demo").await;
-    let _slow = account.measuring();
+    let _slow = account.begin_capture();
     for inode in (0..300).map(|inode| InodeName { inode, birth_ns: 1 }) {
-        account.measuring().credit(CreditClaim { bytes: 0, files: 0, inode, handle: None });
+        account.begin_capture().credit(CreditClaim { bytes: 0, files: 0, inode, handle: None });
     }
     let before = fleet.state().applied_index();
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -320,7 +320,7 @@ async fn an_idle_node_settles_past_the_credited_names_of_a_busy_one() {
     charge.raise(10_000, 1, &NoGuard::shared()).await.unwrap();
     charge.publish();
     for inode in 0..9_000 {
-        let measuring = busy.measuring();
+        let measuring = busy.begin_capture();
         measuring.credit(CreditClaim { bytes: 1, files: 0, inode: InodeName { inode, birth_ns: 1 }, handle: None });
         fleet.dice.pause(4_000).await;
     }

@@ -302,7 +302,7 @@ async fn a_storage_whose_marker_has_gone_is_refused() {
     let AuthOutcome::AcceptedButRefused(text) = outcome else { panic!("{}", told(&outcome)) };
     assert!(text.contains("its marker is missing"), "{text}");
     let refused = admitted.session().stat(b"/").await;
-    assert!(matches!(refused, Err(Failure::Storage(flotilla_vfs::VfsError::StorageRefused(_)))));
+    assert!(matches!(refused, Err(FileError::Storage(flotilla_vfs::VfsError::StorageRefused(_)))));
 }
 
 #[tokio::test]

@@ -14,15 +14,15 @@ use crate::house::*;
 
 const QUOTA: u64 = 1000;
 
-async fn limited(bytes: u64, files: u64) -> (House, Admitted) {
+async fn limited(bytes: u64, files: u64) -> (House, AdmittedSession) {
     let house = House::build().await;
     house.create("demo", |user| (user.quota_size, user.quota_files) = (bytes, files));
     let admitted = house.session("demo").await;
     (house, admitted)
 }
 
-fn exceeded<T>(result: Result<T, Failure>) -> bool {
-    matches!(result, Err(Failure::QuotaExceeded(_)))
+fn exceeded<T>(result: Result<T, FileError>) -> bool {
+    matches!(result, Err(FileError::QuotaExceeded(_)))
 }
 
 fn in_place() -> OpenFlags {
@@ -54,7 +54,7 @@ async fn an_upload_over_the_quota_leaves_the_old_file_and_its_room_is_free_at_on
     assert!(exceeded(file.write(300, vec![b'n'; 300].into()).await));
     assert_eq!(house.staged("demo"), 0, "the staged file is gone before the CLOSE");
     put(session, "/g", &[b'g'; 400]).await.unwrap();
-    assert!(matches!(file.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     assert_eq!(house.read("demo/f"), "o".repeat(600));
     house.leave(admitted).await;
     assert_eq!(house.used("demo"), Amount::new(1000, 2));

@@ -43,7 +43,7 @@ async fn each_refusal_says_which_it_was() {
     ];
     for (user, password, cause, reason) in expected {
         let connection = house.connection();
-        connection.name_client("SSH-2.0-Old_1.2".into());
+        connection.set_client_version("SSH-2.0-Old_1.2".into());
         let outcome = house.login_on(&connection, user, password).await;
         assert_eq!(matches!(outcome, AuthOutcome::Rejected), cause != "session_limit", "{user}: {}", told(&outcome));
         let rows = refused(&house).await;

@@ -16,7 +16,7 @@ pub fn rules(entries: &[(&str, &[Permission])]) -> BTreeMap<String, Vec<Permissi
     entries.iter().map(|(folder, rights)| ((*folder).to_owned(), rights.to_vec())).collect()
 }
 
-pub async fn with_rights(entries: &[(&str, &[Permission])]) -> (House, Admitted) {
+pub async fn with_rights(entries: &[(&str, &[Permission])]) -> (House, AdmittedSession) {
     let house = House::build().await;
     house.create("demo", |user| user.permissions = rules(entries));
     std::fs::create_dir_all(house.path("demo/open")).unwrap();
@@ -27,8 +27,8 @@ pub async fn with_rights(entries: &[(&str, &[Permission])]) -> (House, Admitted)
     (house, admitted)
 }
 
-pub fn denied<T>(result: Result<T, Failure>, right: &str) -> bool {
-    matches!(result, Err(Failure::NotAllowed(missing)) if missing == right)
+pub fn denied<T>(result: Result<T, FileError>, right: &str) -> bool {
+    matches!(result, Err(FileError::NotAllowed(missing)) if missing == right)
 }
 
 #[tokio::test]
@@ -184,7 +184,7 @@ async fn a_racing_symlink_steps_around_no_right() {
 }
 
 /// Runs every verb once, with names that also exist in the forbidden folder. Panics if one reveals its contents.
-async fn everything_through_d(session: &Session, round: u64) -> Vec<Result<(), Failure>> {
+async fn everything_through_d(session: &Session, round: u64) -> Vec<Result<(), FileError>> {
     let attributes = SetStat::default();
     let mut outcomes = Vec::new();
     for path in ["/d/file", "/through"] {

@@ -14,7 +14,7 @@ use Permission::*;
 /// The possible states of a name.
 const KINDS: [&str; 3] = ["file", "folder", "missing"];
 
-fn told<T>(result: Result<T, Failure>) -> String {
+fn told<T>(result: Result<T, FileError>) -> String {
     result.map_or_else(|failure| failure.to_string(), |_| "done".into())
 }
 

@@ -35,7 +35,7 @@ impl House {
     }
 }
 
-async fn limited() -> (House, Admitted) {
+async fn limited() -> (House, AdmittedSession) {
     let house = House::build().await;
     house.create("demo", |user| user.quota_size = QUOTA);
     let admitted = house.session("demo").await;
@@ -128,7 +128,7 @@ async fn a_scan_that_is_disturbed_three_times_takes_the_larger_count() {
     charge.give_back();
     let id = fleet.account("demo").id;
     fleet.disk.stored.lock().unwrap().insert(id.0, Usage { bytes: 4_000, files: 2 });
-    let rename = second.moving();
+    let rename = second.begin_rename();
     fleet.admin(Command::Account(AccountCommand::WantScan { account: id, force: false })).unwrap();
     eventually("scanned", || fleet.account("demo").scan_committed > 0).await;
     let row = fleet.account("demo");

@@ -83,7 +83,7 @@ impl Town {
         Town { fleet, cores, folder }
     }
 
-    async fn session(&self, node: usize) -> Admitted {
+    async fn session(&self, node: usize) -> AdmittedSession {
         static PORT: AtomicU64 = AtomicU64::new(20_000);
         let port = PORT.fetch_add(1, Ordering::SeqCst) as u16;
         let connection = self.cores[node].connection(([127, 0, 0, 1], port).into(), ([127, 0, 0, 1], 2022).into());
@@ -193,14 +193,14 @@ async fn work(session: Arc<Session>, dice: Arc<Dice>, steps: u64) -> u64 {
     done
 }
 
-async fn put(session: &Session, path: &str, size: u64) -> Result<(), Failure> {
+async fn put(session: &Session, path: &str, size: u64) -> Result<(), FileError> {
     let upload = OpenFlags { write: true, create: true, truncate: true, ..OpenFlags::default() };
     let file = session.open(path.as_bytes(), upload, SetStat::default()).await?;
     let written = file.write(0, vec![b'x'; size as usize].into()).await;
     written.and(file.close().await)
 }
 
-async fn write_in_place(session: &Session, path: &str, offset: u64) -> Result<(), Failure> {
+async fn write_in_place(session: &Session, path: &str, offset: u64) -> Result<(), FileError> {
     let file =
         session.open(path.as_bytes(), OpenFlags { write: true, ..OpenFlags::default() }, SetStat::default()).await?;
     let mut written = Ok(());
@@ -211,7 +211,7 @@ async fn write_in_place(session: &Session, path: &str, offset: u64) -> Result<()
     written.and(file.close().await)
 }
 
-async fn append(session: &Session, path: &str, size: u64) -> Result<(), Failure> {
+async fn append(session: &Session, path: &str, size: u64) -> Result<(), FileError> {
     let flags = OpenFlags { write: true, append: true, ..OpenFlags::default() };
     let file = session.open(path.as_bytes(), flags, SetStat::default()).await?;
     let written = file.write(0, vec![b'a'; size as usize / 8].into()).await;
@@ -234,7 +234,7 @@ const IN_PLACE: OpenFlags =
     OpenFlags { read: false, write: true, append: false, create: false, truncate: false, exclusive: false };
 
 /// Ends all sessions, and waits for an exact count. Any over-count must have marked the account, which triggers a scan.
-async fn assert_counted_right_at_rest(town: &Town, sessions: [Admitted; 2]) {
+async fn assert_counted_right_at_rest(town: &Town, sessions: [AdmittedSession; 2]) {
     for session in sessions {
         let over = Arc::clone(session.session());
         drop(session);

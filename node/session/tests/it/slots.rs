@@ -51,7 +51,7 @@ fn expire_elsewhere(house: &House) {
 }
 
 /// Opens sessions with a running job, so that they count as alive.
-async fn busy(house: &House, count: usize) -> Vec<(Admitted, impl Drop + use<>)> {
+async fn busy(house: &House, count: usize) -> Vec<(AdmittedSession, impl Drop + use<>)> {
     let mut sessions = Vec::new();
     for _ in 0..count {
         let admitted = house.session("demo").await;

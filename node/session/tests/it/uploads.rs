@@ -60,7 +60,7 @@ async fn a_posix_rename_that_is_refused_leaves_the_upload_at_its_target_alone() 
     session.make_dir(b"/folder", SetStat::default()).await.unwrap();
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     file.write(0, b"new".to_vec().into()).await.unwrap();
-    assert!(matches!(session.posix_rename(b"/missing", b"/f").await, Err(Failure::NotFound)));
+    assert!(matches!(session.posix_rename(b"/missing", b"/f").await, Err(FileError::NotFound)));
     assert!(session.posix_rename(b"/folder", b"/f").await.is_err());
     file.close().await.unwrap();
     assert_eq!(house.read("demo/f"), "new");
@@ -79,11 +79,11 @@ async fn an_upload_is_not_listed_before_it_is_closed_but_its_own_session_finds_i
     assert!(list(session, "/").await.unwrap().is_empty());
     assert_eq!(session.stat(b"/new").await.unwrap().size, 5);
     assert_eq!(session.lstat(b"/new").await.unwrap().kind, FileKind::File);
-    assert!(matches!(other.session().stat(b"/new").await, Err(Failure::NotFound)));
+    assert!(matches!(other.session().stat(b"/new").await, Err(FileError::NotFound)));
     let times = SetStat { times: Some((1000, 2000)), ..SetStat::default() };
     session.set_stat(b"/new", times).await.unwrap();
     session.rename(b"/new", b"/renamed").await.unwrap();
-    assert!(matches!(session.stat(b"/new").await, Err(Failure::NotFound)));
+    assert!(matches!(session.stat(b"/new").await, Err(FileError::NotFound)));
     file.close().await.unwrap();
     assert_eq!(house.read("demo/renamed"), "12345");
     assert_eq!(session.stat(b"/renamed").await.unwrap().mtime.0, 2000);
@@ -120,7 +120,7 @@ async fn exclusive_makes_the_file_at_its_name_at_once_and_only_once() {
     let flags = OpenFlags { exclusive: true, truncate: false, ..WRITE };
     let lock = session.open(b"/lock", flags, SetStat::default()).await.unwrap();
     assert_eq!(list(session, "/").await.unwrap(), ["lock"]);
-    assert!(matches!(session.open(b"/lock", flags, SetStat::default()).await, Err(Failure::Exists)));
+    assert!(matches!(session.open(b"/lock", flags, SetStat::default()).await, Err(FileError::Exists)));
     lock.write(0, b"me".to_vec().into()).await.unwrap();
     house.leave(admitted).await;
     assert_eq!(house.read("demo/lock"), "me", "cut, it leaves what was written");
@@ -141,9 +141,9 @@ async fn open_without_truncate_writes_an_existing_file_in_place_and_a_missing_on
     file.close().await.unwrap();
     let missing = [flags, OpenFlags { truncate: true, ..flags }];
     for flags in missing {
-        assert!(matches!(session.open(b"/none", flags, SetStat::default()).await, Err(Failure::NotFound)));
+        assert!(matches!(session.open(b"/none", flags, SetStat::default()).await, Err(FileError::NotFound)));
     }
-    assert!(matches!(session.open(b"/none", READ, SetStat::default()).await, Err(Failure::NotFound)));
+    assert!(matches!(session.open(b"/none", READ, SetStat::default()).await, Err(FileError::NotFound)));
     house.leave(admitted).await;
     assert_eq!(house.used("demo"), flotilla_model::Amount::new(10, 1));
 }
@@ -193,9 +193,9 @@ async fn close_after_a_failed_write_fails_and_nothing_is_stored() {
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     file.write(0, b"0123456789".to_vec().into()).await.unwrap();
     let refused = file.write(10, b"x".to_vec().into()).await;
-    assert!(matches!(refused, Err(Failure::FileTooLarge { limit: 10 })));
-    assert!(matches!(file.write(0, b"y".to_vec().into()).await, Err(Failure::UploadFailed(_))));
-    assert!(matches!(file.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(refused, Err(FileError::FileTooLarge { limit: 10 })));
+    assert!(matches!(file.write(0, b"y".to_vec().into()).await, Err(FileError::UploadFailed(_))));
+    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     assert_eq!(house.read("demo/f"), "old");
     assert_eq!(house.staged("demo"), 0);
 }
@@ -211,10 +211,10 @@ async fn close_after_a_failed_sync_fails_through_every_handle_and_the_old_file_s
     let other = session.open(b"/f", WRITE_ON, SetStat::default()).await.unwrap();
     file.write(0, b"damaged".to_vec().into()).await.unwrap();
     troubles.lose_pages.store(true, Ordering::Relaxed);
-    assert!(matches!(file.sync().await, Err(Failure::Storage(_))));
+    assert!(matches!(file.sync().await, Err(FileError::Storage(_))));
     file.sync().await.unwrap();
-    assert!(matches!(other.close().await, Err(Failure::UploadFailed(_))));
-    assert!(matches!(file.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(other.close().await, Err(FileError::UploadFailed(_))));
+    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     assert_eq!(house.read("demo/f"), "old");
     assert_eq!(house.staged("demo"), 0);
 }
@@ -229,8 +229,8 @@ async fn close_after_a_failed_sync_in_place_fails() {
     let file = session.open(b"/f", WRITE_ON, SetStat::default()).await.unwrap();
     file.write(0, b"new".to_vec().into()).await.unwrap();
     troubles.lose_pages.store(true, Ordering::Relaxed);
-    assert!(matches!(file.sync().await, Err(Failure::Storage(_))));
-    assert!(matches!(file.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(file.sync().await, Err(FileError::Storage(_))));
+    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     // Two handles that go on in a published file share its descriptor.
     let files = [WRITE, WRITE_ON, WRITE_ON].map(|flags| session.open(b"/g", flags, SetStat::default()));
     let [first, second, third] = files;
@@ -238,8 +238,8 @@ async fn close_after_a_failed_sync_in_place_fails() {
     first.close().await.unwrap();
     third.write(0, b"lost".to_vec().into()).await.unwrap();
     troubles.lose_pages.store(true, Ordering::Relaxed);
-    assert!(matches!(second.close().await, Err(Failure::Storage(_))));
-    assert!(matches!(third.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(second.close().await, Err(FileError::Storage(_))));
+    assert!(matches!(third.close().await, Err(FileError::UploadFailed(_))));
 }
 
 /// Runs a test with one blocking thread, so that blocking tasks run in the order in which they are queued.
@@ -252,8 +252,8 @@ fn in_steps(test: impl Future<Output = ()>) {
 async fn meanwhile<T>(
     session: &Session,
     troubles: &Troubles,
-    other: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+    other: impl Future<Output = Result<T, FileError>>,
+) -> Result<T, FileError> {
     let file = session.open(b"/f", WRITE, SetStat::default()).await?;
     file.write(0, b"whole".to_vec().into()).await?;
     let hold = troubles.hold_publications();
@@ -334,7 +334,7 @@ async fn an_open_upload_renamed_onto_its_own_name_goes_on() {
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     session.posix_rename(b"/f", b"/f").await.unwrap();
     // As for any file: the target exists.
-    assert!(matches!(session.rename(b"/f", b"/f").await, Err(Failure::Exists)));
+    assert!(matches!(session.rename(b"/f", b"/f").await, Err(FileError::Exists)));
     file.write(0, b"new".to_vec().into()).await.unwrap();
     file.close().await.unwrap();
     assert_eq!(house.read("demo/f"), "new");
@@ -348,8 +348,8 @@ async fn removing_an_own_upload_makes_its_close_fail() {
     let session = admitted.session();
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     session.remove(b"/f").await.unwrap();
-    assert!(matches!(session.stat(b"/f").await, Err(Failure::NotFound)));
-    assert!(matches!(file.close().await, Err(Failure::UploadFailed(_))));
+    assert!(matches!(session.stat(b"/f").await, Err(FileError::NotFound)));
+    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     assert!(!house.path("demo/f").exists());
 }
 
@@ -383,8 +383,8 @@ async fn a_handle_is_closed_once_and_there_are_only_so_many() {
     for _ in 0..256 {
         files.push(session.open(b"/f", READ, SetStat::default()).await.unwrap());
     }
-    assert!(matches!(session.open(b"/f", READ, SetStat::default()).await, Err(Failure::TooManyHandles)));
-    assert!(matches!(session.open_dir(b"/").await, Err(Failure::TooManyHandles)));
+    assert!(matches!(session.open(b"/f", READ, SetStat::default()).await, Err(FileError::TooManyHandles)));
+    assert!(matches!(session.open_dir(b"/").await, Err(FileError::TooManyHandles)));
     files.pop().unwrap().close().await.unwrap();
     assert!(session.open_dir(b"/").await.is_ok());
 }
@@ -397,7 +397,7 @@ async fn rename_does_not_replace_and_posix_rename_does() {
     let session = admitted.session();
     put(session, "/a", b"aaa").await.unwrap();
     put(session, "/b", b"bb").await.unwrap();
-    assert!(matches!(session.rename(b"/a", b"/b").await, Err(Failure::Exists)));
+    assert!(matches!(session.rename(b"/a", b"/b").await, Err(FileError::Exists)));
     session.posix_rename(b"/a", b"/b").await.unwrap();
     assert_eq!(house.read("demo/b"), "aaa");
     assert!(!house.path("demo/a").exists());

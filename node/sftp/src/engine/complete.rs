@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_session::Failure;
+use flotilla_session::FileError;
 
 use super::{
     CloseReason, handles,
@@ -30,7 +30,7 @@ impl Job {
         let (Some(work), Some(id)) = (self.work.take(), self.ticket.as_ref().map(|ticket| ticket.id)) else { return };
         let files = self.shared.files.as_ref();
         let outcome = match work {
-            Work::Path(work) if work.opens() && self.is_out_of_handles() => Failure::TooManyHandles.into(),
+            Work::Path(work) if work.opens() && self.is_out_of_handles() => FileError::TooManyHandles.into(),
             Work::Path(work) => work.run(id, files).await,
             Work::Handle { target, path, work } => {
                 let outcome = work.run(id, files, &target, &path).await;
@@ -79,7 +79,7 @@ impl Drop for Job {
             // The job was dropped unfinished, so the runtime is shutting down. Start nothing more.
             self.shared.end(CloseReason::Shutdown);
         }
-        self.end(Outcome::Failed(Failure::Invalid("internal error".to_owned())));
+        self.end(Outcome::Failed(FileError::Invalid("internal error".to_owned())));
     }
 }
 

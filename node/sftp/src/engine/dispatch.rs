@@ -1,6 +1,6 @@
 //! Dispatches each packet to an inline reply or a job.
 
-use flotilla_session::Failure;
+use flotilla_session::FileError;
 use flotilla_vfs::VfsError;
 
 use super::{
@@ -130,14 +130,14 @@ impl Engine {
                 inline.answer(&self.shared, reply::limits(id, self.shared.config.open_handles));
                 return Ok(());
             }
-            Extended::Unknown { .. } => return self.fail(id, Failure::Unsupported("unknown extension"), inline),
+            Extended::Unknown { .. } => return self.fail(id, FileError::Unsupported("unknown extension"), inline),
         };
         self.on_path(id, work, inline).await
     }
 
     fn unsupported(&self, request: Request<'_>, inline: &mut Inline<'_>) -> Taken {
         match request {
-            Request::Unknown { id, .. } => self.fail(id, Failure::Unsupported("unknown request"), inline),
+            Request::Unknown { id, .. } => self.fail(id, FileError::Unsupported("unknown request"), inline),
             _ => Ok(()),
         }
     }
@@ -216,7 +216,7 @@ impl Engine {
         let (one, two) = work.paths();
         let two = two.unwrap_or_default();
         if one.len().max(two.len()) > MAX_PATH {
-            return self.fail(id, Failure::Storage(VfsError::NameTooLong), inline);
+            return self.fail(id, FileError::Storage(VfsError::NameTooLong), inline);
         }
         let payload = self.shared.payload(one.len() + two.len()).await?;
         let here = self.shared.may_run_here(work.reply_bytes(), inline);
@@ -245,7 +245,7 @@ impl Engine {
         result
     }
 
-    fn fail(&self, id: u32, failure: Failure, inline: &mut Inline<'_>) -> Taken {
+    fn fail(&self, id: u32, failure: FileError, inline: &mut Inline<'_>) -> Taken {
         let bytes = status::answer(id, &failure).map_err(CloseReason::SessionOver)?;
         inline.answer(&self.shared, bytes);
         Ok(())
@@ -270,13 +270,13 @@ struct Found {
     is_idle: bool,
 }
 
-fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<Found, Failure> {
+fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<Found, FileError> {
     let handle = Handle::parse(wire);
     let (handle, target) = handle
         .and_then(|handle| Some((handle, state.schedule.target(handle)?)))
-        .ok_or_else(|| Failure::Invalid("invalid handle".to_owned()))?;
+        .ok_or_else(|| FileError::Invalid("invalid handle".to_owned()))?;
     if !work.fits(target) {
-        return Err(Failure::Invalid("wrong kind of handle for this request".to_owned()));
+        return Err(FileError::Invalid("wrong kind of handle for this request".to_owned()));
     }
     Ok(Found { handle, target: target.clone(), is_idle: state.is_idle() })
 }

@@ -8,7 +8,7 @@ mod read_dir;
 use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
-use flotilla_session::{Failure, OpenFile};
+use flotilla_session::{FileError, OpenFile};
 pub(super) use on_handle::{HandleWork, read_cached};
 pub(super) use on_path::PathWork;
 pub(super) use read_dir::{Listing, REPLY_BYTES as LISTING_REPLY_BYTES};
@@ -34,18 +34,18 @@ pub(super) enum Outcome {
         path: Vec<u8>,
     },
     /// CLOSE has finished. The handle is removed even if it failed.
-    Closed(Result<(), Failure>),
-    Failed(Failure),
+    Closed(Result<(), FileError>),
+    Failed(FileError),
 }
 
-impl From<Failure> for Outcome {
-    fn from(failure: Failure) -> Self {
+impl From<FileError> for Outcome {
+    fn from(failure: FileError) -> Self {
         Outcome::Failed(failure)
     }
 }
 
 impl Outcome {
-    fn of<T>(result: Result<T, Failure>, reply: impl FnOnce(T) -> Bytes) -> Self {
+    fn of<T>(result: Result<T, FileError>, reply: impl FnOnce(T) -> Bytes) -> Self {
         match result {
             Ok(value) => Outcome::Reply(reply(value)),
             Err(failure) => Outcome::Failed(failure),

@@ -8,7 +8,7 @@ mod source;
 
 use std::io;
 
-use flotilla_session::{Failure, Session};
+use flotilla_session::{FileError, Session};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 use super::{Command, Streams, about};
@@ -16,7 +16,7 @@ use super::{Command, Streams, about};
 const MAX_LINE: u64 = 8 << 10;
 const MAX_DEPTH: usize = 64;
 
-/// A running SCP command. An `io::Error` ends the command, while a [`Failure`] affects only one file.
+/// A running SCP command. An `io::Error` ends the command, while a [`FileError`] affects only one file.
 struct Scp<'a> {
     session: &'a Session,
     streams: Streams,
@@ -76,10 +76,10 @@ impl Scp<'_> {
         Ok(self.streams.input.fill_buf().await?.is_empty() || self.is_acknowledged().await?)
     }
 
-    async fn answer(&mut self, path: &[u8], outcome: Result<(), Failure>) -> io::Result<()> {
+    async fn answer(&mut self, path: &[u8], outcome: Result<(), FileError>) -> io::Result<()> {
         match outcome {
             Ok(()) => self.streams.output.write_u8(0).await,
-            Err(failure @ Failure::SessionOver(_)) => Err(about(path, &failure)),
+            Err(failure @ FileError::SessionOver(_)) => Err(about(path, &failure)),
             Err(failure) => self.complain(about(path, &failure)).await,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use flotilla_session::{Failure, Session};
+use flotilla_session::{FileError, Session};
 use flotilla_sftp::checksum::{self, Checksum};
 use tokio::io::AsyncReadExt;
 
@@ -22,11 +22,11 @@ pub(super) async fn run(command: &Command, session: &Session, streams: &mut Stre
     Ok(lines)
 }
 
-async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Streams) -> Result<Vec<u8>, Failure> {
+async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Streams) -> Result<Vec<u8>, FileError> {
     let file = checksum::open(session, path).await?;
     let found = streams.gone.run_until_cancelled(sum.of(&*file, 0..u64::MAX)).await;
     file.close().await?;
-    found.unwrap_or_else(|| Err(Failure::SessionOver("the client has left".into())))
+    found.unwrap_or_else(|| Err(FileError::SessionOver("the client has left".into())))
 }
 
 /// Computes the checksum of standard input, if the user may download everywhere.
@@ -35,7 +35,7 @@ async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Stream
 /// probe must fail, or the uploads would.
 async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
     if !session.downloads_everywhere() {
-        return Err(about(b"-", &Failure::NotAllowed("download")));
+        return Err(about(b"-", &FileError::NotAllowed("download")));
     }
     let mut buffer = vec![0; 32 << 10];
     loop {

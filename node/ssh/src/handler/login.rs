@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_auth::{PublicKey, Secret};
-use flotilla_session::{Admitted, AuthOutcome, Credential};
+use flotilla_session::{AdmittedSession, AuthOutcome, Credential};
 use russh::Disconnect;
 use russh::keys::{Algorithm, PublicKeyBase64};
 use russh::server::{Auth, PublicKeyOffer, Session, VerifiedPublicKey};
@@ -24,12 +24,12 @@ pub(super) struct Login {
     offers: usize,
     /// The message for a client whose credential was correct but whose session was refused.
     refused: Option<String>,
-    admitted: Option<Admitted>,
+    admitted: Option<AdmittedSession>,
 }
 
 impl Login {
     pub(super) fn session(&self) -> Option<&Arc<flotilla_session::Session>> {
-        self.admitted.as_ref().map(Admitted::session)
+        self.admitted.as_ref().map(AdmittedSession::session)
     }
 
     /// Checks that another attempt is allowed. The first attempt determines the user name.

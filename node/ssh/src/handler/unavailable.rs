@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_session::Cause;
+use flotilla_session::RefusalCause;
 use russh::Disconnect;
 
 use super::{Peer, Tried};
@@ -31,8 +31,12 @@ impl Peer {
     /// Records the refusal and disconnects. russh sends the reason after the key exchange, before it reads any further.
     pub(crate) async fn turn_away(&self, reason: String) {
         self.note_tried(Tried::Blameless);
-        let cause = Cause::Unavailable.because(reason.clone());
-        self.shared.core.door().turned_away(self.connection.remote().ip(), self.connection.client(), &cause);
+        let cause = RefusalCause::Unavailable.because(reason.clone());
+        self.shared.core.login_monitor().record_refused_connection(
+            self.connection.remote().ip(),
+            self.connection.client(),
+            &cause,
+        );
         self.disconnect(Disconnect::ServiceNotAvailable, reason).await;
     }
 }

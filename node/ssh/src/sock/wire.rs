@@ -77,7 +77,7 @@ impl Wire {
     pub(super) fn hear(&self, bytes: &[u8]) -> bool {
         let version = self.greeting.hear(bytes);
         let is_over = version.is_some();
-        version.into_iter().for_each(|version| self.socket.connection().name_client(version));
+        version.into_iter().for_each(|version| self.socket.connection().set_client_version(version));
         is_over
     }
 

@@ -8,15 +8,15 @@
 
 use flotilla_vfs::File;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::ledger::Charge;
 use crate::mount::{Mount, settle};
-use crate::open_inodes::{Growing, OpenInode};
+use crate::open_inodes::{GrowthLock, OpenInode};
 use crate::session::Work;
 
 /// The lock and the charge for one extension of a file in place.
 pub(in crate::file) struct Growth<'a> {
-    growing: Growing<'a>,
+    growing: GrowthLock<'a>,
     charge: Option<Charge>,
     /// The file's charged size once this growth is stored.
     size: u64,
@@ -31,14 +31,14 @@ impl<'a> Growth<'a> {
         file: &dyn File,
         inode: &'a OpenInode,
         end: u64,
-    ) -> Result<Option<Self>, Failure> {
+    ) -> Result<Option<Self>, FileError> {
         if end <= inode.charged() && !inode.is_stale(mount.account()?.last_scan()) {
             return Ok(None);
         }
         Growth::up_to(mount, work, file, inode, end).await.map(Some)
     }
 
-    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::writing_in_place` from before
+    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::begin_in_place_write` from before
     /// this call until the growth is stored.
     pub async fn up_to(
         mount: &Mount,
@@ -46,9 +46,9 @@ impl<'a> Growth<'a> {
         file: &dyn File,
         inode: &'a OpenInode,
         size: u64,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, FileError> {
         let mut growth = Growth { growing: inode.lock().await, charge: None, size, is_shared: false };
-        growth.look(mount, work, file).await?;
+        growth.refresh_size(mount, work, file).await?;
         let more = growth.missing();
         if more == 0 {
             return Ok(growth);
@@ -72,9 +72,9 @@ impl<'a> Growth<'a> {
         file: &dyn File,
         inode: &'a OpenInode,
         len: u64,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, FileError> {
         let mut growth = Growth { growing: inode.lock().await, charge: None, size: 0, is_shared: false };
-        growth.look(mount, work, file).await?;
+        growth.refresh_size(mount, work, file).await?;
         growth.size = growth.growing.charged().saturating_add(len);
         mount.check_size(growth.size)?;
         growth.charge = Some(mount.charge_now(work, len, 0).await?);
@@ -92,10 +92,10 @@ impl<'a> Growth<'a> {
         work: &Work,
         file: &dyn File,
         charge: &Charge,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), FileError> {
         let raised = mount.raise(work, charge, self.missing(), 0).await;
         let looked = match raised {
-            Ok(()) => self.look(mount, work, file).await,
+            Ok(()) => self.refresh_size(mount, work, file).await,
             Err(failure) => Err(failure),
         };
         match looked {
@@ -106,7 +106,7 @@ impl<'a> Growth<'a> {
     }
 
     /// Updates the charged size from a stat. Skips the stat if no other node and no scan can have outdated that size.
-    async fn look(&mut self, mount: &Mount, work: &Work, file: &dyn File) -> Result<(), Failure> {
+    async fn refresh_size(&mut self, mount: &Mount, work: &Work, file: &dyn File) -> Result<(), FileError> {
         let account = mount.account()?;
         let (scan, alone_since) = (account.last_scan(), account.alone_since());
         self.is_shared |= alone_since.is_none();
@@ -115,10 +115,10 @@ impl<'a> Growth<'a> {
             return Ok(());
         }
         let stat = file.stat(&work.guard).await.map_err(|error| mount.failure(error))?;
-        self.growing.looked(alone_since);
+        self.growing.record_stat(alone_since);
         if is_stale {
-            self.growing.set_anew(stat.size, scan);
-        } else if self.growing.found(&stat) {
+            self.growing.reset_after_scan(stat.size, scan);
+        } else if self.growing.observe_stat(&stat) {
             account.mark();
         }
         Ok(())
@@ -130,7 +130,7 @@ impl<'a> Growth<'a> {
     }
 
     /// Counts the growth as stored. Call it after a failed write too, which may have stored some bytes.
-    pub fn stored(self) {
+    pub fn commit(self) {
         self.growing.set(self.size);
         settle(self.charge);
     }

@@ -6,19 +6,19 @@ use std::sync::atomic::Ordering;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{GuardRef, VfsError};
 
-use super::note::Note;
+use super::note::NoteState;
 use super::publish_guard::PublishGuard;
 use super::{Phase, Upload};
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::Mount;
-use crate::open_inodes::OpenHere;
+use crate::open_inodes::InodeHandle;
 use crate::path::VPath;
-use crate::rights::Rights;
+use crate::rights::RightsGuard;
 use crate::session::Work;
 
 /// The outcome of an upload that is not published.
 #[derive(Clone, Copy, PartialEq)]
-enum End {
+enum UnstageReason {
     /// The client gets an error.
     Failed,
     Interrupted,
@@ -28,10 +28,10 @@ enum End {
 
 impl Upload {
     /// Returns `step`, and ends the upload first if `step` is an error.
-    pub async fn unless_failed(&self, mount: &Mount, step: Result<(), Failure>) -> Result<(), Failure> {
+    pub async fn end_on_error(&self, mount: &Mount, step: Result<(), FileError>) -> Result<(), FileError> {
         match &step {
             Ok(()) => {}
-            Err(Failure::SessionOver(_)) => self.abandon(mount).await,
+            Err(FileError::SessionOver(_)) => self.abandon(mount).await,
             Err(failure) => _ = self.fail(mount, &failure.to_string()).await,
         }
         step
@@ -44,7 +44,7 @@ impl Upload {
         let mut phase = self.phase.write().await;
         let is_staged = matches!(*phase, Phase::Staged);
         if is_staged {
-            *phase = self.unstage(mount, text, End::Failed).await;
+            *phase = self.unstage(mount, text, UnstageReason::Failed).await;
         }
         is_staged
     }
@@ -54,19 +54,19 @@ impl Upload {
         self.room.charge.fail();
         let mut phase = self.phase.write().await;
         if matches!(*phase, Phase::Staged) {
-            let end = if self.may_be_kept(mount).await { End::Kept } else { End::Interrupted };
+            let end = if self.may_be_kept(mount).await { UnstageReason::Kept } else { UnstageReason::Interrupted };
             *phase = self.unstage(mount, "the session ended before CLOSE", end).await;
         }
     }
 
-    async fn unstage(&self, mount: &Mount, why: &str, end: End) -> Phase {
+    async fn unstage(&self, mount: &Mount, why: &str, end: UnstageReason) -> Phase {
         self.state.fail(why);
         self.unstaged.cancel();
         mount.remove_upload(self);
-        match if end == End::Kept { self.keep(mount).await } else { self.discard(mount).await } {
+        match if end == UnstageReason::Kept { self.keep(mount).await } else { self.discard(mount).await } {
             Ok(()) => {}
             // The lease is over. The fence will keep the file if the log has a note of it.
-            Err(Failure::SessionOver(_) | Failure::Storage(VfsError::Stopped(_))) => self.room.write_off(mount),
+            Err(FileError::SessionOver(_) | FileError::Storage(VfsError::Stopped(_))) => self.room.write_off(mount),
             Err(error) => {
                 tracing::error!(sender = "upload", %error, "staged file could not be removed");
                 self.room.write_off(mount);
@@ -75,14 +75,14 @@ impl Upload {
             }
         }
         self.room.give_back(mount).await;
-        if end != End::Kept {
-            let has_failed = end == End::Failed && mount.session.check().is_ok();
+        if end != UnstageReason::Kept {
+            let has_failed = end == UnstageReason::Failed && mount.session.check().is_ok();
             let _ = self.end_replacement(mount, NoteStep::DropPart { has_failed }).await;
         }
         Phase::Discarded
     }
 
-    async fn discard(&self, mount: &Mount) -> Result<(), Failure> {
+    async fn discard(&self, mount: &Mount) -> Result<(), FileError> {
         self.give_up_part(mount).await?;
         let Some(stored) = self.room.resumed() else { return Ok(self.staged.discard().await?) };
         // The resumed bytes already count as stored, so they are credited like any removed file.
@@ -91,14 +91,14 @@ impl Upload {
     }
 
     /// Handles a CLOSE. The first one publishes the file. `Ok` means that the file is stored (promise P5).
-    pub async fn close(&self, mount: &Mount, work: &Work) -> Result<(), Failure> {
+    pub async fn close(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
         let durability = mount.config().durability;
         let mut phase = self.phase.write().await;
         self.state.check()?;
         let is_published = matches!(*phase, Phase::Published(_));
         // A noted upload can still be kept during this sync, which may take long.
-        if is_published || *self.note.lock().await == Note::Confirmed {
+        if is_published || *self.note.lock().await == NoteState::Confirmed {
             self.note_lost(mount, self.staged.flush(durability, &work.guard).await)?;
         }
         if is_published {
@@ -114,29 +114,29 @@ impl Upload {
         let rights = if self.has_base() {
             Arc::clone(&work.guard)
         } else {
-            Rights::new(&work.guard, mount.user()?, &[]).guard()
+            RightsGuard::new(&work.guard, mount.user()?, &[]).guard()
         };
         let (account, size) = (Arc::downgrade(&change.account), self.size.load(Ordering::Acquire));
         let guard: GuardRef = Arc::new(PublishGuard { rights, account, size });
         if !self.pass_review(mount, &change, &guard).await? {
             self.end_replacement(mount, NoteStep::Forget).await?;
-            *phase = self.unstage(mount, "the hook has taken the file", End::Failed).await;
+            *phase = self.unstage(mount, "the hook has taken the file", UnstageReason::Failed).await;
             return mount.before_answer(work).await;
         }
         // Register the inode before another session can find and remove the file.
-        let here =
+        let inode_handle =
             mount.session.services.open_inodes.enter(mount.account_id, mount.session.epoch(), self.staged.inode());
-        let measuring = change.account.measuring();
+        let measuring = change.account.begin_capture();
         let published = self.staged.writable(&change).publish(durability, &guard).await;
         mount.note_taken(&VPath::from_storage(self.target().1));
         let published = match published {
             Err(error) if !self.staged.is_published() => {
                 if matches!(error, VfsError::IsDirectory) {
                     // A folder may have been captured and put back, which disturbs a scan.
-                    drop(change.account.moving());
+                    drop(change.account.begin_rename());
                 }
                 let failure = mount.failure(error);
-                *phase = self.unstage(mount, &failure.to_string(), End::Failed).await;
+                *phase = self.unstage(mount, &failure.to_string(), UnstageReason::Failed).await;
                 return Err(failure);
             }
             published => published,
@@ -145,7 +145,7 @@ impl Upload {
             change.account.mark();
             self.state.fail(error);
         }
-        *phase = self.published(mount, here);
+        *phase = self.published(mount, inode_handle);
         drop(phase);
         let credited = mount.credit_taken(change.account, measuring, published).await;
         self.room.end_loan(mount).await;
@@ -155,14 +155,14 @@ impl Upload {
         mount.before_answer(work).await
     }
 
-    fn published(&self, mount: &Mount, here: OpenHere) -> Phase {
-        let (inode, size) = (Arc::clone(here.inode()), self.size.load(Ordering::Acquire));
+    fn published(&self, mount: &Mount, inode_handle: InodeHandle) -> Phase {
+        let (inode, size) = (Arc::clone(inode_handle.inode()), self.size.load(Ordering::Acquire));
         self.room.publish(size);
         self.unstaged.cancel();
         mount.remove_upload(self);
-        inode.found(size);
-        inode.made_here();
-        *self.here.lock() = Some(here);
+        inode.observe_size(size);
+        inode.set_created_locally();
+        *self.inode_handle.lock() = Some(inode_handle);
         Phase::Published(inode)
     }
 }

@@ -10,19 +10,19 @@ use flotilla_model::command::NoteStep;
 use tokio::time::sleep;
 
 use super::Upload;
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::mount::Mount;
 use crate::session::Session;
 
 /// The upper bound of the interval between checkpoints, which doubles each time.
-const LONGEST_PAUSE: Duration = Duration::from_secs(16);
+const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(16);
 /// The lifetime of a replacement's note if keeping uploads is disabled.
 const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// A running replacement without a part renews its note this often.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Note {
+pub(super) enum NoteState {
     NotYet,
     /// The log may have the note. But the client may have left before it was logged, and restarted the file elsewhere.
     Unconfirmed,
@@ -34,8 +34,8 @@ pub(super) enum Note {
 impl Upload {
     /// Spawns a task that notes the upload once it has lasted for `after`, and then logs its length periodically.
     /// Shorter uploads cost no log entry.
-    pub fn keep_track(self: &Arc<Self>, mount: &Mount, after: Duration) {
-        if !mount.session.log_knows_uploads() {
+    pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, after: Duration) {
+        if !mount.session.log_supports_uploads() {
             return;
         }
         let (upload, mount) = (Arc::clone(self), mount.clone());
@@ -47,7 +47,7 @@ impl Upload {
                     Ok(None) => return upload.renew_note(&mount).await,
                     Err(_) => return,
                 }
-                pause = (pause * 2).clamp(Duration::from_millis(100), LONGEST_PAUSE);
+                pause = (pause * 2).clamp(Duration::from_millis(100), MAX_CHECKPOINT_INTERVAL);
             }
         });
     }
@@ -61,15 +61,15 @@ impl Upload {
     }
 
     /// Syncs the file and logs its length. Returns the length now in the log, or `None` if the upload will not be kept.
-    async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, Failure> {
+    async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, FileError> {
         match self.begin_note(mount).await? {
-            Note::Never => return Ok(None),
-            Note::Unconfirmed if !mount.session.connection().ask().await => return Ok(Some(noted)),
+            NoteState::Never => return Ok(None),
+            NoteState::Unconfirmed if !mount.session.connection().probe_client().await => return Ok(Some(noted)),
             _ => {}
         }
         match &mut *self.note.lock().await {
-            Note::Never => return Ok(None),
-            note => *note = Note::Confirmed,
+            NoteState::Never => return Ok(None),
+            note => *note = NoteState::Confirmed,
         }
         let length = self.length_to_keep();
         if length == noted {
@@ -77,21 +77,21 @@ impl Upload {
         }
         self.sync(mount, &mount.begin().await?).await?;
         let note = self.note.lock().await;
-        let stands = *note == Note::Confirmed && self.state.check().is_ok();
+        let stands = *note == NoteState::Confirmed && self.state.check().is_ok();
         Ok((stands && mount.session.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
     /// Creates the note on the first call, if the upload can be kept. A replacement already has a note from its OPEN.
-    async fn begin_note(&self, mount: &Mount) -> Result<Note, Failure> {
+    async fn begin_note(&self, mount: &Mount) -> Result<NoteState, FileError> {
         let mut note = self.note.lock().await;
-        if *note == Note::NotYet {
-            *note = Note::Never;
+        if *note == NoteState::NotYet {
+            *note = NoteState::Never;
             let can_keep = mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed();
             if can_keep && self.replaces.load(Ordering::Acquire) {
-                *note = Note::Confirmed;
+                *note = NoteState::Confirmed;
             } else if can_keep && self.is_name_free(mount).await {
                 let begun = mount.session.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
-                *note = if begun { Note::Unconfirmed } else { Note::Never };
+                *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
             }
         }
         Ok(*note)
@@ -100,7 +100,7 @@ impl Upload {
     /// Returns the gapless length without the last byte written. A client that saw the full size would consider the
     /// upload complete, and it would never be published.
     fn length_to_keep(&self) -> u64 {
-        let whole = self.written().whole;
+        let whole = self.written().prefix_len;
         if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
     }
 
@@ -110,20 +110,20 @@ impl Upload {
 
     /// Withdraws the length from the log before the file is published, renamed, shortened or unlinked. If this fails, a
     /// fence may still keep the file.
-    pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), Failure> {
+    pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), FileError> {
         let mut note = self.note.lock().await;
-        if matches!(*note, Note::Unconfirmed | Note::Confirmed) {
+        if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
             match self.replaces.load(Ordering::Acquire) {
                 true => mount.session.note_length(self.staged.name(), 0, false).await?,
                 false => mount.session.note(self.staged.name(), NoteStep::Forget).await?,
             };
         }
-        *note = Note::Never;
+        *note = NoteState::Never;
         Ok(())
     }
 
     pub(super) async fn may_be_kept(&self, mount: &Mount) -> bool {
-        let is_noted = *self.note.lock().await == Note::Confirmed;
+        let is_noted = *self.note.lock().await == NoteState::Confirmed;
         let is_wanted = !mount.config().keep.is_zero() && self.length_to_keep() > 0;
         is_noted
             && is_wanted
@@ -132,8 +132,8 @@ impl Upload {
             && (self.replaces.load(Ordering::Acquire) || self.is_name_free(mount).await)
     }
 
-    pub(super) async fn keep(&self, mount: &Mount) -> Result<(), Failure> {
-        *self.note.lock().await = Note::Never;
+    pub(super) async fn keep(&self, mount: &Mount) -> Result<(), FileError> {
+        *self.note.lock().await = NoteState::Never;
         let length = self.length_to_keep();
         self.make_part(mount, length).await?;
         if !mount.session.note_length(self.staged.name(), length, true).await? {
@@ -144,7 +144,7 @@ impl Upload {
     }
 
     /// Turns the first `length` bytes into a part, which counts as stored but has no name in the home.
-    pub(super) async fn make_part(&self, mount: &Mount, length: u64) -> Result<(), Failure> {
+    pub(super) async fn make_part(&self, mount: &Mount, length: u64) -> Result<(), FileError> {
         let guard = mount.session.lease_guard();
         // Never truncate a reviewed file, because the hook may have moved another link of it away.
         if !self.is_reviewed() {
@@ -158,7 +158,7 @@ impl Upload {
 }
 
 impl Session {
-    pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, Failure> {
+    pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {
         self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
     }
 

@@ -7,14 +7,14 @@ use flotilla_model::FileVerb;
 use flotilla_vfs::{FileStat, GuardRef};
 
 use super::Upload;
-use crate::actions::Call;
+use crate::actions::HookCall;
 use crate::mount::Change;
 use crate::mount::Mount;
-use crate::session::Via;
-use crate::{Failure, OpenFlags, VPath};
+use crate::session::RequestSource;
+use crate::{FileError, OpenFlags, VPath};
 
 pub(super) struct Review {
-    via: Via,
+    via: RequestSource,
     started: Instant,
     /// The stored file that the upload changes.
     pub base: Option<FileStat>,
@@ -29,7 +29,7 @@ impl Upload {
         if mount.reviews_uploads() {
             self.staged.writable(change).plan_review().await;
             self.review.get_or_init(|| Review {
-                via: Via::current(),
+                via: RequestSource::current(),
                 started: Instant::now(),
                 base,
                 has_made_base,
@@ -53,7 +53,7 @@ impl Upload {
         mount: &Mount,
         change: &Change<'_>,
         guard: &GuardRef,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, FileError> {
         let Some((review, actions)) = self.review.get().zip(mount.config().actions.as_ref()) else {
             return Ok(true);
         };
@@ -67,7 +67,7 @@ impl Upload {
         (event.size, event.elapsed_ms) =
             (self.size.load(Ordering::Acquire), review.started.elapsed().as_millis() as u64);
         review.is_called.store(true, Ordering::Release);
-        let call = Call {
+        let call = HookCall {
             action: event.verb.name(),
             event: &event,
             id: None,
@@ -83,15 +83,15 @@ impl Upload {
         }
         match &review.base {
             Some(base) if is_accepted && !reviewed.is_taken => self.check_base(mount, base, guard).await?,
-            Some(empty) if review.has_made_base => _ = mount.take_back(&path, empty.inode).await,
+            Some(empty) if review.has_made_base => _ = mount.remove_refused_upload(&path, empty.inode).await,
             _ => {}
         }
-        if is_accepted { Ok(!reviewed.is_taken) } else { Err(Failure::RefusedByHook) }
+        if is_accepted { Ok(!reviewed.is_taken) } else { Err(FileError::RefusedByHook) }
     }
 
-    async fn check_base(&self, mount: &Mount, base: &FileStat, guard: &GuardRef) -> Result<(), Failure> {
+    async fn check_base(&self, mount: &Mount, base: &FileStat, guard: &GuardRef) -> Result<(), FileError> {
         let now = self.staged.in_the_way(guard).await.map_err(|error| mount.failure(error))?;
         let is_same = now.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
-        if is_same { Ok(()) } else { Err(Failure::Invalid("the file was changed by another meanwhile".into())) }
+        if is_same { Ok(()) } else { Err(FileError::Invalid("the file was changed by another meanwhile".into())) }
     }
 }

@@ -11,14 +11,14 @@ use crate::mount::Mount;
 use crate::path::VPath;
 
 /// The size limit of the names that a session retains. Later files of a longer listing are not opened ahead.
-const LISTED_BYTES: usize = 256 << 10;
+const MAX_LISTED_BYTES: usize = 256 << 10;
 
 /// At most one task that opens a file ahead. Dropping it aborts the task.
-type Opening = JoinSet<VfsResult<Arc<dyn File>>>;
+type OpenAheadTask = JoinSet<VfsResult<Arc<dyn File>>>;
 
 /// The folder that was listed last.
 #[derive(Default)]
-pub(super) struct Listed {
+pub(super) struct DownloadSeries {
     folder: Option<VPath>,
     /// The file names in listing order, each terminated by a NUL.
     names: Vec<u8>,
@@ -30,13 +30,13 @@ struct Download {
     at: Instant,
     /// The account's activity at that time.
     activity: LogIndex,
-    /// The offset of the next name in `Listed::names`.
+    /// The offset of the next name in `DownloadSeries::names`.
     next: usize,
     /// The task that opens the next file.
-    opening: Opening,
+    opening: OpenAheadTask,
 }
 
-impl Listed {
+impl DownloadSeries {
     fn name_at(&self, start: usize) -> Option<&[u8]> {
         self.names[start..].split(|byte| *byte == 0).next().filter(|name| !name.is_empty())
     }
@@ -58,13 +58,13 @@ impl Mount {
         // A `pre-download` hook may put the file in place, so it must run before the open.
         let asks_hook = self.config().actions.as_ref().is_some_and(|all| all.on.contains("pre-download"));
         if self.has_series() && !asks_hook {
-            self.series().downloads = Listed { folder: Some(folder.clone()), ..Listed::default() };
+            self.series().downloads = DownloadSeries { folder: Some(folder.clone()), ..DownloadSeries::default() };
         }
     }
 
     pub(crate) fn note_listed(&self, folder: &VPath, entries: &[DirEntry]) {
         let listed = &mut self.series().downloads;
-        if listed.folder.as_ref() == Some(folder) && listed.names.len() < LISTED_BYTES {
+        if listed.folder.as_ref() == Some(folder) && listed.names.len() < MAX_LISTED_BYTES {
             let files = entries.iter().filter(|entry| entry.stat.kind == FileKind::File);
             listed.names.extend(files.flat_map(|entry| entry.name.iter().chain(&[0])));
         }
@@ -88,7 +88,7 @@ impl Mount {
 
     /// Records a download, and returns the task that opened it ahead, if any. After two consecutive files of the
     /// listing, it starts opening the next.
-    fn note_download(&self, path: &VPath, guard: &GuardRef) -> Option<Opening> {
+    fn note_download(&self, path: &VPath, guard: &GuardRef) -> Option<OpenAheadTask> {
         let listed = &mut self.series().downloads;
         let last = listed.last.take();
         let folder = listed.folder.clone().filter(|folder| *folder == path.parent())?;
@@ -96,7 +96,7 @@ impl Mount {
         let neighbour = last.filter(|last| listed.name_at(last.next) == Some(path.name()));
         let start = neighbour.as_ref().map(|last| last.next).or_else(|| listed.start_of(path.name()))?;
         let before = neighbour.filter(|last| last.activity == activity && self.follows(last.at));
-        let (at, next, mut opening) = (Instant::now(), start + path.name().len() + 1, Opening::new());
+        let (at, next, mut opening) = (Instant::now(), start + path.name().len() + 1, OpenAheadTask::new());
         if let Some(name) = listed.name_at(next).filter(|_| before.is_some()) {
             let (root, path, guard) = (self.root.clone(), folder.join(name), Arc::clone(guard));
             opening.spawn(async move { root.open(path.as_bytes(), &guard).await });

@@ -13,9 +13,9 @@ use crate::path::VPath;
 /// saves.
 const LISTING_UPLOAD: u64 = 4;
 /// The number of known names at which a series ends.
-const MOST_NAMES: usize = 25_000;
+const MAX_NAMES: usize = 25_000;
 
-pub(super) struct Filling {
+pub(super) struct UploadSeries {
     /// Distinguishes this series from a later one.
     number: u64,
     folder: VPath,
@@ -27,7 +27,7 @@ pub(super) struct Filling {
     is_listed: bool,
 }
 
-impl Filling {
+impl UploadSeries {
     fn is_free(&self, name: &[u8]) -> bool {
         self.is_listed && !self.taken.contains(&hash(name))
     }
@@ -60,7 +60,7 @@ impl Mount {
         let before = series.take().filter(|before| before.folder == folder && self.follows(before.at));
         self.activity_if_alone()?;
         let at = Instant::now();
-        let filling = series.insert(before.unwrap_or_else(|| Filling {
+        let filling = series.insert(before.unwrap_or_else(|| UploadSeries {
             number: self.session.next_handle(),
             folder,
             uploads: 0,
@@ -77,7 +77,7 @@ impl Mount {
     pub(crate) fn note_taken(&self, path: &VPath) {
         let series = &mut self.series().uploads;
         match series {
-            Some(filling) if filling.folder == path.parent() && filling.taken.len() < MOST_NAMES => {
+            Some(filling) if filling.folder == path.parent() && filling.taken.len() < MAX_NAMES => {
                 filling.taken.insert(hash(path.name()));
             }
             _ => *series = None,

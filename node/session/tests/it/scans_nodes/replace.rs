@@ -10,15 +10,15 @@ const LARGE: usize = 300_000;
 const FULL: usize = QUOTA as usize;
 
 /// Opens a session on each node, and stores a file that takes more than half of the quota.
-async fn with_a_large_file() -> (Town, Admitted, Admitted) {
+async fn with_a_large_file() -> (Town, AdmittedSession, AdmittedSession) {
     let town = Town::of_today().await;
     let (one, two) = (town.session(0).await, town.session(1).await);
     put(one.session(), "/f", &[1; LARGE]).await.unwrap();
     (town, one, two)
 }
 
-fn assert_no_room<T: std::fmt::Debug>(outcome: Result<T, Failure>) {
-    assert!(matches!(outcome, Err(Failure::QuotaExceeded(_))), "{outcome:?}");
+fn assert_no_room<T: std::fmt::Debug>(outcome: Result<T, FileError>) {
+    assert!(matches!(outcome, Err(FileError::QuotaExceeded(_))), "{outcome:?}");
 }
 
 #[tokio::test]

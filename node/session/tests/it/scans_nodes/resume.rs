@@ -8,7 +8,7 @@ use crate::house::{get, list, put};
 
 impl Town {
     /// Begins an upload, and waits until the log has its length. One more byte is written, which is never kept.
-    async fn noted(&self, node: usize, path: &str, content: &[u8]) -> (Admitted, Arc<dyn OpenFile>) {
+    async fn noted(&self, node: usize, path: &str, content: &[u8]) -> (AdmittedSession, Arc<dyn OpenFile>) {
         let admitted = self.session(node).await;
         let file = begin(admitted.session(), path, &[content, b"?"].concat()).await;
         let is_noted = || {
@@ -25,17 +25,17 @@ impl Town {
     }
 }
 
-async fn cut(admitted: Admitted) {
+async fn cut(admitted: AdmittedSession) {
     admitted.session().finish("the line broke");
     admitted.session().closed().await;
 }
 
-async fn append(session: &Session, content: &[u8]) -> Result<Arc<dyn OpenFile>, Failure> {
+async fn append(session: &Session, content: &[u8]) -> Result<Arc<dyn OpenFile>, FileError> {
     let file = session.open(b"/f", OpenFlags { append: true, truncate: false, ..ANEW }, SetStat::default()).await?;
     file.write(0, content.to_vec().into()).await.map(|()| file)
 }
 
-async fn size(admitted: &Admitted, path: &str) -> Option<u64> {
+async fn size(admitted: &AdmittedSession, path: &str) -> Option<u64> {
     admitted.session().stat(path.as_bytes()).await.ok().map(|found| found.size)
 }
 
@@ -70,9 +70,9 @@ async fn of_two_clients_that_resume_one_is_refused_also_when_the_other_has_finis
         assert_eq!(size(client, "/f").await, Some(4));
     }
     let file = append(all[0].session(), b"two").await.unwrap();
-    assert!(matches!(append(all[1].session(), b"two").await, Err(Failure::UploadTaken)));
+    assert!(matches!(append(all[1].session(), b"two").await, Err(FileError::UploadTaken)));
     file.close().await.unwrap();
-    assert!(matches!(append(all[2].session(), b"two").await, Err(Failure::UploadTaken)));
+    assert!(matches!(append(all[2].session(), b"two").await, Err(FileError::UploadTaken)));
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
 }
 
@@ -112,7 +112,7 @@ async fn a_resumed_upload_beyond_a_lowered_quota_is_refused_and_gives_all_back()
     let town = Town::of_today().await;
     town.interrupt("/f", &[1; 1_000]).await;
     town.update(UserPatch { quota_size: Some(500), ..UserPatch::default() });
-    assert!(matches!(append(town.session(1).await.session(), b"more").await, Err(Failure::QuotaExceeded(_))));
+    assert!(matches!(append(town.session(1).await.session(), b"more").await, Err(FileError::QuotaExceeded(_))));
     town.assert_counts(0, 0).await;
 }
 
@@ -202,7 +202,7 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     town.interrupt("/f", b"one ").await;
     let second = town.session(1).await;
     let to_read = second.session().open(b"/f", OpenFlags { read: true, truncate: false, ..ANEW }, SetStat::default());
-    assert!(matches!(to_read.await, Err(Failure::NotAllowed("download"))));
+    assert!(matches!(to_read.await, Err(FileError::NotAllowed("download"))));
     append(second.session(), b"two").await.unwrap().close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
 }
@@ -275,7 +275,7 @@ async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
                 second.session().open(b"/f", OpenFlags { truncate: false, ..ANEW }, SetStat::default()).await.unwrap();
             file.write(offset, data.into()).await.unwrap();
             assert_eq!((file.close().await.is_ok(), town.on_disk("f").unwrap()), (data == stored, stored.into()));
-            assert_eq!(matches!(append(second.session(), b"").await, Err(Failure::CannotResume)), data != stored);
+            assert_eq!(matches!(append(second.session(), b"").await, Err(FileError::CannotResume)), data != stored);
         }
     }
 }

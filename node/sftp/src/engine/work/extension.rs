@@ -1,7 +1,7 @@
 //! Extensions that take more than one call: copies, checksums, homes and names of owners.
 
 use bytes::Bytes;
-use flotilla_session::{Failure, Files, OpenFile};
+use flotilla_session::{FileError, Files, OpenFile};
 
 use crate::checksum::{self, Checksum, next_piece};
 use crate::codec::{Check, reply};
@@ -17,10 +17,10 @@ pub(super) async fn copy(
     (offset, length): (u64, u64),
     to: &dyn OpenFile,
     at: u64,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, FileError> {
     let source = from.stat().await?;
     if source.inode == to.stat().await?.inode {
-        return Err(Failure::Invalid("a file cannot be copied onto itself".into()));
+        return Err(FileError::Invalid("a file cannot be copied onto itself".into()));
     }
     let end = if length == 0 { source.size } else { offset.saturating_add(length) };
     let (mut range, mut at) = (offset..end.min(source.size), at);
@@ -40,9 +40,9 @@ pub(super) async fn copy(
     }
 }
 
-pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<Bytes, Failure> {
+pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<Bytes, FileError> {
     let algorithm = asked.algorithm.unwrap_or_default();
-    let sum = Checksum::named(&algorithm).ok_or(Failure::Unsupported("none of these checksums"))?;
+    let sum = Checksum::named(&algorithm).ok_or(FileError::Unsupported("none of these checksums"))?;
     let size = file.stat().await?.size;
     let end = if asked.length == 0 { size } else { size.min(asked.offset.saturating_add(asked.length)) };
     if asked.block == 0 {
@@ -50,7 +50,7 @@ pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<
     }
     let blocks = end.saturating_sub(asked.offset).div_ceil(asked.block.into());
     if asked.block < MIN_BLOCK || blocks > (MAX_SUMS / sum.clone().finish().len()) as u64 {
-        return Err(Failure::Invalid(format!(
+        return Err(FileError::Invalid(format!(
             "blocks need {MIN_BLOCK} bytes, and their checksums must fit into {MAX_SUMS}"
         )));
     }
@@ -61,18 +61,18 @@ pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<
     Ok(reply::checksums(id, asked.names_extension, &algorithm, &sums))
 }
 
-pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: Check) -> Result<Bytes, Failure> {
+pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: Check) -> Result<Bytes, FileError> {
     let file = checksum::open(files, path).await?;
     let checked = check(id, &*file, asked).await;
     file.close().await.and(checked)
 }
 
 /// Resolves a path, expanding `~` and the user's own `~NAME` to the root. Other users' homes are not found.
-pub(super) async fn expand(files: &dyn Files, path: &[u8]) -> Result<Vec<u8>, Failure> {
+pub(super) async fn expand(files: &dyn Files, path: &[u8]) -> Result<Vec<u8>, FileError> {
     let Some(rest) = path.strip_prefix(b"~") else { return files.real_path(path).await };
     let (user, below) = rest.split_at(rest.iter().position(|byte| *byte == b'/').unwrap_or(rest.len()));
     if !user.is_empty() && user != files.owner().as_bytes() {
-        return Err(Failure::NotFound);
+        return Err(FileError::NotFound);
     }
     files.real_path(&[b"/", below].concat()).await
 }

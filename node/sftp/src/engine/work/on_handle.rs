@@ -1,7 +1,7 @@
 //! Jobs on an open file or directory.
 
 use bytes::Bytes;
-use flotilla_session::{Failure, Files, OpenFile, SetStat};
+use flotilla_session::{FileError, Files, OpenFile, SetStat};
 
 use super::{LISTING_REPLY_BYTES, Outcome, Target, extension};
 use crate::{
@@ -97,7 +97,7 @@ impl HandleWork {
                 Outcome::of(extension::copy(id, &*from, (offset, length), file, at).await, |reply| reply)
             }
             Self::Space | Self::ReadDir | Self::Copy { .. } => {
-                Outcome::Failed(Failure::Unsupported("a directory's request on a file"))
+                Outcome::Failed(FileError::Unsupported("a directory's request on a file"))
             }
         }
     }
@@ -120,7 +120,7 @@ pub(in crate::engine) fn read_cached(
     file: &dyn OpenFile,
     offset: u64,
     length: usize,
-) -> Option<Result<Bytes, Failure>> {
+) -> Option<Result<Bytes, FileError>> {
     let mut out = reply::begin_data(id, length);
     loop {
         // A short read can mean that the rest is not cached. Only an empty read means the end of the file.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flotilla_session::{DirEntry, Failure, FileKind, FileStat, Files, OpenDir};
+use flotilla_session::{DirEntry, FileError, FileKind, FileStat, Files, OpenDir};
 
 use crate::codec::reply::{self, Names};
 
@@ -20,7 +20,7 @@ pub(in crate::engine) struct Listing {
     ready: VecDeque<DirEntry>,
     ended: bool,
     /// An error to report after the entries that preceded it.
-    failure: Option<Failure>,
+    failure: Option<FileError>,
 }
 
 impl Listing {
@@ -35,7 +35,7 @@ impl Listing {
         Self { source, ready, ended: false, failure: None }
     }
 
-    pub async fn next_reply(&mut self, id: u32) -> Result<Bytes, Failure> {
+    pub async fn next_reply(&mut self, id: u32) -> Result<Bytes, FileError> {
         let mut names = Names::new(id, now_s());
         while (names.count() as usize) < ENTRIES && self.refill(ENTRIES - names.count() as usize).await {
             if !self.move_to(&mut names) {

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use flotilla_session::{Failure, Files, OpenFile, OpenFlags, SetStat};
+use flotilla_session::{FileError, Files, OpenFile, OpenFlags, SetStat};
 use tokio::io::AsyncReadExt;
 
 use super::{MAX_DEPTH, Scp, about, broken, join};
@@ -88,7 +88,7 @@ impl Scp<'_> {
     }
 
     /// Receives a file's data. It continues reading after a failed write, because the client sends all data regardless.
-    async fn take_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), Failure>> {
+    async fn take_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), FileError>> {
         self.answer(path, Ok(())).await?;
         let (mut offset, mut written) = (0, Ok(()));
         while offset < size {
@@ -98,7 +98,7 @@ impl Scp<'_> {
             match &written {
                 _ if length == 0 => return Err(broken("the data ends early")),
                 Ok(()) => written = file.write(offset, data.freeze()).await,
-                Err(failure @ Failure::SessionOver(_)) => return Err(about(path, failure)),
+                Err(failure @ FileError::SessionOver(_)) => return Err(about(path, failure)),
                 Err(_) => {}
             }
             offset += length;
@@ -108,7 +108,7 @@ impl Scp<'_> {
         }
         // A client that cannot read its file sends filler. Truncate it, so that no upload resumes after the filler.
         let _ = file.set_stat(SetStat { size: Some(0), ..SetStat::default() }).await;
-        Ok(Err(Failure::Invalid("the client could not send all of it".into())))
+        Ok(Err(FileError::Invalid("the client could not send all of it".into())))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 
 use flotilla_model::rights::fits;
-use flotilla_session::{Failure, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat, VPath};
+use flotilla_session::{FileError, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat, VPath};
 use flotilla_sftp::checksum::next_piece;
 use tokio::io::AsyncWriteExt;
 
@@ -52,7 +52,7 @@ impl Scp<'_> {
                 return Ok(());
             }
         };
-        self.answer(path, Err(Failure::Invalid(refusal.into()))).await
+        self.answer(path, Err(FileError::Invalid(refusal.into()))).await
     }
 
     /// Sends the entries of `folder` that match the filter, and returns their number.

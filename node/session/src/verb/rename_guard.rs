@@ -5,28 +5,33 @@ use std::sync::Arc;
 use flotilla_model::{AccountId, State};
 use flotilla_vfs::{Guard, GuardRef, InodeName, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
-use crate::ledger::Moving;
+use crate::ledger::MoveGuard;
 use crate::mount::{Change, Mount};
-use crate::rights::Rights;
-use crate::session::named;
+use crate::rights::RightsGuard;
+use crate::session::credited_inode;
 
-pub(super) struct Mover {
-    rights: Arc<Rights>,
+pub(super) struct RenameGuard {
+    rights: Arc<RightsGuard>,
     account: AccountId,
     state: Arc<State>,
-    _moving: Moving,
+    _moving: MoveGuard,
 }
 
-impl Mover {
+impl RenameGuard {
     /// Creates the guard. It notifies the quota engine before it reads the state. So either the guard sees a claim, or
     /// the answer to that claim waits until the guard is dropped.
-    pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<Rights>) -> GuardRef {
-        let _moving = change.account.moving();
-        Arc::new(Mover { rights: Arc::clone(rights), account: mount.account_id, state: mount.session.state(), _moving })
+    pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<RightsGuard>) -> GuardRef {
+        let _moving = change.account.begin_rename();
+        Arc::new(RenameGuard {
+            rights: Arc::clone(rights),
+            account: mount.account_id,
+            state: mount.session.state(),
+            _moving,
+        })
     }
 }
 
-impl Guard for Mover {
+impl Guard for RenameGuard {
     fn check(&self) -> Result<(), Stopped> {
         self.rights.check()
     }
@@ -40,7 +45,7 @@ impl Guard for Mover {
     }
 
     fn may_move(&self, file: InodeName) -> VfsResult<()> {
-        match self.state.is_lent(self.account, named(file)) {
+        match self.state.is_lent(self.account, credited_inode(file)) {
             true => Err(VfsError::Invalid("the file is being replaced, and the quota has no room for both")),
             false => Ok(()),
         }

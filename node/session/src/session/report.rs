@@ -4,56 +4,56 @@ use flotilla_model::command::FilesCommand;
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb};
 
 use super::Session;
-use crate::actions::{self, Call};
-use crate::files::{Failure, OpenFlags};
+use crate::actions::{self, HookCall};
+use crate::files::{FileError, OpenFlags};
 use crate::mount::Line;
 use crate::path::VPath;
 
 /// The kind of channel that a request came through. One connection can carry all three.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Via {
+pub enum RequestSource {
     Sftp,
     Scp,
     /// A command that reads files without sending them.
     Command,
 }
 
-tokio::task_local!(static VIA: Via);
+tokio::task_local!(static VIA: RequestSource);
 
-impl Via {
+impl RequestSource {
     /// Attributes all requests that `work` makes to this kind of channel.
     pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         VIA.scope(self, work)
     }
 
-    pub(crate) fn current() -> Via {
-        VIA.try_with(|via| *via).unwrap_or(Via::Sftp)
+    pub(crate) fn current() -> RequestSource {
+        VIA.try_with(|via| *via).unwrap_or(RequestSource::Sftp)
     }
 }
 
 impl Session {
-    pub(crate) fn protocol(&self, via: Via) -> &'static str {
+    pub(crate) fn protocol(&self, via: RequestSource) -> &'static str {
         match via {
-            Via::Sftp => self.connection.protocol().name(),
-            Via::Scp => "SCP",
-            Via::Command => "SSH",
+            RequestSource::Sftp => self.connection.protocol().name(),
+            RequestSource::Scp => "SCP",
+            RequestSource::Command => "SSH",
         }
     }
 
     /// Reports an event to the hook and the history. Call it before the reply, so that the action has by then run or is
     /// pending in the log.
-    pub(crate) async fn tell(&self, mut event: FileEvent) -> Result<(), Failure> {
+    pub(crate) async fn report(&self, mut event: FileEvent) -> Result<(), FileError> {
         let (config, action) = (&self.services.config, event.verb.name());
         let mut outcome = Ok(());
         match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
             None => {}
-            Some(actions) if actions.sync.contains(action) || !self.log_knows_uploads() => {
+            Some(actions) if actions.sync.contains(action) || !self.log_supports_uploads() => {
                 let agrees = actions
-                    .call(Call { action, event: &event, id: None, flags: OpenFlags::default(), staged: None })
+                    .call(HookCall { action, event: &event, id: None, flags: OpenFlags::default(), staged: None })
                     .await;
                 let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
                 if !agrees && can_refuse && actions.sync.contains(action) {
-                    (event.status, outcome) = (FileStatus::Failed, Err(Failure::RefusedByHook));
+                    (event.status, outcome) = (FileStatus::Failed, Err(FileError::RefusedByHook));
                 }
             }
             Some(_) => match self.submit(Command::Files(FilesCommand::Owe(Box::new(event.clone())))).await?.reply {
@@ -67,21 +67,25 @@ impl Session {
 
     /// Adds an event to the history.
     pub(crate) fn record(&self, event: FileEvent) {
-        if self.services.config.file_events && self.log_knows_uploads() {
+        if self.services.config.file_events && self.log_supports_uploads() {
             self.services.journal.add(event);
         }
     }
 
-    pub async fn tell_ssh_command(&self, command: &str, path: Option<&VPath>, is_ok: bool) {
+    pub async fn report_ssh_command(&self, command: &str, path: Option<&VPath>, is_ok: bool) {
         let home = self.home();
         let Ok(_work) = home.begin().await else { return };
         let status = if is_ok { FileStatus::Ok } else { FileStatus::Failed };
         if is_ok {
-            home.log_command("SSHCommand", Via::Command, Line { path, ssh_command: Some(command), ..Line::default() });
+            home.log_command(
+                "SSHCommand",
+                RequestSource::Command,
+                Line { path, ssh_command: Some(command), ..Line::default() },
+            );
         }
-        let event = home.event(FileVerb::SshCommand, Via::Command, path);
+        let event = home.event(FileVerb::SshCommand, RequestSource::Command, path);
         // The error is ignored, because a session that is over sends nothing more.
-        let _ = self.tell(FileEvent { command: command.to_owned(), status, ..event }).await;
+        let _ = self.report(FileEvent { command: command.to_owned(), status, ..event }).await;
     }
 
     /// Returns SFTPGo's `sender` field for a verb's log line.

@@ -1,7 +1,7 @@
 //! The login monitor of a node. Operators can query it through any node.
 
-mod book;
 mod cause;
+mod history;
 mod offers;
 
 use std::net::IpAddr;
@@ -11,25 +11,25 @@ use flotilla_auth::Cidr;
 use flotilla_cluster::login_monitor::{BanList, LoginQuery, LoginReport, MAX_ROWS, RefusedLogin};
 use parking_lot::Mutex;
 
-use self::book::Book;
-pub use self::cause::{Cause, Why};
-pub(crate) use self::offers::{Offer, Offers};
+pub use self::cause::{RefusalCause, RefusalReason};
+use self::history::RefusalHistory;
+pub(crate) use self::offers::{KeyOffer, KeyOffers};
 
 /// Longer usernames are truncated to this many characters in logs and lists.
-const NAME_CHARS: usize = 255;
+const MAX_NAME_CHARS: usize = 255;
 /// RFC 4253 section 4.2 limits a version string to 255 bytes.
-const CLIENT_CHARS: usize = 255;
-const REASON_CHARS: usize = 1_000;
+const MAX_CLIENT_CHARS: usize = 255;
+const MAX_REASON_CHARS: usize = 1_000;
 
 /// Records this node's refused logins and lists its banned addresses.
 #[derive(Default)]
-pub struct Door {
-    refused: Book,
-    holds: Mutex<Vec<Arc<dyn BanList>>>,
+pub struct LoginMonitor {
+    refused: RefusalHistory,
+    ban_lists: Mutex<Vec<Arc<dyn BanList>>>,
 }
 
 /// The client of a refused login. Fields that are not known yet are empty.
-pub(crate) struct Visitor<'a> {
+pub(crate) struct RefusedClient<'a> {
     pub address: IpAddr,
     pub client: &'a str,
     pub username: &'a str,
@@ -41,18 +41,20 @@ pub(crate) struct Visitor<'a> {
     pub guessed_nothing: bool,
 }
 
-impl Door {
+impl LoginMonitor {
     /// Registers a ban list, so that operators can list and lift its bans.
-    pub fn add(&self, holds: Arc<dyn BanList>) {
-        self.holds().push(holds);
+    pub fn add_ban_list(&self, holds: Arc<dyn BanList>) {
+        self.ban_lists().push(holds);
     }
 
     /// Records a connection that was refused before any login attempt. The first refusal is logged at once. Repeats are
     /// logged at most once a minute, with their count.
-    pub fn turned_away(&self, address: IpAddr, client: &str, why: &Why) {
-        let refused =
-            row(&Visitor { address, client, username: "", method: "", is_user: false, guessed_nothing: false }, why);
-        let Some(times) = self.refused.note(refused.clone(), false) else { return };
+    pub fn record_refused_connection(&self, address: IpAddr, client: &str, why: &RefusalReason) {
+        let refused = row(
+            &RefusedClient { address, client, username: "", method: "", is_user: false, guessed_nothing: false },
+            why,
+        );
+        let Some(times) = self.refused.record(refused.clone(), false) else { return };
         tracing::info!(
             sender = "turned_away",
             client_ip = %refused.address,
@@ -66,7 +68,7 @@ impl Door {
 
     /// Records and logs a failed login. Log filters depend on the order of the fields, so text from the client must not
     /// come first.
-    pub(crate) fn refused(&self, visitor: &Visitor<'_>, protocol: &str, why: &Why) {
+    pub(crate) fn refused(&self, visitor: &RefusedClient<'_>, protocol: &str, why: &RefusalReason) {
         let refused = row(visitor, why);
         let sender = if visitor.guessed_nothing { "login_given_up" } else { "connection_failed" };
         tracing::info!(
@@ -80,14 +82,14 @@ impl Door {
             error = refused.reason,
             "login refused"
         );
-        self.refused.note(refused, visitor.is_user);
+        self.refused.record(refused, visitor.is_user);
     }
 
     pub(crate) fn answer(&self, question: LoginQuery) -> LoginReport {
         match question {
             LoginQuery::Refused => LoginReport::Refused(self.refused.rows()),
             LoginQuery::Held => {
-                let held = self.holds().iter().flat_map(|holds| holds.bans()).take(MAX_ROWS).collect();
+                let held = self.ban_lists().iter().flat_map(|holds| holds.bans()).take(MAX_ROWS).collect();
                 LoginReport::Held(held)
             }
             LoginQuery::Release { range } => match range.parse::<Cidr>() {
@@ -98,29 +100,29 @@ impl Door {
     }
 
     fn release(&self, range: &Cidr) -> LoginReport {
-        self.holds().iter().for_each(|holds| holds.release(&|source| range.contains(source)));
+        self.ban_lists().iter().for_each(|holds| holds.release(&|source| range.contains(source)));
         LoginReport::Released
     }
 
-    fn holds(&self) -> parking_lot::MutexGuard<'_, Vec<Arc<dyn BanList>>> {
-        self.holds.lock()
+    fn ban_lists(&self) -> parking_lot::MutexGuard<'_, Vec<Arc<dyn BanList>>> {
+        self.ban_lists.lock()
     }
 }
 
-fn row(visitor: &Visitor<'_>, why: &Why) -> RefusedLogin {
+fn row(visitor: &RefusedClient<'_>, why: &RefusalReason) -> RefusedLogin {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     RefusedLogin {
         at: now.map_or(0, |since| since.as_millis() as u64),
         times: 1,
-        username: cut(visitor.username, NAME_CHARS),
+        username: truncate(visitor.username, MAX_NAME_CHARS),
         address: visitor.address.to_canonical(),
         method: visitor.method.to_owned(),
-        client: cut(visitor.client, CLIENT_CHARS),
-        cause: why.cause.word().to_owned(),
-        reason: cut(&why.text, REASON_CHARS),
+        client: truncate(visitor.client, MAX_CLIENT_CHARS),
+        cause: why.cause.as_str().to_owned(),
+        reason: truncate(&why.text, MAX_REASON_CHARS),
     }
 }
 
-fn cut(text: &str, chars: usize) -> String {
+fn truncate(text: &str, chars: usize) -> String {
     text.chars().take(chars).collect()
 }

@@ -10,18 +10,18 @@ use tokio::time::Instant;
 
 use crate::connection::Connection;
 use crate::core::Core;
-use crate::door::{Cause, Why};
-use crate::filters::{self, Attempt};
+use crate::filters::{self, LoginAttempt};
 use crate::login::Credential;
+use crate::login_monitor::{RefusalCause, RefusalReason};
 
 /// The longest wait for a quorum at a login.
 pub(super) const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
-pub(super) enum Judged {
+pub(super) enum LoginVerdict {
     /// The credential is valid for this user record.
-    Right(Arc<User>),
+    Valid(Arc<User>),
     /// The login is rejected. Only operators see the reason.
-    Wrong(Why),
+    Rejected(RefusalReason),
     Unavailable(String),
 }
 
@@ -35,9 +35,9 @@ pub(super) struct Login<'a> {
 }
 
 impl Login<'_> {
-    pub fn attempt(&self) -> Attempt {
+    pub fn attempt(&self) -> LoginAttempt {
         let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        Attempt {
+        LoginAttempt {
             address: self.connection.remote().ip(),
             protocol: self.connection.protocol(),
             method: self.credential.method(),
@@ -51,17 +51,21 @@ impl Login<'_> {
     }
 
     /// Verifies the credential against the local state. Rejects it only after a read barrier, because the node may lag.
-    pub async fn judge_fresh(&self) -> Judged {
-        let (seen, judged) = self.judge_local().await;
-        let Judged::Wrong(why) = judged else { return judged };
+    pub async fn verify_fresh(&self) -> LoginVerdict {
+        let (seen, verdict) = self.verify_local().await;
+        let LoginVerdict::Rejected(why) = verdict else { return verdict };
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("refusal-without-barrier") {
-            return Judged::Wrong(why);
+            return LoginVerdict::Rejected(why);
         }
         if let Err(error) = self.core.services.cluster.refusal_barrier(self.election_wait()).await {
-            return Judged::Unavailable(error.to_string());
+            return LoginVerdict::Unavailable(error.to_string());
         }
-        if self.record().as_deref().map(identity) == seen { Judged::Wrong(why) } else { self.judge_local().await.1 }
+        if self.record().as_deref().map(identity) == seen {
+            LoginVerdict::Rejected(why)
+        } else {
+            self.verify_local().await.1
+        }
     }
 
     pub fn record(&self) -> Option<Arc<User>> {
@@ -70,25 +74,25 @@ impl Login<'_> {
 
     /// Verifies the credential against the local state. Also returns the incarnation and credential revision that it
     /// used.
-    pub async fn judge_local(&self) -> (Option<(LogIndex, LogIndex)>, Judged) {
+    pub async fn verify_local(&self) -> (Option<(LogIndex, LogIndex)>, LoginVerdict) {
         let record = self.record();
         let seen = record.as_deref().map(identity);
-        let forbidden = record.as_deref().map(|user| filters::judge(user, self.attempt()));
+        let forbidden = record.as_deref().map(|user| filters::check_login(user, self.attempt()));
         let usable = record.clone().filter(|_| matches!(forbidden, Some(Ok(()))));
         let why = match forbidden {
             None => unknown_user(),
-            Some(Ok(())) => Cause::WrongCredential.because(self.wrong(record.as_deref())),
-            Some(Err(forbidden)) => forbidden.why(),
+            Some(Ok(())) => RefusalCause::WrongCredential.because(self.rejection_text(record.as_deref())),
+            Some(Err(forbidden)) => forbidden.reason(),
         };
-        let judged = match (self.verify(usable.as_deref()).await, usable) {
-            (Verdict::Right, Some(user)) => Judged::Right(user),
-            (Verdict::Busy, _) => Judged::Unavailable("too many logins at this moment, try again later".into()),
-            _ => Judged::Wrong(why),
+        let verdict = match (self.verify(usable.as_deref()).await, usable) {
+            (Verdict::Right, Some(user)) => LoginVerdict::Valid(user),
+            (Verdict::Busy, _) => LoginVerdict::Unavailable("too many logins at this moment, try again later".into()),
+            _ => LoginVerdict::Rejected(why),
         };
-        (seen, judged)
+        (seen, verdict)
     }
 
-    fn wrong(&self, user: Option<&User>) -> &'static str {
+    fn rejection_text(&self, user: Option<&User>) -> &'static str {
         let has = |is_there: fn(&User) -> bool| user.is_some_and(is_there);
         match self.credential {
             Credential::Password(_) if !has(|user| user.password_hash.is_some()) => "user has no password",
@@ -123,8 +127,8 @@ impl Login<'_> {
     }
 }
 
-pub(super) fn unknown_user() -> Why {
-    Cause::UnknownUser.because("user does not exist")
+pub(super) fn unknown_user() -> RefusalReason {
+    RefusalCause::UnknownUser.because("user does not exist")
 }
 
 fn identity(user: &User) -> (LogIndex, LogIndex) {

@@ -19,7 +19,7 @@ impl Inner {
             return Amount::ZERO;
         };
         let limits = user.limits();
-        let here: Amount = self.books_of(row.id).iter().map(|book| book.lock().book().spendable(limits)).sum();
+        let here: Amount = self.engines_of(row.id).iter().map(|engine| engine.lock().engine().spendable(limits)).sum();
         let enough = Amount::new(INITIAL_PREFETCH.bytes / 2, INITIAL_PREFETCH.files / 2).fits(here);
         if enough { Amount::ZERO } else { INITIAL_PREFETCH }
     }
@@ -34,7 +34,7 @@ impl Inner {
                 state
                     .sessions_of_node(own)
                     .filter(|row| row.opened_index > before)
-                    .for_each(|row| self.take(state, row));
+                    .for_each(|row| self.take_first_grant(state, row));
                 self.forget_reserved(|id| state.live_session(id).is_none());
             }
             StateChange::Rows(effects) => {
@@ -47,7 +47,7 @@ impl Inner {
                     .collect();
                 for id in &sessions {
                     if let Some(row) = state.live_session(*id).filter(|row| row.opened_index > before) {
-                        self.take(state, row);
+                        self.take_first_grant(state, row);
                     }
                 }
                 if effects.iter().any(|effect| matches!(effect, Effect::Node(_))) {
@@ -60,14 +60,14 @@ impl Inner {
         *self.seen.lock().expect("no panic while locked") = Arc::clone(state);
     }
 
-    fn take(self: &Arc<Self>, state: &State, session: &Session) {
+    fn take_first_grant(self: &Arc<Self>, state: &State, session: &Session) {
         let Some(first) = session.first_grant else { return };
         let Some(lease) = self.cluster.lease().filter(|lease| lease.epoch() == session.id.epoch) else { return };
         let Some(row) = state.account(session.account) else { return };
         // Count the session as entered already. Otherwise the engine would return the grant before the session enters.
-        let Some(book) = self.open_book(row, &lease, |_| true) else { return };
-        self.reserved.lock().expect("no panic while locked").insert(session.id, book.key);
-        book.on(Event::FirstGrant(first, session.opened_index));
+        let Some(engine) = self.open_engine(row, &lease, |_| true) else { return };
+        self.reserved.lock().expect("no panic while locked").insert(session.id, engine.key);
+        engine.on(Event::FirstGrant(first, session.opened_index));
     }
 
     /// Removes the session's reservation. Returns `true` if it had one, so the engine already counts it as entered.
@@ -83,8 +83,8 @@ impl Inner {
             let ids: Vec<SessionId> = reserved.keys().copied().filter(|id| over(*id)).collect();
             ids.iter().filter_map(|id| reserved.remove(id)).collect()
         };
-        for book in gone.into_iter().filter_map(|key| self.book(key)) {
-            book.on(Event::Leave);
+        for engine in gone.into_iter().filter_map(|key| self.engine(key)) {
+            engine.on(Event::Leave);
         }
     }
 

@@ -7,8 +7,8 @@ use flotilla_model::Amount;
 use flotilla_model::command::RecountCause;
 
 use super::Mount;
-use crate::files::Failure;
-use crate::ledger::{Charge, Room};
+use crate::files::FileError;
+use crate::ledger::{Charge, LimitBalance};
 use crate::session::Work;
 
 impl Mount {
@@ -23,7 +23,7 @@ impl Mount {
     }
 
     /// Raises `charge` to this total, and waits for quota if needed.
-    pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
+    pub(crate) async fn raise(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), FileError> {
         if charge.try_raise_to(bytes, files) {
             return Ok(());
         }
@@ -36,8 +36,14 @@ impl Mount {
     }
 
     /// Raises `charge` to this total with quota from the log. Evicts kept uploads before it refuses.
-    pub(crate) async fn make_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> Result<(), Failure> {
-        self.session.services.captures.measured(self.account_id).await;
+    pub(crate) async fn make_room(
+        &self,
+        work: &Work,
+        charge: &Charge,
+        bytes: u64,
+        files: u64,
+    ) -> Result<(), FileError> {
+        self.session.services.captures.wait_until_measured(self.account_id).await;
         // A `pre-delete` hook may have moved files out of the home.
         let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
         if has_hook
@@ -49,11 +55,11 @@ impl Mount {
         if !self.kept_at_rest().is_empty() && !charge.raise_if_free(bytes, files, &work.guard).await {
             self.await_answers().await;
             self.session.check()?;
-            let free = self.account()?.room_left();
-            let left = |room: Option<Room>| room.map_or(u64::MAX, |room| room.left);
+            let free = self.account()?.remaining_quota();
+            let left = |room: Option<LimitBalance>| room.map_or(u64::MAX, |room| room.left);
             self.evict(Amount::of(bytes, files) - charge.held() - Amount::of(left(free.bytes), left(free.files)))
                 .await?;
-            self.session.services.captures.measured(self.account_id).await;
+            self.session.services.captures.wait_until_measured(self.account_id).await;
         }
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
@@ -66,7 +72,7 @@ impl Mount {
 
     /// Returns a new charge for a file that is created or grows in place. End it with [`settle`]. A refusal leaves
     /// nothing charged.
-    pub(crate) async fn charge_now(&self, work: &Work, bytes: u64, files: u64) -> Result<Charge, Failure> {
+    pub(crate) async fn charge_now(&self, work: &Work, bytes: u64, files: u64) -> Result<Charge, FileError> {
         work.note_made(files);
         let charge = self.account()?.charge();
         match self.raise(work, &charge, bytes, files).await {

@@ -14,32 +14,37 @@ use crate::text::utc;
 /// The time in which a node must answer a probe. It covers the 2 s that a silent client has.
 const PROBE_DEADLINE: Duration = Duration::from_millis(2_500);
 /// The maximum number of sessions per probe. A node answers for no more.
-const ASKED_AT_ONCE: usize = 64;
+const MAX_SESSIONS_PER_PROBE: usize = 64;
 /// The maximum number of probes in flight to one node.
-const QUESTIONS: usize = 8;
+const MAX_CONCURRENT_PROBES: usize = 8;
 /// The interval between probes of an unreachable node, which may come back.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A node whose last renewal is this old may be dying, whatever it answers.
 const MISSED_RENEWAL_MS: u64 = TTL_MS / 2;
 /// The maximum number of sessions that a refusal names.
-const DESCRIBED: usize = 3;
+const MAX_DESCRIBED_HOLDERS: usize = 3;
 
 /// Probes the user's sessions except `own`, and returns whether a slot becomes free before `until`.
 ///
 /// It waits for sessions that are ending or whose node may be dead, as long as their slots would be enough.
-pub(super) async fn clear(cluster: &dyn Cluster, username: &Username, own: Option<SessionId>, until: Instant) -> bool {
+pub(super) async fn probe_and_wait(
+    cluster: &dyn Cluster,
+    username: &Username,
+    own: Option<SessionId>,
+    until: Instant,
+) -> bool {
     loop {
-        let sessions = in_the_way(&cluster.state(), username, own);
+        let sessions = other_sessions(&cluster.state(), username, own);
         let ending = tokio::select! {
             biased;
-            () = room(cluster, username) => return true,
-            ending = timeout_at(until, ending(cluster, sessions)) => ending.unwrap_or_default(),
+            () = wait_for_free_slot(cluster, username) => return true,
+            ending = timeout_at(until, ending_sessions(cluster, sessions)) => ending.unwrap_or_default(),
         };
-        if !would_do(&cluster.state(), username, &ending) {
+        if !would_free_slot(&cluster.state(), username, &ending) {
             return false;
         }
-        let ask_again = (Instant::now() + ASK_AGAIN).min(until);
-        if timeout_at(ask_again, room(cluster, username)).await.is_ok() {
+        let ask_again = (Instant::now() + PROBE_INTERVAL).min(until);
+        if timeout_at(ask_again, wait_for_free_slot(cluster, username)).await.is_ok() {
             return true;
         }
         if Instant::now() >= until {
@@ -48,16 +53,16 @@ pub(super) async fn clear(cluster: &dyn Cluster, username: &Username, own: Optio
     }
 }
 
-fn in_the_way(state: &State, username: &Username, own: Option<SessionId>) -> Vec<SessionId> {
+fn other_sessions(state: &State, username: &Username, own: Option<SessionId>) -> Vec<SessionId> {
     state.user_sessions(username).map(|row| row.id).filter(|id| Some(*id) != own).collect()
 }
 
 /// Waits until the local state shows a free slot.
-async fn room(cluster: &dyn Cluster, username: &Username) {
+async fn wait_for_free_slot(cluster: &dyn Cluster, username: &Username) {
     let mut applied = cluster.applied();
     loop {
         applied.borrow_and_update();
-        if has_room(&cluster.state(), username, 0) || applied.changed().await.is_err() {
+        if has_free_slot(&cluster.state(), username, 0) || applied.changed().await.is_err() {
             return;
         }
     }
@@ -65,31 +70,31 @@ async fn room(cluster: &dyn Cluster, username: &Username) {
 
 /// Returns whether a slot is free once `more` are released. Returns `true` if the user is missing or unlimited, so the
 /// next attempt decides.
-fn has_room(state: &State, username: &Username, more: u32) -> bool {
+fn has_free_slot(state: &State, username: &Username, more: u32) -> bool {
     let limit = state.user(username).map_or(0, |user| user.max_sessions);
     limit == 0 || state.slots_in_use(username).saturating_sub(more) < limit
 }
 
-fn would_do(state: &State, username: &Username, ending: &[SessionId]) -> bool {
+fn would_free_slot(state: &State, username: &Username, ending: &[SessionId]) -> bool {
     let slots = ending.iter().filter_map(|id| state.live_session(*id)).map(|row| row.slots).sum();
-    has_room(state, username, slots)
+    has_free_slot(state, username, slots)
 }
 
 /// Returns the sessions that are closing, found dead, or on a node that does not answer.
-pub(crate) async fn ending(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
+pub(crate) async fn ending_sessions(cluster: &dyn Cluster, sessions: Vec<SessionId>) -> Vec<SessionId> {
     let mut by_node: BTreeMap<NodeId, Vec<SessionId>> = BTreeMap::new();
     for id in sessions {
         by_node.entry(id.node).or_default().push(id);
     }
-    let asked = by_node.into_iter().map(|(node, sessions)| ask_node(cluster, node, sessions));
+    let asked = by_node.into_iter().map(|(node, sessions)| probe_node(cluster, node, sessions));
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Returns one node's sessions that are not known to be alive. That is all of them if any probe goes unanswered.
-async fn ask_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Vec<SessionId> {
-    let questions = futures::stream::iter(sessions.chunks(ASKED_AT_ONCE).map(<[SessionId]>::to_vec));
+async fn probe_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Vec<SessionId> {
+    let questions = futures::stream::iter(sessions.chunks(MAX_SESSIONS_PER_PROBE).map(<[SessionId]>::to_vec));
     let answers = questions.map(|part| async move { not_alive(cluster, node, part).await.ok_or(()) });
-    let ending: Result<Vec<Vec<SessionId>>, ()> = answers.buffered(QUESTIONS).try_collect().await;
+    let ending: Result<Vec<Vec<SessionId>>, ()> = answers.buffered(MAX_CONCURRENT_PROBES).try_collect().await;
     ending.map_or(sessions, |parts| parts.concat())
 }
 
@@ -113,16 +118,16 @@ fn missed_renewal(state: &State, node: NodeId) -> bool {
     state.node(node).is_none_or(|row| state.time().0.saturating_sub(row.renewed_at.0) > MISSED_RENEWAL_MS)
 }
 
-/// Formats the node, address and start time of the first [`DESCRIBED`] slot holders.
+/// Formats the node, address and start time of the first [`MAX_DESCRIBED_HOLDERS`] slot holders.
 pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
     let Refusal::SessionLimitReached { username, holders, .. } = refusal else { return String::new() };
     let state = cluster.state();
     // During the wait, other sessions may have replaced the holders that the refusal names.
-    let holders = if has_room(&state, username, 0) { holders.clone() } else { state.slot_holders(username) };
+    let holders = if has_free_slot(&state, username, 0) { holders.clone() } else { state.slot_holders(username) };
     let one = |holder: &SlotHolder| {
         let node = holder.session.node;
         let name = state.node(node).map_or_else(|| format!("node {node}"), |row| row.name.clone());
         format!("on {name} from {} since {}", holder.remote, utc(holder.opened_wall.0))
     };
-    holders.iter().take(DESCRIBED).map(one).collect::<Vec<_>>().join("; ")
+    holders.iter().take(MAX_DESCRIBED_HOLDERS).map(one).collect::<Vec<_>>().join("; ")
 }

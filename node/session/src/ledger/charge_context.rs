@@ -8,13 +8,13 @@ use flotilla_model::Limits;
 use super::driver::Driver;
 use super::progress::Progress;
 
-pub(super) struct Seat {
+pub(super) struct ChargeContext {
     pub driver: Arc<Driver>,
     pub spender: Spender,
     pub progress: Arc<Progress>,
 }
 
-impl Seat {
+impl ChargeContext {
     /// Returns the user's current limits, or `None` if the account has no limit.
     pub fn limits(&self) -> Option<Limits> {
         self.spender.limits(&self.driver.inner.cluster.state(), self.driver.key.account)

@@ -10,51 +10,51 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The capacity of each of the two lists. With names and reasons of usual length, both together take 1 MB.
-const ROWS: usize = 1_000;
+const MAX_ROWS: usize = 1_000;
 /// The minimum interval between two log lines for one row.
-const TELL_AGAIN: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-pub(super) struct Book {
+pub(super) struct RefusalHistory {
     users: Mutex<VecDeque<Row>>,
-    strangers: Mutex<VecDeque<Row>>,
+    unknown_users: Mutex<VecDeque<Row>>,
 }
 
 struct Row {
     login: RefusedLogin,
-    told: Instant,
+    logged_at: Instant,
     /// The number of refusals since the row was last logged.
-    untold: u64,
+    unlogged: u64,
 }
 
-impl Book {
+impl RefusalHistory {
     /// Records a refusal. If a log line is due, returns the number of similar refusals since the last one.
-    pub(super) fn note(&self, login: RefusedLogin, is_user: bool) -> Option<u64> {
-        let rows = if is_user { &self.users } else { &self.strangers };
+    pub(super) fn record(&self, login: RefusedLogin, is_user: bool) -> Option<u64> {
+        let rows = if is_user { &self.users } else { &self.unknown_users };
         let mut rows = rows.lock();
         let now = Instant::now();
         let known = rows.iter().position(|row| is_alike(&row.login, &login)).and_then(|at| rows.remove(at));
         let mut row = match known {
             Some(old) => {
                 let login = RefusedLogin { times: old.login.times + 1, ..login };
-                Row { login, untold: old.untold + 1, ..old }
+                Row { login, unlogged: old.unlogged + 1, ..old }
             }
-            None => Row { login, told: now, untold: 1 },
+            None => Row { login, logged_at: now, unlogged: 1 },
         };
-        let is_due = row.login.times == 1 || now.duration_since(row.told) >= TELL_AGAIN;
-        let told = is_due.then_some(row.untold);
+        let is_due = row.login.times == 1 || now.duration_since(row.logged_at) >= LOG_INTERVAL;
+        let count = is_due.then_some(row.unlogged);
         if is_due {
-            (row.told, row.untold) = (now, 0);
+            (row.logged_at, row.unlogged) = (now, 0);
         }
         rows.push_front(row);
-        rows.truncate(ROWS);
-        told
+        rows.truncate(MAX_ROWS);
+        count
     }
 
     /// Returns all rows, newest first.
     pub(super) fn rows(&self) -> Vec<RefusedLogin> {
         let mut all = Vec::new();
-        for rows in [&self.users, &self.strangers] {
+        for rows in [&self.users, &self.unknown_users] {
             all.extend(rows.lock().iter().map(|row| row.login.clone()));
         }
         all.sort_by_key(|login| std::cmp::Reverse(login.at));
@@ -90,27 +90,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_alike_is_one_row_and_told_of_once_a_minute() {
-        let book = Book::default();
-        assert_eq!(book.note(login(1, "ann"), true), Some(1));
+        let history = RefusalHistory::default();
+        assert_eq!(history.record(login(1, "ann"), true), Some(1));
         for _ in 0..9 {
-            assert_eq!(book.note(login(1, "ann"), true), None);
+            assert_eq!(history.record(login(1, "ann"), true), None);
         }
-        tokio::time::advance(TELL_AGAIN).await;
-        assert_eq!(book.note(login(1, "ann"), true), Some(10));
-        assert_eq!(book.note(login(1, "bob"), true), Some(1), "another name");
-        let rows = book.rows();
+        tokio::time::advance(LOG_INTERVAL).await;
+        assert_eq!(history.record(login(1, "ann"), true), Some(10));
+        assert_eq!(history.record(login(1, "bob"), true), Some(1), "another name");
+        let rows = history.rows();
         assert_eq!(rows.iter().map(|row| row.times).collect::<Vec<_>>(), [1, 11], "newest first");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_of_strangers_is_bounded_and_leaves_what_happened_to_users() {
-        let book = Book::default();
-        book.note(login(1, "ann"), true);
+        let history = RefusalHistory::default();
+        history.record(login(1, "ann"), true);
         for n in 0..5_000 {
-            book.note(login(n, &n.to_string()), false);
+            history.record(login(n, &n.to_string()), false);
         }
-        let rows = book.rows();
-        assert_eq!(rows.len(), ROWS + 1);
-        assert_eq!((rows[0].username.as_str(), rows[ROWS].username.as_str()), ("4999", "ann"));
+        let rows = history.rows();
+        assert_eq!(rows.len(), MAX_ROWS + 1);
+        assert_eq!((rows[0].username.as_str(), rows[MAX_ROWS].username.as_str()), ("4999", "ann"));
     }
 }

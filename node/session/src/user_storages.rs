@@ -12,18 +12,18 @@ use tokio::time::Instant;
 
 /// The idle time before eviction. It exceeds a scan's wait for Swift's listings, because the scan needs the keys after
 /// the last session has ended.
-const KEPT: Duration = Duration::from_secs(30 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Opens per-user storages, and verifies passwords with a store's own authentication service.
 #[async_trait]
-pub trait Opener: Send + Sync + std::fmt::Debug {
+pub trait UserStorageFactory: Send + Sync + std::fmt::Debug {
     /// Opens the storage that a user's sealed secret describes. It sends no request yet.
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>>;
     /// Returns whether a store's service verifies the password of the user with this home. `None` stands for a user
     /// without a record.
     fn checks_password(&self, home: Option<&Root>) -> bool;
     /// Logs in to the store's service. Returns `None` if it rejects the password, and an error if it does not answer.
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<Vouched>, LoginUnavailable>;
+    async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable>;
 }
 
 /// An external login could not be decided. The password may be right, so this is not a refusal.
@@ -38,14 +38,14 @@ impl From<String> for LoginUnavailable {
 }
 
 /// A user whom a store's own service has authenticated.
-pub struct Vouched {
+pub struct ExternalUser {
     pub username: Username,
     /// The record to create at the first login.
     pub spec: UserSpec,
     pub storage: Arc<dyn Storage>,
 }
 
-struct Opened {
+struct CachedStorage {
     storage: Arc<dyn Storage>,
     /// The revision of the storage's secret, or `None` if the storage came from an external login.
     revision: Option<LogIndex>,
@@ -54,20 +54,20 @@ struct Opened {
     is_checked: bool,
 }
 
-pub(crate) struct OwnStorages {
-    pub opener: Option<Arc<dyn Opener>>,
-    open: Mutex<HashMap<Username, Opened>>,
+pub(crate) struct UserStorageCache {
+    pub factory: Option<Arc<dyn UserStorageFactory>>,
+    open: Mutex<HashMap<Username, CachedStorage>>,
 }
 
-impl OwnStorages {
-    pub fn new(opener: Option<Arc<dyn Opener>>) -> Self {
-        OwnStorages { opener, open: Mutex::default() }
+impl UserStorageCache {
+    pub fn new(factory: Option<Arc<dyn UserStorageFactory>>) -> Self {
+        UserStorageCache { factory, open: Mutex::default() }
     }
 
-    pub fn keep(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
+    pub fn insert(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
         self.open.lock().insert(
             username.clone(),
-            Opened { storage, revision, used: Instant::now(), is_checked: revision.is_none() },
+            CachedStorage { storage, revision, used: Instant::now(), is_checked: revision.is_none() },
         );
     }
 
@@ -76,8 +76,8 @@ impl OwnStorages {
         let secret = state.filesystem(&user.username);
         let revision = secret.map(|secret| secret.revision);
         let is_open = self.open.lock().get(&user.username).is_some_and(|opened| opened.revision == revision);
-        if let Some((opener, secret)) = self.opener.as_ref().zip(secret).filter(|_| !is_open) {
-            self.keep(&user.username, opener.open(secret)?, revision);
+        if let Some((factory, secret)) = self.factory.as_ref().zip(secret).filter(|_| !is_open) {
+            self.insert(&user.username, factory.open(secret)?, revision);
         }
         let mut open = self.open.lock();
         let opened = open.get_mut(&user.username).filter(|opened| opened.storage.name() == user.home.storage.as_str());
@@ -95,7 +95,7 @@ impl OwnStorages {
         storage: &Arc<dyn Storage>,
         root: &dyn flotilla_vfs::Root,
     ) -> VfsResult<()> {
-        let is_due = |opened: &Opened| !opened.is_checked && Arc::ptr_eq(&opened.storage, storage);
+        let is_due = |opened: &CachedStorage| !opened.is_checked && Arc::ptr_eq(&opened.storage, storage);
         if self.open.lock().get(username).is_some_and(is_due) {
             sample::check_passphrase(root).await?;
             self.open
@@ -111,12 +111,12 @@ impl OwnStorages {
     /// Evicts idle storages periodically. Never returns.
     pub async fn forget_unused(&self) {
         loop {
-            tokio::time::sleep(KEPT / 30).await;
+            tokio::time::sleep(IDLE_TIMEOUT / 30).await;
             self.open.lock().retain(|_, opened| {
                 if Arc::strong_count(&opened.storage) > 1 {
                     opened.used = Instant::now();
                 }
-                opened.used.elapsed() < KEPT
+                opened.used.elapsed() < IDLE_TIMEOUT
             });
         }
     }

@@ -10,17 +10,17 @@ use flotilla_model::{Amount, CommandOutput, CreditedInode, State};
 use flotilla_vfs::{FileKind, FileStat, StagedUpload};
 use tokio::sync::Mutex;
 
-use crate::files::Failure;
+use crate::files::FileError;
 use crate::ledger::Charge;
 use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
-use crate::session::{Work, named};
+use crate::session::{Work, credited_inode};
 
 /// The maximum number of attempts to borrow. A scan or another upload to the name can invalidate a claim before its
 /// loan.
-const CLAIMS: usize = 3;
+const MAX_CLAIM_ATTEMPTS: usize = 3;
 
-pub(crate) struct UploadRoom {
+pub(crate) struct UploadQuota {
     pub charge: Charge,
     /// For a resumed upload, the bytes that already count as stored. The file is already in the file count too.
     resumed: Option<AtomicU64>,
@@ -31,25 +31,25 @@ pub(crate) struct UploadRoom {
 
 /// The location at which an upload will be published.
 #[derive(Clone, Copy)]
-pub(crate) enum Place<'a> {
+pub(crate) enum PublishTarget<'a> {
     Path(&'a VPath),
     Staged(&'a ReadOnly<dyn StagedUpload>),
 }
 
-impl Place<'_> {
+impl PublishTarget<'_> {
     /// Returns the existing file and its size, if replacing it frees its quota.
     async fn replaced(self, mount: &Mount, work: &Work) -> Option<(CreditedInode, u64)> {
         let found: FileStat = match self {
-            Place::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
-            Place::Staged(staged) => staged.in_the_way(&work.guard).await.ok()??,
+            PublishTarget::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
+            PublishTarget::Staged(staged) => staged.in_the_way(&work.guard).await.ok()??,
         };
-        (found.kind == FileKind::File && found.links == 1).then_some((named(found.inode), found.size))
+        (found.kind == FileKind::File && found.links == 1).then_some((credited_inode(found.inode), found.size))
     }
 }
 
-impl UploadRoom {
+impl UploadQuota {
     pub fn new(charge: Charge, resumed: Option<u64>) -> Self {
-        UploadRoom {
+        UploadQuota {
             charge,
             resumed: resumed.map(AtomicU64::new),
             loan: Mutex::default(),
@@ -72,7 +72,13 @@ impl UploadRoom {
         self.resumed().map_or((size, 1), |stored| (size.saturating_sub(stored), 0))
     }
 
-    pub async fn raise_to(&self, mount: &Mount, work: &Work, size: u64, place: Place<'_>) -> Result<(), Failure> {
+    pub async fn raise_to(
+        &self,
+        mount: &Mount,
+        work: &Work,
+        size: u64,
+        place: PublishTarget<'_>,
+    ) -> Result<(), FileError> {
         let (bytes, files) = self.cost(size);
         if self.charge.try_raise_to(bytes, files) {
             return Ok(());
@@ -80,10 +86,10 @@ impl UploadRoom {
         let _waits = mount.waits_for_room();
         let mut loan = self.loan.lock().await;
         let is_free = async || {
-            mount.session.services.captures.measured(mount.account_id).await;
+            mount.session.services.captures.wait_until_measured(mount.account_id).await;
             self.charge.raise_if_free(bytes, files, &work.guard).await
         };
-        let may_borrow = loan.is_none() && mount.session.log_knows_uploads();
+        let may_borrow = loan.is_none() && mount.session.log_supports_uploads();
         if may_borrow && place.replaced(mount, work).await.is_some() && !is_free().await {
             *loan = self.borrow(mount, work, place).await?;
         }
@@ -94,18 +100,18 @@ impl UploadRoom {
         &self,
         mount: &Mount,
         work: &Work,
-        place: Place<'_>,
-    ) -> Result<Option<(CreditedInode, u64)>, Failure> {
-        for _ in 0..CLAIMS {
+        place: PublishTarget<'_>,
+    ) -> Result<Option<(CreditedInode, u64)>, FileError> {
+        for _ in 0..MAX_CLAIM_ATTEMPTS {
             let Some((file, _)) = place.replaced(mount, work).await else { break };
-            mount.session.outwait_ghosts(|state| borrowers(state, mount, file)).await;
-            let tell = |step| mount.session.submit_upload(UploadCommand::Loan { file, step });
-            if tell(LoanStep::Claim).await?.reply.is_err() {
+            mount.session.await_dead_sessions(|state| borrowers(state, mount, file)).await;
+            let submit = |step| mount.session.submit_upload(UploadCommand::Loan { file, step });
+            if submit(LoanStep::Claim).await?.reply.is_err() {
                 break;
             }
-            let is_heard = mount.await_answers().await;
-            if let Some((_, size)) = place.replaced(mount, work).await.filter(|(now, _)| is_heard && *now == file) {
-                let lent = tell(LoanStep::Borrow { size: Amount::of(size, 1), holds: self.charge.held() }).await;
+            let all_answered = mount.await_answers().await;
+            if let Some((_, size)) = place.replaced(mount, work).await.filter(|(now, _)| all_answered && *now == file) {
+                let lent = submit(LoanStep::Borrow { size: Amount::of(size, 1), holds: self.charge.held() }).await;
                 // After an error the loan may still have been applied, so none of the held quota may be released.
                 let lent = lent.inspect_err(|_| self.write_off(mount))?;
                 if let Ok(CommandOutput::Account(AccountOutput::Granted { index, limits, amount })) = lent.reply {
@@ -114,8 +120,8 @@ impl UploadRoom {
                     return Ok(Some((file, size)));
                 }
             }
-            tell(LoanStep::End).await?;
-            if !is_heard {
+            submit(LoanStep::End).await?;
+            if !all_answered {
                 break;
             }
         }
@@ -123,7 +129,7 @@ impl UploadRoom {
     }
 
     /// Returns whether the upload has no loan, or still replaces the file that it borrowed from.
-    pub async fn fits(&self, mount: &Mount, work: &Work, place: Place<'_>) -> bool {
+    pub async fn fits(&self, mount: &Mount, work: &Work, place: PublishTarget<'_>) -> bool {
         let Some((file, size)) = *self.loan.lock().await else { return true };
         place.replaced(mount, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
     }
@@ -167,7 +173,7 @@ impl UploadRoom {
 
     pub async fn end_loan(&self, mount: &Mount) {
         let Some((file, _)) = self.loan.lock().await.take() else { return };
-        mount.session.services.captures.measured(mount.account_id).await;
+        mount.session.services.captures.wait_until_measured(mount.account_id).await;
         if mount.session.submit_upload(UploadCommand::Loan { file, step: LoanStep::End }).await.is_err() {
             self.write_off(mount);
         }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use flotilla_vfs::{FileStat, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
 /// A guard that allows no replacement, and allows removing only the `seen` file. Anything else fails with `Exists`.
-pub(super) struct Careful {
+pub(super) struct NoClobberGuard {
     inner: GuardRef,
     seen: Option<FileStat>,
 }
 
-impl Careful {
+impl NoClobberGuard {
     pub fn guard(inner: &GuardRef, seen: Option<&FileStat>) -> GuardRef {
-        Arc::new(Careful { inner: Arc::clone(inner), seen: seen.cloned() })
+        Arc::new(NoClobberGuard { inner: Arc::clone(inner), seen: seen.cloned() })
     }
 }
 
-impl Guard for Careful {
+impl Guard for NoClobberGuard {
     fn check(&self) -> Result<(), Stopped> {
         self.inner.check()
     }

@@ -7,24 +7,24 @@ use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::{ActiveTransfer, LastRequest, NodeCallbacks, ProbeAnswer, StateChange, StorageRequest};
 use flotilla_model::{NodeId, SessionId, State};
 
-use crate::door::Door;
 use crate::ledger::Ledger;
+use crate::login_monitor::LoginMonitor;
 use crate::registry::Registry;
 use crate::storages::Storages;
 
 /// The maximum number of sessions in one probe.
 const MAX_PROBED: usize = 64;
 
-pub(crate) struct NodeAgent {
+pub(crate) struct CoreCallbacks {
     pub node: NodeId,
     pub registry: Arc<Registry>,
     pub ledger: Ledger,
-    pub door: Arc<Door>,
+    pub login_monitor: Arc<LoginMonitor>,
     pub storages: Arc<Storages>,
 }
 
 #[async_trait]
-impl NodeCallbacks for NodeAgent {
+impl NodeCallbacks for CoreCallbacks {
     fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         match changed {
             StateChange::Rows(effects) => self.registry.reconcile_rows(state, self.node, effects),
@@ -55,7 +55,7 @@ impl NodeCallbacks for NodeAgent {
     }
 
     fn query_logins(&self, question: LoginQuery) -> Option<LoginReport> {
-        Some(self.door.answer(question))
+        Some(self.login_monitor.answer(question))
     }
 
     fn transfers(&self) -> Vec<ActiveTransfer> {

@@ -1,0 +1,62 @@
+//! The reasons for refusing a login, as operators see them. Clients get less detail.
+
+use std::borrow::Cow;
+
+/// The category of a refusal. Its [`RefusalCause::as_str`] appears in the admin API and in log lines, and must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalCause {
+    Disabled,
+    Expired,
+    Address,
+    Method,
+    Protocol,
+    UnknownUser,
+    WrongCredential,
+    /// The client offered only keys, and none was accepted.
+    NoKeyTaken,
+    /// The client sent a username, and then left or timed out.
+    NothingTried,
+    SessionLimit,
+    /// The credential was valid, but the session could not start.
+    NoSession,
+    /// The login could not be decided because of a missing quorum, a timeout or a shutdown.
+    Unavailable,
+    NoCommonAlgorithm,
+    ProxyHeader,
+    Banned,
+    TooManyConnections,
+}
+
+impl RefusalCause {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            RefusalCause::Disabled => "disabled",
+            RefusalCause::Expired => "expired",
+            RefusalCause::Address => "address",
+            RefusalCause::Method => "method",
+            RefusalCause::Protocol => "protocol",
+            RefusalCause::UnknownUser => "unknown_user",
+            RefusalCause::WrongCredential => "wrong_credential",
+            RefusalCause::NoKeyTaken => "no_key_taken",
+            RefusalCause::NothingTried => "nothing_tried",
+            RefusalCause::SessionLimit => "session_limit",
+            RefusalCause::NoSession => "no_session",
+            RefusalCause::Unavailable => "unavailable",
+            RefusalCause::NoCommonAlgorithm => "no_common_algorithm",
+            RefusalCause::ProxyHeader => "proxy_header",
+            RefusalCause::Banned => "held_off",
+            RefusalCause::TooManyConnections => "too_many_connections",
+        }
+    }
+
+    pub fn because(self, text: impl Into<Cow<'static, str>>) -> RefusalReason {
+        RefusalReason { cause: self, text: text.into() }
+    }
+}
+
+/// The reason for a refusal, as a [`RefusalCause`] and a human-readable explanation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusalReason {
+    pub cause: RefusalCause,
+    pub text: Cow<'static, str>,
+}
