@@ -8,35 +8,35 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::listener::{BACKLOG, tune};
+use crate::listener::{BACKLOG, set_socket_options};
 
 /// The pause after the system runs out of file descriptors or memory. Connections wait in the backlog meanwhile.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
 
 /// The minimum time between two log lines about accept errors.
-const TELL_AGAIN: Duration = Duration::from_secs(10);
+const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Accepts connections until the drain begins, and then those in the backlog. It then closes the listener, so that new
 /// connections are refused at once.
 ///
 /// `serve` receives each connection, and must not block.
 pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn(TcpStream, SocketAddr)) {
-    let mut told: Option<Instant> = None;
+    let mut last_logged: Option<Instant> = None;
     loop {
         let accepted = tokio::select! {
             biased;
-            () = drain.cancelled() => return take_the_rest(listener, serve),
+            () = drain.cancelled() => return accept_backlog(listener, serve),
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((tcp, peer)) => {
-                tune(&tcp);
+                set_socket_options(&tcp);
                 serve(tcp, peer);
             }
-            Err(error) if is_the_clients(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                if told.is_none_or(|at| at.elapsed() > TELL_AGAIN) {
-                    told = Some(Instant::now());
+                if last_logged.is_none_or(|at| at.elapsed() > ERROR_LOG_INTERVAL) {
+                    last_logged = Some(Instant::now());
                     tracing::error!(sender = "ssh", %error, advice = advice(&error), "connections cannot be accepted");
                 }
                 metrics::counter!("flotilla_ssh_accept_errors_total").increment(1);
@@ -47,16 +47,16 @@ pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn
 }
 
 /// Accepts the connections in the backlog. Closing the listener would reset them without an answer.
-fn take_the_rest(listener: TcpListener, serve: impl Fn(TcpStream, SocketAddr)) {
+fn accept_backlog(listener: TcpListener, serve: impl Fn(TcpStream, SocketAddr)) {
     let Ok(listener) = listener.into_std() else { return };
     for _ in 0..BACKLOG {
         let (tcp, peer) = match listener.accept() {
             Ok(accepted) => accepted,
-            Err(error) if is_the_clients(&error) => continue,
+            Err(error) if is_connection_error(&error) => continue,
             Err(_) => return,
         };
         if let Ok(tcp) = tcp.set_nonblocking(true).and_then(|()| TcpStream::from_std(tcp)) {
-            tune(&tcp);
+            set_socket_options(&tcp);
             serve(tcp, peer);
         }
     }
@@ -71,7 +71,7 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 /// Returns whether the error concerns only one connection, such as one that died in the backlog. That needs no pause.
-fn is_the_clients(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::Interrupted

@@ -14,4 +14,4 @@ mod tcp_info;
 pub mod throttle;
 
 pub use socket::GatedSocket;
-pub use tcp_info::Look;
+pub use tcp_info::TcpStatus;

@@ -27,9 +27,9 @@ pub struct PenaltyRules {
     /// The penalty for a connection whose session panicked.
     pub crashed: Duration,
     /// The total penalty at which a source is banned. The ban lasts until all of it has expired.
-    pub least: Duration,
+    pub min: Duration,
     /// The maximum total penalty of a source.
-    pub most: Duration,
+    pub max: Duration,
     /// The maximum number of tracked sources (IPv6: /64).
     pub sources: usize,
     /// The sources that are never banned, such as health checks, balancers without PROXY protocol and shared addresses.
@@ -47,8 +47,8 @@ impl Default for PenaltyRules {
             no_auth: Duration::from_secs(1),
             grace: Duration::from_secs(10),
             crashed: Duration::from_secs(90),
-            least: Duration::from_secs(15),
-            most: Duration::from_secs(600),
+            min: Duration::from_secs(15),
+            max: Duration::from_secs(600),
             sources: 65_536,
             exempt: Self::LOOPBACK.iter().filter_map(|text| text.parse().ok()).collect(),
         }
@@ -66,13 +66,13 @@ pub enum Offence {
 
 impl Offence {
     /// The description of each offence, in the order of `Penalty::offences`.
-    const SHOWN: [&str; 4] =
+    const DESCRIPTIONS: [&str; 4] =
         ["wrong credentials", "no attempt to log in", "a login that took too long", "a crash of the session"];
 }
 
 #[derive(Clone, Copy)]
 struct Penalty {
-    runs_off: Instant,
+    expires_at: Instant,
     /// The number of offences of each kind.
     offences: [u32; 4],
     /// Whether the penalty has reached the minimum for a ban.
@@ -83,27 +83,27 @@ struct Penalty {
 struct Table {
     by_source: HashMap<IpAddr, Penalty>,
     /// The sources ordered by expiry. The first set holds those that are not banned, and the second those that are.
-    in_order: [BTreeSet<(Instant, IpAddr)>; 2],
+    by_expiry: [BTreeSet<(Instant, IpAddr)>; 2],
 }
 
 impl Table {
     fn set(&mut self, source: IpAddr, penalty: Penalty) {
         self.remove(source);
         self.by_source.insert(source, penalty);
-        self.in_order[usize::from(penalty.enforced)].insert((penalty.runs_off, source));
+        self.by_expiry[usize::from(penalty.enforced)].insert((penalty.expires_at, source));
     }
 
     fn remove(&mut self, source: IpAddr) {
         if let Some(old) = self.by_source.remove(&source) {
-            self.in_order[usize::from(old.enforced)].remove(&(old.runs_off, source));
+            self.by_expiry[usize::from(old.enforced)].remove(&(old.expires_at, source));
         }
     }
 
     /// Returns the source to evict. It prefers an expired ban, then a source that is not banned, then an active ban.
     /// Within each group it picks the earliest expiry.
-    fn least(&self, now: Instant) -> Option<IpAddr> {
-        let [lenient, enforced] = &self.in_order;
-        let over = enforced.first().filter(|(runs_off, _)| *runs_off <= now);
+    fn eviction_candidate(&self, now: Instant) -> Option<IpAddr> {
+        let [lenient, enforced] = &self.by_expiry;
+        let over = enforced.first().filter(|(expires_at, _)| *expires_at <= now);
         over.or(lenient.first()).or(enforced.first()).map(|(_, source)| *source)
     }
 }
@@ -124,10 +124,10 @@ impl Penalties {
     }
 
     /// Returns whether this source is banned now.
-    pub fn refuses(&self, address: IpAddr) -> bool {
+    pub fn is_banned(&self, address: IpAddr) -> bool {
         let now = Instant::now();
         let table = self.table.lock();
-        table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.runs_off)
+        table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.expires_at)
     }
 
     pub fn note(&self, address: IpAddr, offence: Offence) {
@@ -142,29 +142,29 @@ impl Penalties {
         }
         let (now, source) = (Instant::now(), source_of(address));
         let mut table = self.table.lock();
-        let known = table.by_source.get(&source).copied().filter(|penalty| now < penalty.runs_off);
-        let mut penalty = known.unwrap_or(Penalty { runs_off: now, offences: [0; 4], enforced: false });
+        let known = table.by_source.get(&source).copied().filter(|penalty| now < penalty.expires_at);
+        let mut penalty = known.unwrap_or(Penalty { expires_at: now, offences: [0; 4], enforced: false });
         penalty.offences[offence as usize] += 1;
-        penalty.runs_off = (penalty.runs_off + cost).min(now + self.rules.most);
-        if !penalty.enforced && penalty.runs_off - now >= self.rules.least {
+        penalty.expires_at = (penalty.expires_at + cost).min(now + self.rules.max);
+        if !penalty.enforced && penalty.expires_at - now >= self.rules.min {
             penalty.enforced = true;
             metrics::counter!("flotilla_ssh_sources_penalised_total").increment(1);
-            tracing::warn!(sender = "ssh", %source, seconds = (penalty.runs_off - now).as_secs(), "source refused for a while");
+            tracing::warn!(sender = "ssh", %source, seconds = (penalty.expires_at - now).as_secs(), "source refused for a while");
         }
         table.set(source, penalty);
         // The table is bounded. A flood of sources that are not banned yet never evicts an active ban.
         if table.by_source.len() > self.rules.sources
-            && let Some(least) = table.least(now)
+            && let Some(evicted) = table.eviction_candidate(now)
         {
-            table.remove(least);
+            table.remove(evicted);
         }
     }
 }
 
 impl Penalty {
-    fn shown(&self, source: IpAddr, now: Instant) -> BannedAddress {
-        let until = (SystemTime::now() + (self.runs_off - now)).duration_since(UNIX_EPOCH);
-        let counted = self.offences.iter().zip(Offence::SHOWN).filter(|(times, _)| **times > 0);
+    fn describe_ban(&self, source: IpAddr, now: Instant) -> BannedAddress {
+        let until = (SystemTime::now() + (self.expires_at - now)).duration_since(UNIX_EPOCH);
+        let counted = self.offences.iter().zip(Offence::DESCRIPTIONS).filter(|(times, _)| **times > 0);
         let offences: Vec<String> = counted.map(|(times, what)| format!("{times} after {what}")).collect();
         BannedAddress {
             source: format_source(source),
@@ -178,14 +178,14 @@ impl Penalty {
 impl BanList for Penalties {
     fn bans(&self) -> Vec<BannedAddress> {
         let (now, table) = (Instant::now(), self.table.lock());
-        let longest = table.in_order[1].iter().rev().take_while(|(runs_off, _)| now < *runs_off).take(MAX_ROWS);
-        longest.filter_map(|(_, source)| Some(table.by_source.get(source)?.shown(*source, now))).collect()
+        let longest = table.by_expiry[1].iter().rev().take_while(|(expires_at, _)| now < *expires_at).take(MAX_ROWS);
+        longest.filter_map(|(_, source)| Some(table.by_source.get(source)?.describe_ban(*source, now))).collect()
     }
 
-    fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool) {
+    fn release(&self, is_match: &dyn Fn(IpAddr) -> bool) {
         let mut table = self.table.lock();
-        let meant: Vec<IpAddr> = table.by_source.keys().copied().filter(|source| is_meant(*source)).collect();
-        meant.into_iter().for_each(|source| table.remove(source));
+        let matched: Vec<IpAddr> = table.by_source.keys().copied().filter(|source| is_match(*source)).collect();
+        matched.into_iter().for_each(|source| table.remove(source));
     }
 }
 
@@ -210,15 +210,15 @@ mod tests {
         for _ in 0..2 {
             penalties.note(bad, Offence::AuthFailed);
         }
-        assert!(!penalties.refuses(bad), "ten seconds are not enough");
+        assert!(!penalties.is_banned(bad), "ten seconds are not enough");
         penalties.note(bad, Offence::AuthFailed);
-        assert!(penalties.refuses(bad) && !penalties.refuses(other));
+        assert!(penalties.is_banned(bad) && !penalties.is_banned(other));
         tokio::time::advance(Duration::from_secs(14)).await;
-        assert!(penalties.refuses(bad), "refused until all of it has run off");
+        assert!(penalties.is_banned(bad), "refused until all of it has run off");
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(!penalties.refuses(bad));
+        assert!(!penalties.is_banned(bad));
         penalties.note(bad, Offence::AuthFailed);
-        assert!(!penalties.refuses(bad), "it begins anew");
+        assert!(!penalties.is_banned(bad), "it begins anew");
     }
 
     #[tokio::test(start_paused = true)]
@@ -241,9 +241,9 @@ mod tests {
         assert!(held[0].until > held[1].until);
         let range: Cidr = "192.0.2.0/24".parse().expect("a range");
         penalties.release(&|source| range.contains(source));
-        assert!(!penalties.refuses(address("192.0.2.1")));
+        assert!(!penalties.is_banned(address("192.0.2.1")));
         penalties.note(address("192.0.2.2"), Offence::Grace);
-        assert!(!penalties.refuses(address("192.0.2.2")), "what was held against it is forgotten, too");
+        assert!(!penalties.is_banned(address("192.0.2.2")), "what was held against it is forgotten, too");
         assert_eq!(penalties.bans().len(), 1);
     }
 
@@ -255,9 +255,9 @@ mod tests {
             penalties.note(bad, Offence::Crashed);
         }
         tokio::time::advance(Duration::from_secs(599)).await;
-        assert!(penalties.refuses(bad));
+        assert!(penalties.is_banned(bad));
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(!penalties.refuses(bad));
+        assert!(!penalties.is_banned(bad));
     }
 
     #[tokio::test(start_paused = true)]
@@ -265,7 +265,7 @@ mod tests {
         let penalties = penalties(|_| {});
         for _ in 0..100 {
             penalties.note(address("192.0.2.1"), Offence::NoAuth);
-            assert!(!penalties.refuses(address("192.0.2.1")), "a health check every two seconds");
+            assert!(!penalties.is_banned(address("192.0.2.1")), "a health check every two seconds");
             tokio::time::advance(Duration::from_secs(2)).await;
         }
     }
@@ -275,10 +275,10 @@ mod tests {
         let penalties = penalties(|rules| rules.exempt.push("198.51.100.0/24".parse().expect("a range")));
         for exempt in ["198.51.100.7", "127.0.0.1", "::1"] {
             penalties.note(address(exempt), Offence::Crashed);
-            assert!(!penalties.refuses(address(exempt)), "{exempt}");
+            assert!(!penalties.is_banned(address(exempt)), "{exempt}");
         }
         penalties.note(address("2001:db8::1"), Offence::Crashed);
-        assert!(penalties.refuses(address("2001:db8::2")) && !penalties.refuses(address("2001:db8:0:1::2")));
+        assert!(penalties.is_banned(address("2001:db8::2")) && !penalties.is_banned(address("2001:db8:0:1::2")));
     }
 
     #[tokio::test(start_paused = true)]
@@ -288,7 +288,7 @@ mod tests {
             penalties.note(IpAddr::V4(n.to_be_bytes().into()), Offence::Crashed);
             assert!(penalties.table.lock().by_source.len() <= 100);
         }
-        assert!(penalties.refuses(IpAddr::V4(9_999u32.to_be_bytes().into())), "the newest is there");
+        assert!(penalties.is_banned(IpAddr::V4(9_999u32.to_be_bytes().into())), "the newest is there");
     }
 
     #[tokio::test(start_paused = true)]
@@ -302,7 +302,7 @@ mod tests {
         penalties.note(long, Offence::Crashed);
         for n in 0..10_000 {
             penalties.note(source(n), Offence::Grace);
-            assert!(penalties.refuses(short) && penalties.refuses(long), "after {n} others");
+            assert!(penalties.is_banned(short) && penalties.is_banned(long), "after {n} others");
         }
         tokio::time::advance(Duration::from_secs(15)).await;
         penalties.note(source(10_000), Offence::Grace);
@@ -310,6 +310,6 @@ mod tests {
         assert!(!table.by_source.contains_key(&short), "it goes before any other");
         assert!(table.by_source.contains_key(&long) && table.by_source.contains_key(&source(9_999)));
         assert_eq!(table.by_source.len(), 100);
-        assert_eq!(table.in_order.iter().map(BTreeSet::len).sum::<usize>(), 100);
+        assert_eq!(table.by_expiry.iter().map(BTreeSet::len).sum::<usize>(), 100);
     }
 }

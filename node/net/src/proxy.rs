@@ -16,11 +16,11 @@ const CHUNK: usize = 512;
 
 /// A parsed PROXY header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum ProxyHeader {
     /// The client's address, and the address that it connected to.
     Proxied { source: SocketAddr, destination: SocketAddr },
     /// The proxy's own connection, or an unknown address family. The socket's addresses apply.
-    Own,
+    Local,
 }
 
 /// The reason why no valid header was read.
@@ -47,7 +47,7 @@ pub fn is_header(bytes: &[u8]) -> bool {
 }
 
 /// Parses a header, and returns it with its length. Returns `None` if more bytes are needed.
-pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
     let shared = |signature: &[u8]| {
         let length = bytes.len().min(signature.len());
         bytes[..length] == signature[..length]
@@ -62,11 +62,11 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
 }
 
 /// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.
-pub async fn read(tcp: &mut TcpStream) -> Result<(Said, Vec<u8>), ProxyError> {
+pub async fn read(tcp: &mut TcpStream) -> Result<(ProxyHeader, Vec<u8>), ProxyError> {
     let mut bytes = Vec::with_capacity(CHUNK);
     loop {
-        if let Some((said, used)) = parse(&bytes)? {
-            return Ok((said, bytes.split_off(used)));
+        if let Some((header, used)) = parse(&bytes)? {
+            return Ok((header, bytes.split_off(used)));
         }
         if bytes.len() >= MAX_HEADER {
             return Err(ProxyError::TooLong);

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tracing::Instrument;
 
 use crate::liveness;
-use crate::tcp_info::{self, Look};
+use crate::tcp_info::{self, TcpStatus};
 
 /// One socket of a client's connection. A connection may have several, and a cut resets all of them.
 pub struct GatedSocket {
@@ -31,7 +31,8 @@ impl GatedSocket {
     /// Makes the connection's liveness checks probe this socket.
     pub fn use_for_liveness(self: &Arc<Self>) {
         let socket = Arc::downgrade(self);
-        self.connection.set_probe(Box::new(move || _ = tokio::spawn(liveness::ask(socket.clone()).in_current_span())));
+        self.connection
+            .set_probe(Box::new(move || _ = tokio::spawn(liveness::probe(socket.clone()).in_current_span())));
     }
 
     pub fn connection(&self) -> &Arc<Connection> {
@@ -49,8 +50,8 @@ impl GatedSocket {
     }
 
     /// Returns the kernel's view of the connection, or `None` if it cannot be read.
-    pub fn tcp_info(&self) -> Option<Look> {
-        tcp_info::look(&self.tcp)
+    pub fn tcp_status(&self) -> Option<TcpStatus> {
+        tcp_info::tcp_status(&self.tcp)
     }
 
     /// Waits until the client has closed its side. Callbacks use this while the socket is not being read, so that a

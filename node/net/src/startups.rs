@@ -11,7 +11,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 /// The number of unfinished logins that a source may have before random drops apply to it.
-const FEW: usize = 8;
+const DROP_THRESHOLD: usize = 8;
 
 /// The limits on connections that have not logged in yet, like OpenSSH's `MaxStartups`.
 pub struct StartupLimits {
@@ -46,14 +46,14 @@ struct Counts {
 }
 
 /// A permit for one unauthenticated connection. It is dropped when the login or the connection ends.
-pub struct Place {
+pub struct StartupPermit {
     startups: Arc<Startups>,
     source: Option<IpAddr>,
 }
 
 /// Why a connection is closed before key exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Dropped {
+pub enum DropReason {
     #[error("too many connections are logging in")]
     Crowded,
     #[error("too many connections from this source are logging in")]
@@ -96,28 +96,28 @@ impl Startups {
     }
 
     /// Takes a permit for a new connection, whose client address may not be known yet.
-    pub fn enter(self: &Arc<Self>) -> Result<Place, Dropped> {
+    pub fn enter(self: &Arc<Self>) -> Result<StartupPermit, DropReason> {
         let mut counts = self.counts.lock();
         if counts.all >= self.full {
-            return Err(Dropped::Crowded);
+            return Err(DropReason::Crowded);
         }
         counts.all += 1;
-        Ok(Place { startups: Arc::clone(self), source: None })
+        Ok(StartupPermit { startups: Arc::clone(self), source: None })
     }
 }
 
-impl Place {
+impl StartupPermit {
     /// Applies the per-source limits once the client's address is known. `dice` is a random number below 100.
-    pub fn name_source(&mut self, address: IpAddr, dice: u32) -> Result<(), Dropped> {
+    pub fn set_source(&mut self, address: IpAddr, dice: u32) -> Result<(), DropReason> {
         let source = source_of(address);
         let mut counts = self.startups.counts.lock();
         let held = counts.by_source.get(&source).copied().unwrap_or(0);
         if held >= self.startups.per_source {
-            return Err(Dropped::Source);
+            return Err(DropReason::Source);
         }
         let others = counts.all - 1;
-        if held >= FEW && dice < self.startups.drop_percent(others) {
-            return Err(Dropped::Crowded);
+        if held >= DROP_THRESHOLD && dice < self.startups.drop_percent(others) {
+            return Err(DropReason::Crowded);
         }
         counts.by_source.insert(source, held + 1);
         self.source = Some(source);
@@ -125,7 +125,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for StartupPermit {
     fn drop(&mut self) {
         let mut counts = self.startups.counts.lock();
         counts.all -= 1;
@@ -149,9 +149,9 @@ mod tests {
 
     const DICE: u32 = 99;
 
-    fn enter(startups: &Arc<Startups>, address: &str, dice: u32) -> Result<Place, Dropped> {
-        let mut place = startups.enter()?;
-        place.name_source(address.parse().expect("an address"), dice).map(|()| place)
+    fn enter(startups: &Arc<Startups>, address: &str, dice: u32) -> Result<StartupPermit, DropReason> {
+        let mut permit = startups.enter()?;
+        permit.set_source(address.parse().expect("an address"), dice).map(|()| permit)
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
         let startups = startups(1, 2, 10);
         let first = startups.enter().expect("nobody is there");
         let second = startups.enter().expect("there is another place");
-        assert_eq!(startups.enter().err(), Some(Dropped::Crowded));
+        assert_eq!(startups.enter().err(), Some(DropReason::Crowded));
         drop((first, second));
         assert!(startups.enter().is_ok());
     }
@@ -175,7 +175,7 @@ mod tests {
         let startups = startups(100, 200, 2);
         let held = [enter(&startups, "2001:db8::1", DICE), enter(&startups, "2001:db8::2", DICE)];
         assert!(held.iter().all(Result::is_ok));
-        assert_eq!(enter(&startups, "2001:db8::3", DICE).err(), Some(Dropped::Source));
+        assert_eq!(enter(&startups, "2001:db8::3", DICE).err(), Some(DropReason::Source));
         assert!(enter(&startups, "2001:db8:0:1::1", DICE).is_ok());
         drop(held);
         assert!(enter(&startups, "2001:db8::3", DICE).is_ok());
@@ -187,9 +187,9 @@ mod tests {
     fn sources_that_hold_as_many_unfinished_logins_as_they_can_cost_others_none() {
         let startups = Startups::new(&StartupLimits::default());
         let floods = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
-        let held: Vec<Place> = (0..2_000).filter_map(|n| enter(&startups, floods[n % 3], DICE).ok()).collect();
+        let held: Vec<StartupPermit> = (0..2_000).filter_map(|n| enter(&startups, floods[n % 3], DICE).ok()).collect();
         assert!(held.len() > startups.begin, "{} are held", held.len());
-        assert_eq!(enter(&startups, floods[0], 0).err(), Some(Dropped::Crowded));
+        assert_eq!(enter(&startups, floods[0], 0).err(), Some(DropReason::Crowded));
         let others: Vec<_> = (1..=50).map(|n| enter(&startups, &format!("198.51.100.{n}"), 0)).collect();
         assert!(others.iter().all(Result::is_ok), "the unluckiest dice, and nobody is dropped");
     }

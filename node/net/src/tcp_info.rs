@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use crate::listener::KEEPALIVE_TIME;
 
 /// The shortest keepalive idle time that the kernel accepts.
-const AT_ONCE: Duration = Duration::from_secs(1);
+const MIN_KEEPALIVE_IDLE: Duration = Duration::from_secs(1);
 
 /// A prefix of Linux's `struct tcp_info` (`uapi/linux/tcp.h`). The kernel fills as many bytes as requested, and has all
 /// these fields since 4.6. They are all integers, so every bit pattern is valid.
@@ -43,24 +43,24 @@ sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Info);
 
 /// A snapshot of a connection's TCP state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct TcpStatus {
     /// The time since data or an acknowledgement last arrived.
     pub silence: Duration,
     /// Whether the kernel is waiting for an acknowledgement.
-    pub asked: bool,
+    pub awaits_ack: bool,
     /// The time since data was last sent, if the client's window is closed and more data waits.
     pub stalled: Option<Duration>,
 }
 
 /// Returns the TCP state, or `None` if the connection has ended.
-pub(super) fn look(tcp: &TcpStream) -> Option<Look> {
+pub(super) fn tcp_status(tcp: &TcpStream) -> Option<TcpStatus> {
     let info = getsockopt(tcp, TcpInfo).ok()?;
     let ago = |ms: u32| Duration::from_millis(ms.into());
     let shut = info.notsent_bytes > 0 && info.unacked == 0;
-    Some(Look {
+    Some(TcpStatus {
         silence: ago(info.last_data_recv.min(info.last_ack_recv)),
         // A live client with a closed window may have one probe in flight.
-        asked: info.unacked > 0 || info.probes > 1,
+        awaits_ack: info.unacked > 0 || info.probes > 1,
         stalled: shut.then(|| ago(info.last_data_sent)),
     })
 }
@@ -69,11 +69,11 @@ pub(super) fn look(tcp: &TcpStream) -> Option<Look> {
 ///
 /// The probe carries no data for the client's program to read. Data in flight acts as a probe too. An error is ignored,
 /// because it means that the connection has ended.
-pub(super) fn ask(tcp: &TcpStream) {
-    let _ = set_tcp_keepidle(tcp, AT_ONCE);
+pub(super) fn probe(tcp: &TcpStream) {
+    let _ = set_tcp_keepidle(tcp, MIN_KEEPALIVE_IDLE);
 }
 
 /// Restores the usual keepalive idle time.
-pub(super) fn ask_no_more(tcp: &TcpStream) {
+pub(super) fn stop_probing(tcp: &TcpStream) {
     let _ = set_tcp_keepidle(tcp, KEEPALIVE_TIME);
 }

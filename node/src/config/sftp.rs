@@ -107,8 +107,8 @@ impl Default for PenaltiesSection {
             no_auth_seconds: rules.no_auth.as_secs(),
             grace_seconds: rules.grace.as_secs(),
             crash_seconds: rules.crashed.as_secs(),
-            min_seconds: rules.least.as_secs(),
-            max_seconds: rules.most.as_secs(),
+            min_seconds: rules.min.as_secs(),
+            max_seconds: rules.max.as_secs(),
             sources: rules.sources,
             exempt: PenaltyRules::LOOPBACK.map(str::to_owned).into(),
         }
@@ -160,8 +160,8 @@ impl PenaltiesSection {
             no_auth: Duration::from_secs(self.no_auth_seconds),
             grace: Duration::from_secs(self.grace_seconds),
             crashed: Duration::from_secs(self.crash_seconds),
-            least: Duration::from_secs(self.min_seconds),
-            most: Duration::from_secs(self.max_seconds),
+            min: Duration::from_secs(self.min_seconds),
+            max: Duration::from_secs(self.max_seconds),
             sources: self.sources,
             exempt: ranges(&self.exempt).context("sftp.penalties.exempt")?,
         })

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use flotilla_net::listener::ProxyProtocol;
 use flotilla_net::penalties::Offence;
-use flotilla_net::proxy::{self, ProxyError, Said};
-use flotilla_net::startups::{Dropped, Place};
+use flotilla_net::proxy::{self, ProxyError, ProxyHeader};
+use flotilla_net::startups::{DropReason, StartupPermit};
 use flotilla_session::{Connection, EndReason, Gate};
 use russh::Disconnect;
 use russh::server::RunningSession;
@@ -34,7 +34,7 @@ const QUIET: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Closed {
     #[error(transparent)]
-    Dropped(#[from] Dropped),
+    Dropped(#[from] DropReason),
     #[error("too many connections")]
     Full,
     #[error("{0} is no trusted proxy")]
@@ -105,23 +105,23 @@ async fn serve(
     mut tcp: TcpStream,
     peer: SocketAddr,
     proxy: ProxyProtocol,
-    mut place: Place,
+    mut place: StartupPermit,
 ) -> Result<(), Closed> {
     let deadline = Instant::now() + shared.now.load().login_grace;
     let own = (peer, tcp.local_addr()?);
     let (said, first) = match proxy {
-        ProxyProtocol::Off => (Said::Own, Vec::new()),
+        ProxyProtocol::Off => (ProxyHeader::Local, Vec::new()),
         ProxyProtocol::Required => read_proxy(shared, &mut tcp, peer).await?,
     };
     let (remote, local) = match said {
-        Said::Proxied { source, destination } => (source, destination),
-        Said::Own => own,
+        ProxyHeader::Proxied { source, destination } => (source, destination),
+        ProxyHeader::Local => own,
     };
     // A trusted proxy's own address is never banned, because all of its clients connect through it.
-    let is_proxy = proxy == ProxyProtocol::Required && said == Said::Own;
-    let is_held = !is_proxy && shared.penalties.refuses(remote.ip());
+    let is_proxy = proxy == ProxyProtocol::Required && said == ProxyHeader::Local;
+    let is_held = !is_proxy && shared.penalties.is_banned(remote.ip());
     let admitted =
-        if is_held { Err(Dropped::Penalised) } else { place.name_source(remote.ip(), rand::random_range(0..100)) };
+        if is_held { Err(DropReason::Penalised) } else { place.set_source(remote.ip(), rand::random_range(0..100)) };
     if let Err(dropped) = admitted {
         // Log the client's address, not the proxy's.
         log_closed(shared, remote, "", &dropped.into());
@@ -143,7 +143,7 @@ async fn serve(
     Ok(())
 }
 
-async fn read_proxy(shared: &Shared, tcp: &mut TcpStream, peer: SocketAddr) -> Result<(Said, Vec<u8>), Closed> {
+async fn read_proxy(shared: &Shared, tcp: &mut TcpStream, peer: SocketAddr) -> Result<(ProxyHeader, Vec<u8>), Closed> {
     if !shared.now.load().trusted_proxies.iter().any(|range| range.contains(peer.ip())) {
         return Err(Closed::Untrusted(peer));
     }

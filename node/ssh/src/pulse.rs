@@ -48,8 +48,8 @@ pub(crate) async fn stops(peer: &Peer) -> EndReason {
     let mut watch = Watch { peer, seen: Seen::now(&peer.wire), active: Instant::now(), unread: 0 };
     let limits = &peer.shared.config.limits;
     loop {
-        let look = peer.wire.socket.tcp_info();
-        if look.is_some_and(|look| look.asked && look.silence >= limits.lost) {
+        let look = peer.wire.socket.tcp_status();
+        if look.is_some_and(|look| look.awaits_ack && look.silence >= limits.lost) {
             return EndReason::Lost;
         }
         let left = watch.idle_left();

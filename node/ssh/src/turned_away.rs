@@ -2,7 +2,7 @@
 //! clients that just leave need no fix, and get no explanation.
 
 use flotilla_net::proxy::ProxyError;
-use flotilla_net::startups::Dropped;
+use flotilla_net::startups::DropReason;
 use flotilla_session::{RefusalCause, RefusalReason};
 use russh::{AlgorithmKind, Error};
 
@@ -16,7 +16,7 @@ const NO_PROXY: &str = "or this listener needs proxy_protocol = \"off\" (sftp.li
 
 pub(crate) fn why(closed: &Closed, algorithms: Algorithms) -> Option<RefusalReason> {
     match closed {
-        Closed::Dropped(Dropped::Penalised) => Some(RefusalCause::Banned.because(closed.to_string())),
+        Closed::Dropped(DropReason::Penalised) => Some(RefusalCause::Banned.because(closed.to_string())),
         Closed::Dropped(_) => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.startups_*)"))),
         Closed::Full => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.max_connections)"))),
         Closed::Untrusted(peer) => {

@@ -10,8 +10,8 @@ fn v2(command: u8, family: u8, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn client() -> Said {
-    Said::Proxied {
+fn client() -> ProxyHeader {
+    ProxyHeader::Proxied {
         source: "203.0.113.7:54321".parse().expect("an address"),
         destination: "192.0.2.1:22".parse().expect("an address"),
     }
@@ -24,7 +24,7 @@ fn the_address_in_a_line_is_the_clients() {
     let line = b"PROXY TCP4 203.0.113.7 192.0.2.1 54321 22\r\n";
     assert_eq!(parse(line), Ok(Some((client(), line.len()))));
     let six = b"PROXY TCP6 2001:db8::1 2001:db8::2 1 65535\r\n";
-    assert!(matches!(parse(six), Ok(Some((Said::Proxied { source, .. }, _))) if source.is_ipv6()));
+    assert!(matches!(parse(six), Ok(Some((ProxyHeader::Proxied { source, .. }, _))) if source.is_ipv6()));
 }
 
 #[test]
@@ -35,7 +35,9 @@ fn the_address_in_a_binary_header_is_the_clients_and_tlvs_are_skipped() {
     assert_eq!(parse(&bytes), Ok(Some((client(), bytes.len()))));
     let mut six = [0u8; 36];
     six[15] = 1;
-    assert!(matches!(parse(&v2(0x21, 0x21, &six)), Ok(Some((Said::Proxied { source, .. }, _))) if source.is_ipv6()));
+    assert!(
+        matches!(parse(&v2(0x21, 0x21, &six)), Ok(Some((ProxyHeader::Proxied { source, .. }, _))) if source.is_ipv6())
+    );
 }
 
 #[test]
@@ -49,7 +51,7 @@ fn health_checks_and_unknown_families_keep_the_connections_own_addresses() {
         v2(0x21, 0x31, &[0; 216]),
         v2(0x21, 0x12, &V4_BODY),
     ] {
-        assert_eq!(parse(&bytes), Ok(Some((Said::Own, bytes.len()))));
+        assert_eq!(parse(&bytes), Ok(Some((ProxyHeader::Local, bytes.len()))));
     }
 }
 

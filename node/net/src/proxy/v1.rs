@@ -2,29 +2,29 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{ProxyError, Said};
+use super::{ProxyError, ProxyHeader};
 
 pub(super) const SIGNATURE: &[u8] = b"PROXY ";
 /// The longest line that the specification allows, including its CRLF.
 const MAX_LINE: usize = 107;
 
-pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
+pub(super) fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
     let window = &bytes[..bytes.len().min(MAX_LINE)];
     let Some(end) = window.windows(2).position(|pair| pair == b"\r\n") else {
         return if bytes.len() >= MAX_LINE { Err(ProxyError::Damaged("line without end")) } else { Ok(None) };
     };
     let line = std::str::from_utf8(&bytes[..end]).map_err(|_| ProxyError::Damaged("line is not text"))?;
-    Ok(Some((said(line)?, end + 2)))
+    Ok(Some((parse_line(line)?, end + 2)))
 }
 
-fn said(line: &str) -> Result<Said, ProxyError> {
+fn parse_line(line: &str) -> Result<ProxyHeader, ProxyError> {
     let words: Vec<&str> = line.split(' ').collect();
     match words[..] {
         // The rest of the line after UNKNOWN must be ignored.
-        ["PROXY", "UNKNOWN", ..] => Ok(Said::Own),
+        ["PROXY", "UNKNOWN", ..] => Ok(ProxyHeader::Local),
         ["PROXY", family @ ("TCP4" | "TCP6"), source, destination, source_port, destination_port] => {
             let v4 = family == "TCP4";
-            Ok(Said::Proxied {
+            Ok(ProxyHeader::Proxied {
                 source: SocketAddr::new(address(source, v4)?, port(source_port)?),
                 destination: SocketAddr::new(address(destination, v4)?, port(destination_port)?),
             })

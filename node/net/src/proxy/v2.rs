@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use super::{MAX_HEADER, ProxyError, Said};
+use super::{MAX_HEADER, ProxyError, ProxyHeader};
 
 pub(super) const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 const FIXED: usize = 16;
@@ -11,7 +11,7 @@ const PROXY: u8 = 0x21;
 const TCP4: u8 = 0x11;
 const TCP6: u8 = 0x21;
 
-pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
+pub(super) fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
     if bytes.len() < FIXED {
         return Ok(None);
     }
@@ -20,16 +20,16 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Said, usize)>, ProxyError> {
         return Err(ProxyError::TooLong);
     }
     let Some(body) = bytes.get(FIXED..FIXED + length) else { return Ok(None) };
-    let said = match bytes[12] {
-        LOCAL => Said::Own,
+    let header = match bytes[12] {
+        LOCAL => ProxyHeader::Local,
         PROXY => addresses(bytes[13], body)?,
         _ => return Err(ProxyError::Damaged("unknown version or command")),
     };
-    Ok(Some((said, FIXED + length)))
+    Ok(Some((header, FIXED + length)))
 }
 
 /// Parses the addresses, and ignores the TLVs after them.
-fn addresses(family: u8, body: &[u8]) -> Result<Said, ProxyError> {
+fn addresses(family: u8, body: &[u8]) -> Result<ProxyHeader, ProxyError> {
     match family {
         TCP4 => {
             let fixed: &[u8; 12] = body.first_chunk().ok_or(ProxyError::Damaged("addresses are cut short"))?;
@@ -44,13 +44,13 @@ fn addresses(family: u8, body: &[u8]) -> Result<Said, ProxyError> {
             Ok(proxied(Ipv6Addr::from(*source).into(), Ipv6Addr::from(*destination).into(), ports))
         }
         // For datagrams, Unix sockets and unspecified families, the socket's own addresses apply.
-        _ => Ok(Said::Own),
+        _ => Ok(ProxyHeader::Local),
     }
 }
 
-fn proxied(source: IpAddr, destination: IpAddr, ports: [u8; 4]) -> Said {
+fn proxied(source: IpAddr, destination: IpAddr, ports: [u8; 4]) -> ProxyHeader {
     let [a, b, c, d] = ports;
-    Said::Proxied {
+    ProxyHeader::Proxied {
         source: SocketAddr::new(source, u16::from_be_bytes([a, b])),
         destination: SocketAddr::new(destination, u16::from_be_bytes([c, d])),
     }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_net::startups::Place;
+use flotilla_net::startups::StartupPermit;
 use flotilla_session::{Connection, EndReason, Session};
 use parking_lot::Mutex;
 use russh::Disconnect;
@@ -30,7 +30,7 @@ pub(crate) struct Peer {
     pub(crate) span: Span,
     handle: SetOnce<Handle>,
     /// Counts the connection as unauthenticated. It is released at the end of the login.
-    place: Mutex<Option<Place>>,
+    place: Mutex<Option<StartupPermit>>,
     tried: Mutex<Tried>,
     /// The reason for an orderly disconnect. The reason of a cut takes precedence.
     parting: OnceLock<EndReason>,
@@ -51,7 +51,7 @@ impl Peer {
         shared: Arc<Shared>,
         connection: Arc<Connection>,
         wire: Arc<Wire>,
-        place: Place,
+        place: StartupPermit,
         is_proxy: bool,
     ) -> Arc<Self> {
         Arc::new(Peer {

@@ -24,8 +24,8 @@ async fn strict_about(no_auth: Duration) -> World {
         config.limits.penalties = PenaltyRules {
             auth_failed: HOUR,
             no_auth,
-            least: 3 * HOUR,
-            most: 10 * HOUR,
+            min: 3 * HOUR,
+            max: 10 * HOUR,
             exempt: Vec::new(),
             ..PenaltyRules::default()
         };

@@ -68,7 +68,7 @@ async fn a_proxys_own_connections_are_neither_penalised_nor_refused() {
         config.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
         let hour = Duration::from_secs(3600);
         config.limits.penalties =
-            PenaltyRules { no_auth: hour, least: hour, most: hour, exempt: Vec::new(), ..Default::default() };
+            PenaltyRules { no_auth: hour, min: hour, max: hour, exempt: Vec::new(), ..Default::default() };
     })
     .await;
     let greeted = async |header: &[u8]| {

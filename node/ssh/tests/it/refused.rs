@@ -79,7 +79,7 @@ async fn a_client_that_is_held_off_behind_a_proxy_is_told_of_by_its_own_address(
         let hour = Duration::from_secs(3600);
         config.listen = vec![Listen { address: ([127, 0, 0, 1], 0).into(), proxy_protocol: ProxyProtocol::Required }];
         config.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-        config.limits.penalties = PenaltyRules { no_auth: hour, least: hour, most: hour, ..PenaltyRules::default() };
+        config.limits.penalties = PenaltyRules { no_auth: hour, min: hour, max: hour, ..PenaltyRules::default() };
     })
     .await;
     for _ in 0..2 {
@@ -118,8 +118,8 @@ async fn offered_keys_are_held_against_nobody() {
         config.limits.penalties = PenaltyRules {
             auth_failed: hour,
             no_auth: Duration::ZERO,
-            least: hour,
-            most: hour,
+            min: hour,
+            max: hour,
             exempt: Vec::new(),
             ..PenaltyRules::default()
         };
