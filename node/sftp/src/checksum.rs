@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flotilla_session::{FileError, Files, OpenFile, OpenFlags, RequestSource, SetStat};
 use md5::Digest;
 
-const AT_ONCE: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 
 /// An incremental MD5 or SHA computation.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl Checksum {
 
     /// Computes the checksum of a range, stopping at the end of the file.
     pub async fn of(mut self, file: &dyn OpenFile, mut range: Range<u64>) -> Result<Vec<u8>, FileError> {
-        while let Some(data) = next_piece(file, &mut range).await? {
+        while let Some(data) = next_chunk(file, &mut range).await? {
             self.update(&data);
         }
         Ok(self.finish())
@@ -63,12 +63,12 @@ pub async fn open(files: &dyn Files, path: &[u8]) -> Result<Arc<dyn OpenFile>, F
 
 /// Reads the next chunk of a range and advances the range. It yields first, so that a long file does not starve other
 /// tasks.
-pub async fn next_piece(file: &dyn OpenFile, range: &mut Range<u64>) -> Result<Option<Bytes>, FileError> {
+pub async fn next_chunk(file: &dyn OpenFile, range: &mut Range<u64>) -> Result<Option<Bytes>, FileError> {
     if range.is_empty() {
         return Ok(None);
     }
     tokio::task::yield_now().await;
-    let data = file.read(range.start, (range.end - range.start).min(AT_ONCE) as usize).await?;
+    let data = file.read(range.start, (range.end - range.start).min(CHUNK_BYTES) as usize).await?;
     range.start += data.len() as u64;
     Ok(Some(data).filter(|data| !data.is_empty()))
 }

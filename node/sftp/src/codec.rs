@@ -14,7 +14,7 @@ pub use attributes::read_attributes;
 pub use frame::{Assembler, Frame, FrameTooLong};
 pub use long_name::long_name;
 pub use parse::parse;
-pub use request::{Check, Extended, Malformed, Request};
+pub use request::{ChecksumRequest, ExtendedRequest, MalformedPacket, Request};
 
 /// The maximum size of a packet without its length field, as in OpenSSH.
 pub const MAX_PACKET: usize = 256 * 1024;

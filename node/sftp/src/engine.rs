@@ -1,7 +1,7 @@
 //! Turns SFTP packets into concurrent calls on a session's [`Files`], and replies in request order.
 //!
 //! [`Engine::feed`] runs in the connection's own loop and **never waits for output**. A request that does not finish
-//! inline becomes a bounded job that replies through [`Out`].
+//! inline becomes a bounded job that replies through [`ReplySink`].
 //!
 //! `feed` may wait for memory to hold WRITE payloads and paths. That memory is freed when the storage has taken the
 //! bytes. If the wait would depend on the client reading, the channel is closed instead.
@@ -12,10 +12,10 @@ mod complete;
 mod conflict;
 mod dispatch;
 mod handles;
-mod here;
 mod inline;
-mod line;
+mod inline_job;
 mod memory;
+mod reorder;
 mod schedule;
 mod sender;
 mod shared;
@@ -29,15 +29,15 @@ use flotilla_session::Files;
 use tokio::time::{Instant, timeout_at};
 
 pub use budget::Budget;
-use shared::Shared;
+use shared::EngineCore;
 
 use crate::codec::Assembler;
 
 /// The cap on reply memory if the storage reads ahead. More concurrent READs would only waste memory.
-const REPLIES_BEHIND_READING_AHEAD: usize = 1 << 20;
+const MAX_REPLY_BYTES_WITH_READ_AHEAD: usize = 1 << 20;
 
 /// The output for inline replies, which the caller provides during [`Engine::feed`].
-pub trait InlineOut: Send {
+pub trait InlineSink: Send {
     /// Queues a whole reply. Must not block.
     fn reply(&mut self, reply: Bytes);
     /// Returns whether the peer can take more now, which means that no earlier reply is still waiting.
@@ -46,23 +46,23 @@ pub trait InlineOut: Send {
 
 /// The output for the replies of jobs. It is called from one task at a time.
 #[async_trait]
-pub trait Out: Send + Sync + 'static {
+pub trait ReplySink: Send + Sync + 'static {
     /// Waits until the reply, which must stay contiguous on the channel, is accepted.
-    async fn send(&self, reply: Bytes) -> Result<(), Gone>;
-    /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after [`Feed::Close`].
+    async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed>;
+    /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after [`FeedResult::Close`].
     async fn close(&self, reason: CloseReason);
 }
 
 /// The channel is gone: nothing can be sent any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("channel is gone")]
-pub struct Gone;
+pub struct ChannelClosed;
 
 /// The caller's next step after [`Engine::feed`].
 #[must_use]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Feed {
-    Go,
+pub enum FeedResult {
+    Continue,
     /// Close the channel and drop the engine.
     Close(CloseReason),
 }
@@ -130,28 +130,28 @@ impl Default for Config {
 
 /// Serves one SFTP channel. Dropping it shuts it down, and abandons open files in the background.
 pub struct Engine {
-    shared: Arc<Shared>,
+    shared: Arc<EngineCore>,
     assembler: Assembler,
     initialized: bool,
 }
 
 impl Engine {
     /// Creates an engine. It must be called within a tokio runtime, on which the jobs then run.
-    pub fn new(files: Arc<dyn Files>, mut config: Config, out: Arc<dyn Out>) -> Self {
+    pub fn new(files: Arc<dyn Files>, mut config: Config, out: Arc<dyn ReplySink>) -> Self {
         if files.reads_ahead() {
-            config.reply_bytes = config.reply_bytes.min(REPLIES_BEHIND_READING_AHEAD);
+            config.reply_bytes = config.reply_bytes.min(MAX_REPLY_BYTES_WITH_READ_AHEAD);
         }
-        let shared = Arc::new(Shared::new(files, config, out));
+        let shared = Arc::new(EngineCore::new(files, config, out));
         Self { shared, assembler: Assembler::default(), initialized: false }
     }
 
     /// Processes bytes from the channel. It may wait for payload memory, but never for output.
-    pub async fn feed(&mut self, bytes: &[u8], inline: &mut dyn InlineOut) -> Feed {
-        match self.take(bytes, inline).await {
-            Ok(()) => Feed::Go,
+    pub async fn feed(&mut self, bytes: &[u8], inline: &mut dyn InlineSink) -> FeedResult {
+        match self.dispatch(bytes, inline).await {
+            Ok(()) => FeedResult::Continue,
             Err(reason) => {
                 self.shared.end(reason.clone());
-                Feed::Close(reason)
+                FeedResult::Close(reason)
             }
         }
     }
@@ -172,7 +172,7 @@ impl Engine {
     /// client's next session has already seen.
     pub async fn finish(mut self) -> bool {
         let until = Instant::now() + self.shared.config.finish_limit;
-        self.shared.change_and_tell(|state, _| state.leave());
+        self.shared.change_and_notify(|state, _| state.on_client_gone());
         // Requests that have not started by the deadline are dropped.
         let _ = timeout_at(until, self.shared.done()).await;
         self.shutdown();

@@ -9,5 +9,5 @@ pub mod engine;
 pub mod status;
 pub mod stream;
 
-pub use engine::{Budget, CloseReason, Config, Engine, Feed, Gone, InlineOut, Out};
+pub use engine::{Budget, ChannelClosed, CloseReason, Config, Engine, FeedResult, InlineSink, ReplySink};
 pub use stream::serve_stream;

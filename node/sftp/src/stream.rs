@@ -11,7 +11,7 @@ use tokio::{
     sync::Notify,
 };
 
-use crate::engine::{CloseReason, Config, Engine, Feed, Gone, InlineOut, Out};
+use crate::engine::{ChannelClosed, CloseReason, Config, Engine, FeedResult, InlineSink, ReplySink};
 
 const READ_BYTES: usize = 64 << 10;
 /// The number of bytes queued for the writer at which jobs wait and inline replies stop.
@@ -25,7 +25,7 @@ pub async fn serve_stream(
     reader: impl AsyncRead + Unpin,
     writer: impl AsyncWrite + Unpin,
 ) -> io::Result<CloseReason> {
-    let out = Arc::new(StreamOut::default());
+    let out = Arc::new(StreamSink::default());
     let limit = config.finish_limit;
     let mut engine = Engine::new(files, config, out.clone());
     let result = tokio::select! {
@@ -39,7 +39,11 @@ pub async fn serve_stream(
     result
 }
 
-async fn feed_all(engine: &mut Engine, out: &StreamOut, mut reader: impl AsyncRead + Unpin) -> io::Result<CloseReason> {
+async fn feed_all(
+    engine: &mut Engine,
+    out: &StreamSink,
+    mut reader: impl AsyncRead + Unpin,
+) -> io::Result<CloseReason> {
     let mut buffer = vec![0; READ_BYTES];
     loop {
         let length = tokio::select! {
@@ -51,14 +55,14 @@ async fn feed_all(engine: &mut Engine, out: &StreamOut, mut reader: impl AsyncRe
             return Ok(CloseReason::Gone);
         }
         let mut inline = out;
-        if let Feed::Close(reason) = engine.feed(&buffer[..length], &mut inline).await {
+        if let FeedResult::Close(reason) = engine.feed(&buffer[..length], &mut inline).await {
             out.end(reason);
         }
     }
 }
 
 #[derive(Default)]
-struct StreamOut {
+struct StreamSink {
     state: Mutex<Queue>,
     changed: Notify,
 }
@@ -70,7 +74,7 @@ struct Queue {
     end: Option<CloseReason>,
 }
 
-impl StreamOut {
+impl StreamSink {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.state.lock()
     }
@@ -88,12 +92,12 @@ impl StreamOut {
         self.changed.notify_waiters();
     }
 
-    async fn wait_for<T>(&self, mut look: impl FnMut(&mut Queue) -> Option<T>) -> T {
+    async fn wait_for<T>(&self, mut check: impl FnMut(&mut Queue) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if let Some(found) = look(&mut self.lock()) {
+            if let Some(found) = check(&mut self.lock()) {
                 return found;
             }
             changed.await;
@@ -128,10 +132,10 @@ impl StreamOut {
 }
 
 #[async_trait]
-impl Out for StreamOut {
-    async fn send(&self, reply: Bytes) -> Result<(), Gone> {
+impl ReplySink for StreamSink {
+    async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed> {
         let room = self.wait_for(|queue| match queue.end {
-            Some(_) => Some(Err(Gone)),
+            Some(_) => Some(Err(ChannelClosed)),
             None => (queue.bytes < QUEUED_BYTES).then_some(Ok(())),
         });
         room.await?;
@@ -144,7 +148,7 @@ impl Out for StreamOut {
     }
 }
 
-impl InlineOut for &StreamOut {
+impl InlineSink for &StreamSink {
     fn reply(&mut self, reply: Bytes) {
         self.push(reply);
     }

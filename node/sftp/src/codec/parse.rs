@@ -4,12 +4,12 @@ use flotilla_session::OpenFlags;
 
 use super::read::{Cursor, in_request};
 use super::{
-    Check, Extended, Malformed, Request,
+    ChecksumRequest, ExtendedRequest, MalformedPacket, Request,
     attributes::take_attributes,
     numbers::{kind, open},
 };
 
-pub fn parse(packet: &[u8]) -> Result<Request<'_>, Malformed> {
+pub fn parse(packet: &[u8]) -> Result<Request<'_>, MalformedPacket> {
     let mut cursor = Cursor::new(packet);
     let kind = in_request(None, cursor.u8().map_err(|_| "empty packet"))?;
     let id = in_request(None, cursor.u32().map_err(|_| "packet ends before its request id"))?;
@@ -49,39 +49,48 @@ fn body<'a>(kind: u8, id: u32, from: &mut Cursor<'a>) -> Result<Request<'a>, &'s
     })
 }
 
-fn extended<'a>(from: &mut Cursor<'a>) -> Result<Extended<'a>, &'static str> {
+fn extended<'a>(from: &mut Cursor<'a>) -> Result<ExtendedRequest<'a>, &'static str> {
     Ok(match from.string()? {
-        b"posix-rename@openssh.com" => Extended::PosixRename { from: from.string()?, to: from.string()? },
-        b"statvfs@openssh.com" => Extended::Space { path: from.string()? },
-        b"fstatvfs@openssh.com" => Extended::HandleSpace { handle: from.string()? },
-        b"fsync@openssh.com" => Extended::Sync { handle: from.string()? },
-        b"limits@openssh.com" => Extended::Limits,
-        b"hardlink@openssh.com" => Extended::HardLink { from: from.string()?, to: from.string()? },
-        b"lsetstat@openssh.com" => Extended::LinkSetStat { path: from.string()?, attributes: take_attributes(from)? },
-        b"expand-path@openssh.com" => Extended::ExpandPath { path: from.string()? },
-        b"home-directory" => Extended::Home { user: from.string()? },
-        b"users-groups-by-id@openssh.com" => Extended::Names { users: from.string()?, groups: from.string()? },
-        b"space-available" => Extended::SpaceAvailable { path: from.string()? },
-        b"copy-data" => Extended::Copy {
+        b"posix-rename@openssh.com" => ExtendedRequest::PosixRename { from: from.string()?, to: from.string()? },
+        b"statvfs@openssh.com" => ExtendedRequest::Space { path: from.string()? },
+        b"fstatvfs@openssh.com" => ExtendedRequest::HandleSpace { handle: from.string()? },
+        b"fsync@openssh.com" => ExtendedRequest::Sync { handle: from.string()? },
+        b"limits@openssh.com" => ExtendedRequest::Limits,
+        b"hardlink@openssh.com" => ExtendedRequest::HardLink { from: from.string()?, to: from.string()? },
+        b"lsetstat@openssh.com" => {
+            ExtendedRequest::LinkSetStat { path: from.string()?, attributes: take_attributes(from)? }
+        }
+        b"expand-path@openssh.com" => ExtendedRequest::ExpandPath { path: from.string()? },
+        b"home-directory" => ExtendedRequest::Home { user: from.string()? },
+        b"users-groups-by-id@openssh.com" => ExtendedRequest::Names { users: from.string()?, groups: from.string()? },
+        b"space-available" => ExtendedRequest::SpaceAvailable { path: from.string()? },
+        b"copy-data" => ExtendedRequest::Copy {
             from: from.string()?,
             offset: from.u64()?,
             length: from.u64()?,
             to: from.string()?,
             at: from.u64()?,
         },
-        b"check-file" => {
-            Extended::CheckHandle { handle: from.string()?, check: Check { names_extension: true, ..check(from)? } }
-        }
-        b"check-file-handle" => Extended::CheckHandle { handle: from.string()?, check: check(from)? },
-        b"check-file-name" => Extended::CheckName { path: from.string()?, check: check(from)? },
-        name => Extended::Unknown { name },
+        b"check-file" => ExtendedRequest::CheckHandle {
+            handle: from.string()?,
+            check: ChecksumRequest { names_extension: true, ..check(from)? },
+        },
+        b"check-file-handle" => ExtendedRequest::CheckHandle { handle: from.string()?, check: check(from)? },
+        b"check-file-name" => ExtendedRequest::CheckName { path: from.string()?, check: check(from)? },
+        name => ExtendedRequest::Unknown { name },
     })
 }
 
-fn check(from: &mut Cursor<'_>) -> Result<Check, &'static str> {
+fn check(from: &mut Cursor<'_>) -> Result<ChecksumRequest, &'static str> {
     let mut names = from.string()?.split(|byte| *byte == b',');
     let algorithm = names.find(|name| crate::checksum::Checksum::named(name).is_some()).map(<[u8]>::to_vec);
-    Ok(Check { algorithm, offset: from.u64()?, length: from.u64()?, block: from.u32()?, names_extension: false })
+    Ok(ChecksumRequest {
+        algorithm,
+        offset: from.u64()?,
+        length: from.u64()?,
+        block: from.u32()?,
+        names_extension: false,
+    })
 }
 
 /// Decodes the flags of OPEN. Like OpenSSH, it ignores flags that version 3 does not define.

@@ -1,6 +1,6 @@
 //! A cursor over a packet's bytes. It checks every length against the remaining bytes before it reads.
 
-use super::Malformed;
+use super::MalformedPacket;
 
 pub struct Cursor<'a> {
     rest: &'a [u8],
@@ -40,6 +40,6 @@ impl<'a> Cursor<'a> {
 }
 
 /// Attaches the request id to a cursor's error.
-pub fn in_request<T>(id: Option<u32>, read: Read<T>) -> Result<T, Malformed> {
-    read.map_err(|reason| Malformed { id, reason })
+pub fn in_request<T>(id: Option<u32>, read: Read<T>) -> Result<T, MalformedPacket> {
+    read.map_err(|reason| MalformedPacket { id, reason })
 }

@@ -8,7 +8,7 @@ use super::numbers::{VERSION, code, kind};
 use super::{MAX_PACKET, MAX_TRANSFER, long_name};
 
 /// The size of a DATA reply's header: length field, type, request id and data length.
-pub const DATA_HEAD: usize = 13;
+pub const DATA_HEADER: usize = 13;
 /// The length in bytes at which a status message is truncated.
 const MAX_MESSAGE: usize = 1024;
 
@@ -73,7 +73,8 @@ pub fn version() -> Bytes {
 /// Builds a STATUS reply. The text begins with OpenSSH's message for the code, because scripts match it. `detail`
 /// follows unless it is empty.
 pub fn status(id: u32, code: u32, detail: &str) -> Bytes {
-    let message = if detail.is_empty() { words(code).to_owned() } else { format!("{}: {detail}", words(code)) };
+    let message =
+        if detail.is_empty() { status_message(code).to_owned() } else { format!("{}: {detail}", status_message(code)) };
     let message = &message[..message.floor_char_boundary(MAX_MESSAGE)];
     let mut out = begin_answer(kind::STATUS, id, 14 + message.len());
     put_u32(&mut out, code);
@@ -83,7 +84,7 @@ pub fn status(id: u32, code: u32, detail: &str) -> Bytes {
 }
 
 /// Returns OpenSSH's message for a status code (`status_to_message` in its sftp-server.c).
-fn words(code: u32) -> &'static str {
+fn status_message(code: u32) -> &'static str {
     match code {
         code::OK => "Success",
         code::EOF => "End of file",
@@ -121,8 +122,8 @@ pub fn finish_data(mut out: Vec<u8>) -> Bytes {
     if out.capacity() > 4096 && out.len() < out.capacity() / 2 {
         out.shrink_to_fit();
     }
-    let size = length(out.len() - DATA_HEAD);
-    out[DATA_HEAD - 4..DATA_HEAD].copy_from_slice(&size.to_be_bytes());
+    let size = length(out.len() - DATA_HEADER);
+    out[DATA_HEADER - 4..DATA_HEADER].copy_from_slice(&size.to_be_bytes());
     finish(out)
 }
 
@@ -149,13 +150,13 @@ pub fn one_name(id: u32, name: &[u8]) -> Bytes {
 }
 
 /// Builds a NAME reply entry by entry.
-pub struct Names {
+pub struct NameReply {
     out: Vec<u8>,
     count: u32,
     now_s: i64,
 }
 
-impl Names {
+impl NameReply {
     const COUNT_AT: usize = 9;
 
     pub fn new(id: u32, now_s: i64) -> Self {
@@ -184,7 +185,7 @@ impl Names {
         self.out.len()
     }
 
-    /// Returns the maximum number of bytes that [`Names::push`] adds for this name.
+    /// Returns the maximum number of bytes that [`NameReply::push`] adds for this name.
     pub fn entry_size(name: &[u8]) -> usize {
         2 * name.len() + 160
     }

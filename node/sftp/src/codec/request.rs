@@ -93,7 +93,7 @@ pub enum Request<'a> {
     },
     Extended {
         id: u32,
-        request: Extended<'a>,
+        request: ExtendedRequest<'a>,
     },
     /// A packet type that version 3 does not define as a request.
     Unknown {
@@ -104,7 +104,7 @@ pub enum Request<'a> {
 
 /// The body of an EXTENDED request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Extended<'a> {
+pub enum ExtendedRequest<'a> {
     PosixRename {
         from: &'a [u8],
         to: &'a [u8],
@@ -151,11 +151,11 @@ pub enum Extended<'a> {
     },
     CheckHandle {
         handle: &'a [u8],
-        check: Check,
+        check: ChecksumRequest,
     },
     CheckName {
         path: &'a [u8],
-        check: Check,
+        check: ChecksumRequest,
     },
     Unknown {
         name: &'a [u8],
@@ -164,7 +164,7 @@ pub enum Extended<'a> {
 
 /// The parameters of `check-file`. A length of 0 reads to the end, and a block size of 0 gives a single checksum.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Check {
+pub struct ChecksumRequest {
     /// The first of the client's algorithms that we support.
     pub algorithm: Option<Vec<u8>>,
     pub offset: u64,
@@ -178,7 +178,7 @@ pub struct Check {
 /// A packet that cannot be decoded. It closes the channel. If it has an id, it can get a BAD_MESSAGE reply first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed packet: {reason}")]
-pub struct Malformed {
+pub struct MalformedPacket {
     pub id: Option<u32>,
     pub reason: &'static str,
 }

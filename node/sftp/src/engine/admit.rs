@@ -5,16 +5,16 @@ use std::sync::Arc;
 use super::{
     CloseReason, Config,
     schedule::Payload,
-    shared::{Shared, State},
+    shared::{EngineCore, State},
 };
 
-impl Shared {
+impl EngineCore {
     pub fn check_outstanding(&self) -> Result<(), CloseReason> {
         let state = self.lock();
-        if let Some(reason) = &state.over {
+        if let Some(reason) = &state.close_reason {
             return Err(reason.clone());
         }
-        if state.unheard {
+        if state.client_gone {
             return Err(CloseReason::Gone);
         }
         if state.outstanding() >= self.config.outstanding_requests {
@@ -33,7 +33,7 @@ impl Shared {
 }
 
 fn try_payload(state: &mut State, bytes: usize, config: &Config) -> Option<Result<Payload, CloseReason>> {
-    if let Some(reason) = &state.over {
+    if let Some(reason) = &state.close_reason {
         return Some(Err(reason.clone()));
     }
     match state.schedule.try_payload(bytes, config) {

@@ -34,9 +34,9 @@ impl Budget {
         self.free.load(Ordering::Relaxed)
     }
 
-    pub(super) fn try_take(&self, bytes: usize) -> Option<Taken> {
+    pub(super) fn try_take(&self, bytes: usize) -> Option<BudgetPermit> {
         let taken = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes));
-        taken.is_ok().then(|| Taken { bytes, from: Some(self.clone()) })
+        taken.is_ok().then(|| BudgetPermit { bytes, from: Some(self.clone()) })
     }
 }
 
@@ -46,14 +46,14 @@ fn share_of(memory: usize) -> usize {
 
 /// Bytes reserved from a budget. Dropping the value returns them.
 #[derive(Debug)]
-pub(super) struct Taken {
+pub(super) struct BudgetPermit {
     bytes: usize,
     from: Option<Budget>,
 }
 
-impl Taken {
+impl BudgetPermit {
     /// Returns a reservation outside any budget, for a request that must proceed even if the node's budget is used up.
-    pub fn reserve() -> Self {
+    pub fn unbudgeted() -> Self {
         Self { bytes: 0, from: None }
     }
 
@@ -66,7 +66,7 @@ impl Taken {
     }
 }
 
-impl Drop for Taken {
+impl Drop for BudgetPermit {
     fn drop(&mut self) {
         self.shrink_to(0);
     }
@@ -90,7 +90,7 @@ mod tests {
         taken.shrink_to(5);
         assert_eq!(budget.free(), 5);
         drop(taken);
-        drop(Taken::reserve());
+        drop(BudgetPermit::unbudgeted());
         assert_eq!(budget.free(), 10);
     }
 }

@@ -7,22 +7,22 @@ use flotilla_session::FileError;
 
 use super::{
     CloseReason, handles,
-    line::Reply,
-    schedule::{Started, Ticket, Work},
-    shared::{Next, Shared, State},
+    reorder::Reply,
+    schedule::{StartedJob, Ticket, Work},
+    shared::{DeferredEffects, EngineCore, State},
     work::{Outcome, Target},
 };
 use crate::{codec::reply, status};
 
 /// A running job. If its task panics, the request fails and the session continues.
 pub(super) struct Job {
-    shared: Arc<Shared>,
+    shared: Arc<EngineCore>,
     ticket: Option<Ticket>,
     work: Option<Work>,
 }
 
 impl Job {
-    pub fn new(shared: Arc<Shared>, started: Started) -> Self {
+    pub fn new(shared: Arc<EngineCore>, started: StartedJob) -> Self {
         Self { shared, ticket: Some(started.ticket), work: Some(started.work) }
     }
 
@@ -35,7 +35,7 @@ impl Job {
             Work::Handle { target, path, work } => {
                 let outcome = work.run(id, files, &target, &path).await;
                 if matches!(outcome, Outcome::Closed(_)) {
-                    self.let_go(target).await;
+                    self.drop_handle(target).await;
                 }
                 outcome
             }
@@ -44,13 +44,13 @@ impl Job {
     }
 
     /// Drops a closed handle before its CLOSE is answered. That closes its descriptor, so it happens outside the lock.
-    async fn let_go(&self, target: Target) {
+    async fn drop_handle(&self, target: Target) {
         let handle = self.ticket.as_ref().and_then(|ticket| ticket.handle);
         let held = handle.and_then(|handle| self.shared.lock().schedule.remove_handle(handle));
         let frees_room = matches!(&target, Target::File { file, .. } if file.frees_room());
         let last = (target, held);
         if frees_room {
-            self.shared.drop_aside(last).await;
+            self.shared.drop_blocking(last).await;
         }
     }
 
@@ -62,7 +62,7 @@ impl Job {
 
     fn end(&mut self, outcome: Outcome) {
         if let Some(ticket) = self.ticket.take() {
-            self.shared.change_and_tell(|state, next| complete(state, next, ticket, outcome));
+            self.shared.change_and_notify(|state, next| complete(state, next, ticket, outcome));
         }
     }
 }
@@ -83,8 +83,8 @@ impl Drop for Job {
     }
 }
 
-fn complete(state: &mut State, next: &mut Next, ticket: Ticket, outcome: Outcome) {
-    let (id, place) = (ticket.id, ticket.place);
+fn complete(state: &mut State, next: &mut DeferredEffects, ticket: Ticket, outcome: Outcome) {
+    let (id, sequence) = (ticket.id, ticket.sequence);
     let answer = match outcome {
         Outcome::Reply(bytes) => Ok(bytes),
         Outcome::Opened { target, path } => Ok(opened(state, id, target, path)),
@@ -93,8 +93,8 @@ fn complete(state: &mut State, next: &mut Next, ticket: Ticket, outcome: Outcome
     };
     match answer.or_else(|failure| status::answer(id, &failure)) {
         Ok(bytes) => {
-            let room = state.schedule.done(ticket, bytes.len());
-            state.answer(place, Reply { bytes, room });
+            let memory = state.schedule.done(ticket, bytes.len());
+            state.answer(sequence, Reply { bytes, memory });
         }
         Err(reason) => {
             state.schedule.done(ticket, 0);

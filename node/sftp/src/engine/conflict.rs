@@ -13,7 +13,7 @@ pub(super) enum Access {
     /// A write at the current end of the file.
     Append,
     /// Exclusive access, as for CLOSE, FSYNC, FSTAT, FSETSTAT and READDIR.
-    Alone,
+    Exclusive,
 }
 
 impl Access {
@@ -68,7 +68,7 @@ mod tests {
         assert!(read(0..11).conflicts(&write(10..20)));
         assert!(Access::Append.conflicts(&Access::Append));
         assert!(Access::Append.conflicts(&read(0..1)));
-        assert!(read(0..0).conflicts(&Access::Alone));
+        assert!(read(0..0).conflicts(&Access::Exclusive));
     }
 
     #[test]

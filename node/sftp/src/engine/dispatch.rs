@@ -4,19 +4,19 @@ use flotilla_session::FileError;
 use flotilla_vfs::VfsError;
 
 use super::{
-    CloseReason, Engine, InlineOut,
+    CloseReason, Engine, InlineSink,
     handles::Handle,
-    inline::Inline,
+    inline::InlineContext,
     schedule::Payload,
-    shared::{Next, State},
+    shared::{DeferredEffects, State},
     work::{HandleWork, PathWork, Target, read_cached},
 };
 use crate::{
     codec::{
-        Extended, Frame, MAX_TRANSFER, Malformed, Request,
+        ExtendedRequest, Frame, MAX_TRANSFER, MalformedPacket, Request,
         numbers::code,
         parse,
-        reply::{self, DATA_HEAD},
+        reply::{self, DATA_HEADER},
     },
     status,
 };
@@ -26,11 +26,11 @@ const MAX_PATH: usize = 4096;
 /// The largest file offset, which is the maximum of `off_t`.
 const MAX_OFFSET: u64 = i64::MAX as u64;
 
-type Taken = Result<(), CloseReason>;
+type DispatchResult = Result<(), CloseReason>;
 
 impl Engine {
-    pub(super) async fn take(&mut self, mut bytes: &[u8], out: &mut dyn InlineOut) -> Taken {
-        let mut inline = Inline::new(out, self.shared.config.inline_bytes);
+    pub(super) async fn dispatch(&mut self, mut bytes: &[u8], out: &mut dyn InlineSink) -> DispatchResult {
+        let mut inline = InlineContext::new(out, self.shared.config.inline_bytes);
         loop {
             self.shared.check_outstanding()?;
             let frame = self.assembler.next(&mut bytes).map_err(|error| CloseReason::Protocol(error.to_string()))?;
@@ -41,7 +41,7 @@ impl Engine {
         }
     }
 
-    async fn packet(&mut self, frame: &Frame<'_>, inline: &mut Inline<'_>) -> Taken {
+    async fn packet(&mut self, frame: &Frame<'_>, inline: &mut InlineContext<'_>) -> DispatchResult {
         match parse(frame.bytes()) {
             Ok(Request::Init { version }) => self.init(version, inline),
             Ok(_) if !self.initialized => Err(CloseReason::Protocol("request before INIT".to_owned())),
@@ -52,7 +52,7 @@ impl Engine {
 
     /// Answers INIT with version 3. Newer clients fall back to it. As with OpenSSH, older clients also get 3, and
     /// disconnect if they cannot use it.
-    fn init(&mut self, version: u32, inline: &mut Inline<'_>) -> Taken {
+    fn init(&mut self, version: u32, inline: &mut InlineContext<'_>) -> DispatchResult {
         if self.initialized || version == 0 {
             return Err(CloseReason::Protocol("unexpected INIT".to_owned()));
         }
@@ -61,7 +61,12 @@ impl Engine {
         Ok(())
     }
 
-    async fn request(&mut self, request: Request<'_>, frame: &Frame<'_>, inline: &mut Inline<'_>) -> Taken {
+    async fn request(
+        &mut self,
+        request: Request<'_>,
+        frame: &Frame<'_>,
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         match request {
             Request::Read { id, handle, offset, length } => self.read(id, handle, offset, length, inline).await,
             Request::Write { id, handle, offset, data } => self.write(id, handle, offset, data, frame, inline).await,
@@ -101,48 +106,64 @@ impl Engine {
         }
     }
 
-    async fn extended(&mut self, id: u32, request: Extended<'_>, inline: &mut Inline<'_>) -> Taken {
+    async fn extended(
+        &mut self,
+        id: u32,
+        request: ExtendedRequest<'_>,
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         let work = match request {
-            Extended::PosixRename { from, to } => PathWork::PosixRename { from: from.into(), to: to.into() },
-            Extended::HardLink { from, to } => PathWork::HardLink { from: from.into(), to: to.into() },
-            Extended::LinkSetStat { path, attributes } => {
+            ExtendedRequest::PosixRename { from, to } => PathWork::PosixRename { from: from.into(), to: to.into() },
+            ExtendedRequest::HardLink { from, to } => PathWork::HardLink { from: from.into(), to: to.into() },
+            ExtendedRequest::LinkSetStat { path, attributes } => {
                 PathWork::LinkSetStat { path: path.into(), wanted: attributes }
             }
-            Extended::Space { path } => PathWork::Space { path: path.into() },
-            Extended::SpaceAvailable { path } => PathWork::SpaceAvailable { path: path.into() },
-            Extended::ExpandPath { path } => PathWork::Expand { path: path.into() },
-            Extended::Home { user } => PathWork::Expand { path: [b"~", user].concat() },
-            Extended::Names { users, groups } => PathWork::Names { users: users.into(), groups: groups.into() },
-            Extended::CheckName { path, check } => PathWork::Check { path: path.into(), check },
-            Extended::CheckHandle { handle, check } => {
+            ExtendedRequest::Space { path } => PathWork::Space { path: path.into() },
+            ExtendedRequest::SpaceAvailable { path } => PathWork::SpaceAvailable { path: path.into() },
+            ExtendedRequest::ExpandPath { path } => PathWork::Expand { path: path.into() },
+            ExtendedRequest::Home { user } => PathWork::Expand { path: [b"~", user].concat() },
+            ExtendedRequest::Names { users, groups } => PathWork::Names { users: users.into(), groups: groups.into() },
+            ExtendedRequest::CheckName { path, check } => PathWork::Check { path: path.into(), check },
+            ExtendedRequest::CheckHandle { handle, check } => {
                 return self.on_handle(id, handle, HandleWork::Check(check), inline).await;
             }
-            Extended::HandleSpace { handle } => return self.on_handle(id, handle, HandleWork::Space, inline).await,
-            Extended::Sync { handle } => return self.on_handle(id, handle, HandleWork::Sync, inline).await,
-            Extended::Copy { from, offset, length, to, at } => {
+            ExtendedRequest::HandleSpace { handle } => {
+                return self.on_handle(id, handle, HandleWork::Space, inline).await;
+            }
+            ExtendedRequest::Sync { handle } => return self.on_handle(id, handle, HandleWork::Sync, inline).await,
+            ExtendedRequest::Copy { from, offset, length, to, at } => {
                 let source = find(&self.shared.lock(), from, &HandleWork::Read { offset, length: 0 });
                 return match source.map(|found| HandleWork::Copy { from: found.target, offset, length, at }) {
                     Ok(copy) => self.on_handle(id, to, copy, inline).await,
                     Err(failure) => self.fail(id, failure, inline),
                 };
             }
-            Extended::Limits => {
+            ExtendedRequest::Limits => {
                 inline.answer(&self.shared, reply::limits(id, self.shared.config.open_handles));
                 return Ok(());
             }
-            Extended::Unknown { .. } => return self.fail(id, FileError::Unsupported("unknown extension"), inline),
+            ExtendedRequest::Unknown { .. } => {
+                return self.fail(id, FileError::Unsupported("unknown extension"), inline);
+            }
         };
         self.on_path(id, work, inline).await
     }
 
-    fn unsupported(&self, request: Request<'_>, inline: &mut Inline<'_>) -> Taken {
+    fn unsupported(&self, request: Request<'_>, inline: &mut InlineContext<'_>) -> DispatchResult {
         match request {
             Request::Unknown { id, .. } => self.fail(id, FileError::Unsupported("unknown request"), inline),
             _ => Ok(()),
         }
     }
 
-    async fn read(&self, id: u32, wire: &[u8], offset: u64, length: u32, inline: &mut Inline<'_>) -> Taken {
+    async fn read(
+        &self,
+        id: u32,
+        wire: &[u8],
+        offset: u64,
+        length: u32,
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         let length = (length as usize).min(MAX_TRANSFER);
         let work = HandleWork::Read { offset, length };
         let found = find(&self.shared.lock(), wire, &work);
@@ -154,7 +175,7 @@ impl Engine {
             // OpenSSH calls this "weird, but not strictly disallowed". Reply with empty data, and not with EOF.
             Target::File { .. } if length == 0 => Some(Ok(reply::data(id, &[]))),
             Target::File { .. } if offset > MAX_OFFSET - length as u64 => Some(Ok(reply::end_of_file(id))),
-            Target::File { file, .. } if is_idle && inline.has_room(DATA_HEAD + length) => {
+            Target::File { file, .. } if is_idle && inline.has_room(DATA_HEADER + length) => {
                 read_cached(id, file.as_ref(), offset, length)
             }
             _ => None,
@@ -176,15 +197,21 @@ impl Engine {
         offset: u64,
         data: &[u8],
         frame: &Frame<'_>,
-        inline: &mut Inline<'_>,
-    ) -> Taken {
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         // The file itself must refuse an impossible offset, so that its CLOSE fails too.
         let payload = self.shared.payload(data.len()).await?;
         let work = HandleWork::Write { offset, data: frame.share(data) };
         self.push(id, wire, work, Some(payload), inline).await
     }
 
-    async fn on_handle(&self, id: u32, wire: &[u8], work: HandleWork, inline: &mut Inline<'_>) -> Taken {
+    async fn on_handle(
+        &self,
+        id: u32,
+        wire: &[u8],
+        work: HandleWork,
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         self.push(id, wire, work, None, inline).await
     }
 
@@ -194,14 +221,15 @@ impl Engine {
         wire: &[u8],
         work: HandleWork,
         payload: Option<Payload>,
-        inline: &mut Inline<'_>,
-    ) -> Taken {
+        inline: &mut InlineContext<'_>,
+    ) -> DispatchResult {
         // A READ gets here only if it could not be served inline from the cache, so it runs as a task.
-        let here = !matches!(work, HandleWork::Read { .. }) && self.shared.may_run_here(work.reply_bytes(), inline);
-        let pushed = self.take_up(here, inline, |state, _| match find(state, wire, &work) {
+        let is_inline =
+            !matches!(work, HandleWork::Read { .. }) && self.shared.may_run_inline(work.reply_bytes(), inline);
+        let pushed = self.submit(is_inline, inline, |state, _| match find(state, wire, &work) {
             Ok(found) => {
-                let place = state.line.join();
-                state.schedule.push_handle(id, place, found.handle, work, payload);
+                let sequence = state.reorder.push_request();
+                state.schedule.push_handle(id, sequence, found.handle, work, payload);
                 Ok(())
             }
             Err(failure) => {
@@ -212,40 +240,40 @@ impl Engine {
         pushed.await.or_else(|failure| self.fail(id, failure, inline))
     }
 
-    async fn on_path(&self, id: u32, work: PathWork, inline: &mut Inline<'_>) -> Taken {
+    async fn on_path(&self, id: u32, work: PathWork, inline: &mut InlineContext<'_>) -> DispatchResult {
         let (one, two) = work.paths();
         let two = two.unwrap_or_default();
         if one.len().max(two.len()) > MAX_PATH {
             return self.fail(id, FileError::Storage(VfsError::NameTooLong), inline);
         }
         let payload = self.shared.payload(one.len() + two.len()).await?;
-        let here = self.shared.may_run_here(work.reply_bytes(), inline);
-        let push = |state: &mut State, _: &mut Next| {
-            let place = state.line.join();
-            state.schedule.push_path(id, place, work, payload);
+        let is_inline = self.shared.may_run_inline(work.reply_bytes(), inline);
+        let push = |state: &mut State, _: &mut DeferredEffects| {
+            let sequence = state.reorder.push_request();
+            state.schedule.push_path(id, sequence, work, payload);
         };
-        self.take_up(here, inline, push).await;
+        self.submit(is_inline, inline, push).await;
         Ok(())
     }
 
     /// Applies a change to the state. A job that it starts runs inline if that is allowed, and as a task otherwise.
-    async fn take_up<T>(
+    async fn submit<T>(
         &self,
-        here: bool,
-        inline: &mut Inline<'_>,
-        change: impl FnOnce(&mut State, &mut Next) -> T,
+        is_inline: bool,
+        inline: &mut InlineContext<'_>,
+        change: impl FnOnce(&mut State, &mut DeferredEffects) -> T,
     ) -> T {
-        if !here {
+        if !is_inline {
             return self.shared.change(change);
         }
         let (result, started) = self.shared.change_to_run(change);
         if let Some(started) = started {
-            self.shared.run_here(started, inline).await;
+            self.shared.run_inline(started, inline).await;
         }
         result
     }
 
-    fn fail(&self, id: u32, failure: FileError, inline: &mut Inline<'_>) -> Taken {
+    fn fail(&self, id: u32, failure: FileError, inline: &mut InlineContext<'_>) -> DispatchResult {
         let bytes = status::answer(id, &failure).map_err(CloseReason::SessionOver)?;
         inline.answer(&self.shared, bytes);
         Ok(())
@@ -253,7 +281,7 @@ impl Engine {
 
     /// Returns the close reason for a malformed packet. It first sends BAD_MESSAGE, if the request id is readable and
     /// all earlier requests are answered.
-    fn refuse(&self, malformed: Malformed, inline: &mut Inline<'_>) -> CloseReason {
+    fn refuse(&self, malformed: MalformedPacket, inline: &mut InlineContext<'_>) -> CloseReason {
         if let Some(id) = malformed.id
             && self.shared.lock().is_idle()
         {
@@ -263,14 +291,14 @@ impl Engine {
     }
 }
 
-struct Found {
+struct HandleLookup {
     handle: Handle,
     target: Target,
     /// Whether the session has no other queued request, running job or unsent reply.
     is_idle: bool,
 }
 
-fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<Found, FileError> {
+fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<HandleLookup, FileError> {
     let handle = Handle::parse(wire);
     let (handle, target) = handle
         .and_then(|handle| Some((handle, state.schedule.target(handle)?)))
@@ -278,5 +306,5 @@ fn find(state: &State, wire: &[u8], work: &HandleWork) -> Result<Found, FileErro
     if !work.fits(target) {
         return Err(FileError::Invalid("wrong kind of handle for this request".to_owned()));
     }
-    Ok(Found { handle, target: target.clone(), is_idle: state.is_idle() })
+    Ok(HandleLookup { handle, target: target.clone(), is_idle: state.is_idle() })
 }

@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{InlineOut, line::Reply, shared::Shared};
+use super::{InlineSink, reorder::Reply, shared::EngineCore};
 
 /// The maximum number of inline jobs in one `feed`. Only a flooding client has more in 32 KiB of input.
-const TURNS: usize = 64;
+const MAX_INLINE_JOBS: usize = 64;
 
 /// The caller's output during one `feed`.
-pub(super) struct Inline<'a> {
-    out: &'a mut dyn InlineOut,
+pub(super) struct InlineContext<'a> {
+    out: &'a mut dyn InlineSink,
     left: usize,
     /// The number of jobs that may still run in this `feed`. It limits how long a client can occupy the loop.
-    turns: usize,
+    jobs_left: usize,
 }
 
-impl<'a> Inline<'a> {
-    pub fn new(out: &'a mut dyn InlineOut, bytes: usize) -> Self {
-        Self { out, left: bytes, turns: TURNS }
+impl<'a> InlineContext<'a> {
+    pub fn new(out: &'a mut dyn InlineSink, bytes: usize) -> Self {
+        Self { out, left: bytes, jobs_left: MAX_INLINE_JOBS }
     }
 
     pub fn has_room(&self, bytes: usize) -> bool {
@@ -27,9 +27,9 @@ impl<'a> Inline<'a> {
     }
 
     /// Counts one inline job. Returns `false` if the limit is reached.
-    pub fn take_turn(&mut self) -> bool {
-        let has_turn = self.turns > 0;
-        self.turns -= usize::from(has_turn);
+    pub fn try_count_job(&mut self) -> bool {
+        let has_turn = self.jobs_left > 0;
+        self.jobs_left -= usize::from(has_turn);
         has_turn
     }
 
@@ -40,13 +40,13 @@ impl<'a> Inline<'a> {
 
     /// Replies to a request that needed no job. The reply goes inline if it is next in order and fits, and through the
     /// sender task otherwise.
-    pub fn answer(&mut self, shared: &Arc<Shared>, bytes: Bytes) {
+    pub fn answer(&mut self, shared: &Arc<EngineCore>, bytes: Bytes) {
         if self.has_room(bytes.len()) && shared.lock().is_idle() {
             self.reply(bytes);
         } else {
             shared.change(|state, _| {
-                let place = state.line.join();
-                state.answer(place, Reply { bytes, room: None });
+                let sequence = state.reorder.push_request();
+                state.answer(sequence, Reply { bytes, memory: None });
             });
         }
     }

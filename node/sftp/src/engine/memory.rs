@@ -7,7 +7,7 @@ use std::{
 };
 
 /// The amount to assume if neither can be read.
-const UNKNOWN: usize = 1 << 30;
+const FALLBACK_BYTES: usize = 1 << 30;
 
 /// The available memory. It is read once, so a change needs a restart.
 static MEMORY: LazyLock<usize> = LazyLock::new(|| memory_under(Path::new("/")));
@@ -22,7 +22,7 @@ fn memory_under(root: &Path) -> usize {
         ["memory.max", "memory.high", "memory.limit_in_bytes"].map(|name| number_in(&folder.join(name)))
     });
     let limits = limits.flatten().chain(machine_memory(root));
-    usize::try_from(limits.min().unwrap_or(UNKNOWN as u64)).unwrap_or(usize::MAX)
+    usize::try_from(limits.min().unwrap_or(FALLBACK_BYTES as u64)).unwrap_or(usize::MAX)
 }
 
 /// Returns the folders of the process's memory cgroups and their ancestors. A container sees its own group as the root,
@@ -49,8 +49,8 @@ fn number_in(file: &Path) -> Option<u64> {
 }
 
 fn machine_memory(root: &Path) -> Option<u64> {
-    let told = fs::read_to_string(root.join("proc/meminfo")).ok()?;
-    let total = told.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let meminfo = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
@@ -93,6 +93,6 @@ mod tests {
 
     #[test]
     fn without_any_of_these_files_there_is_a_number_all_the_same() {
-        assert_eq!(found(&[]), UNKNOWN);
+        assert_eq!(found(&[]), FALLBACK_BYTES);
     }
 }

@@ -14,7 +14,7 @@ use flotilla_session::OpenFile;
 
 use super::{
     Config,
-    budget::Taken,
+    budget::BudgetPermit,
     conflict::{Access, canonical, is_within},
     handles::{Handle, Handles},
     work::{HandleWork, PathWork, Target},
@@ -24,26 +24,26 @@ use super::{
 #[derive(Debug)]
 pub(super) struct Payload {
     bytes: usize,
-    _taken: Taken,
+    _taken: BudgetPermit,
 }
 
 /// The memory reserved for a reply until it is sent.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct ReplyMemory {
     bytes: usize,
-    taken: Taken,
+    taken: BudgetPermit,
 }
 
 struct Job<W> {
     id: u32,
     /// The request's sequence number, in order of arrival.
-    place: u64,
+    sequence: u64,
     work: W,
     payload: Option<Payload>,
 }
 
-struct Running {
-    place: u64,
+struct RunningJob {
+    sequence: u64,
     access: Access,
 }
 
@@ -55,7 +55,7 @@ struct OpenHandle {
     canonical: Vec<u8>,
     closing: bool,
     waiting: VecDeque<Job<HandleWork>>,
-    running: Vec<Running>,
+    running: Vec<RunningJob>,
     /// The sequence numbers of the unfinished requests that change the file, or are ordered like a change.
     changes: BTreeSet<u64>,
 }
@@ -64,13 +64,13 @@ struct OpenHandle {
 #[derive(Debug)]
 pub(super) struct Ticket {
     pub id: u32,
-    pub place: u64,
+    pub sequence: u64,
     pub handle: Option<Handle>,
     payload: Option<Payload>,
-    room: Option<Room>,
+    memory: Option<ReplyMemory>,
 }
 
-pub(super) struct Started {
+pub(super) struct StartedJob {
     pub ticket: Ticket,
     pub work: Work,
 }
@@ -132,7 +132,7 @@ impl Schedule {
     /// Tries to reserve memory for a request's bytes. That always succeeds for a session that holds none.
     pub fn try_payload(&mut self, bytes: usize, config: &Config) -> Option<Payload> {
         let taken = if self.payload_bytes == 0 {
-            config.node_payloads.try_take(bytes).unwrap_or_else(Taken::reserve)
+            config.node_payloads.try_take(bytes).unwrap_or_else(BudgetPermit::unbudgeted)
         } else if self.payload_bytes + bytes <= config.payload_bytes {
             config.node_payloads.try_take(bytes)?
         } else {
@@ -146,28 +146,28 @@ impl Schedule {
         self.payload_bytes -= payload.map_or(0, |payload| payload.bytes);
     }
 
-    pub fn push_path(&mut self, id: u32, place: u64, work: PathWork, payload: Payload) {
+    pub fn push_path(&mut self, id: u32, sequence: u64, work: PathWork, payload: Payload) {
         self.waiting += 1;
-        self.paths.push_back(Job { id, place, work, payload: Some(payload) });
+        self.paths.push_back(Job { id, sequence, work, payload: Some(payload) });
     }
 
     /// Queues a request on a handle, which must be open (see [`Schedule::target`]).
-    pub fn push_handle(&mut self, id: u32, place: u64, handle: Handle, work: HandleWork, payload: Option<Payload>) {
+    pub fn push_handle(&mut self, id: u32, sequence: u64, handle: Handle, work: HandleWork, payload: Option<Payload>) {
         let Some(open) = self.handles.get_mut(handle) else { return };
         if work.access(&open.target).is_change() && matches!(open.target, Target::File { .. }) {
-            open.changes.insert(place);
+            open.changes.insert(sequence);
         }
-        self.copies.extend(matches!(work, HandleWork::Copy { .. }).then_some(place));
+        self.copies.extend(matches!(work, HandleWork::Copy { .. }).then_some(sequence));
         open.closing |= matches!(work, HandleWork::Close);
         if open.waiting.is_empty() {
-            self.waiting_handles.insert(place, handle);
+            self.waiting_handles.insert(sequence, handle);
         }
-        open.waiting.push_back(Job { id, place, work, payload });
+        open.waiting.push_back(Job { id, sequence, work, payload });
         self.waiting += 1;
     }
 
     /// Dequeues a job that may start now. `awaited` is the request whose reply all others wait for.
-    pub fn start_next(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
+    pub fn start_next(&mut self, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         if self.running >= config.running_jobs {
             return None;
         }
@@ -177,125 +177,130 @@ impl Schedule {
         Some(started)
     }
 
-    fn start_path(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
+    fn start_path(&mut self, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         let job = self.paths.front()?;
-        if self.is_path_running || self.waits_for_copy(job.place) || self.has_earlier_change(job) {
+        if self.is_path_running || self.waits_for_copy(job.sequence) || self.has_earlier_change(job) {
             return None;
         }
-        let room = self.room_for(job.work.reply_bytes(), awaited == Some(job.place), config)?;
+        let memory = self.reply_memory_for(job.work.reply_bytes(), awaited == Some(job.sequence), config)?;
         self.is_path_running = true;
         let job = self.paths.pop_front()?;
-        let ticket = Ticket { id: job.id, place: job.place, handle: None, payload: job.payload, room };
-        Some(Started { ticket, work: Work::Path(job.work) })
+        let ticket = Ticket { id: job.id, sequence: job.sequence, handle: None, payload: job.payload, memory };
+        Some(StartedJob { ticket, work: Work::Path(job.work) })
     }
 
-    fn waits_for_copy(&self, place: u64) -> bool {
+    fn waits_for_copy(&self, sequence: u64) -> bool {
         let Some(&copy) = self.copies.first() else { return false };
-        let mut firsts = self.waiting_handles.keys().take(1).chain(self.paths.front().map(|job| &job.place));
-        place > copy || (place == copy && (self.running > 0 || firsts.any(|first| *first < copy)))
+        let mut firsts = self.waiting_handles.keys().take(1).chain(self.paths.front().map(|job| &job.sequence));
+        sequence > copy || (sequence == copy && (self.running > 0 || firsts.any(|first| *first < copy)))
     }
 
     fn has_earlier_change(&self, job: &Job<PathWork>) -> bool {
         let touches = job.work.touches();
         self.handles.iter().any(|(_, open)| {
-            open.changes.first().is_some_and(|first| *first < job.place)
+            open.changes.first().is_some_and(|first| *first < job.sequence)
                 && touches.iter().any(|path| is_within(&open.canonical, path))
         })
     }
 
     /// Starts the oldest handle request that can start, because its reply is sent first.
-    fn start_on_some_handle(&mut self, awaited: Option<u64>, config: &Config) -> Option<Started> {
+    fn start_on_some_handle(&mut self, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         let mut from = 0;
-        while let Some((&place, &handle)) = self.waiting_handles.range(from..).next() {
+        while let Some((&sequence, &handle)) = self.waiting_handles.range(from..).next() {
             if let Some(started) = self.start_on(handle, awaited, config) {
-                self.waiting_handles.remove(&place);
+                self.waiting_handles.remove(&sequence);
                 if let Some(job) = self.handles.get(handle).and_then(|open| open.waiting.front()) {
-                    self.waiting_handles.insert(job.place, handle);
+                    self.waiting_handles.insert(job.sequence, handle);
                 }
                 return Some(started);
             }
-            from = place + 1;
+            from = sequence + 1;
         }
         None
     }
 
-    fn start_on(&mut self, handle: Handle, awaited: Option<u64>, config: &Config) -> Option<Started> {
+    fn start_on(&mut self, handle: Handle, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         let open = self.handles.get(handle)?;
-        let Job { work, place, .. } = open.waiting.front()?;
-        let is_awaited = awaited == Some(*place);
+        let Job { work, sequence, .. } = open.waiting.front()?;
+        let is_awaited = awaited == Some(*sequence);
         let access = work.access(&open.target);
-        if self.waits_for_copy(*place) || open.running.iter().any(|running| running.access.conflicts(&access)) {
+        if self.waits_for_copy(*sequence) || open.running.iter().any(|running| running.access.conflicts(&access)) {
             return None;
         }
-        let room = self.room_for(work.reply_bytes(), is_awaited, config)?;
+        let memory = self.reply_memory_for(work.reply_bytes(), is_awaited, config)?;
         let open = self.handles.get_mut(handle)?;
-        let Job { id, place, work, payload } = open.waiting.pop_front()?;
-        open.running.push(Running { place, access });
-        let ticket = Ticket { id, place, handle: Some(handle), payload, room };
+        let Job { id, sequence, work, payload } = open.waiting.pop_front()?;
+        open.running.push(RunningJob { sequence, access });
+        let ticket = Ticket { id, sequence, handle: Some(handle), payload, memory };
         let work = Work::Handle { target: open.target.clone(), path: open.path.clone(), work };
-        Some(Started { ticket, work })
+        Some(StartedJob { ticket, work })
     }
 
     /// Reserves reply memory. Returns `None` if the request must wait, and `Some(None)` if its reply needs none.
-    fn room_for(&mut self, reply_bytes: usize, is_awaited: bool, config: &Config) -> Option<Option<Room>> {
-        if reply_bytes == 0 { Some(None) } else { self.try_room(reply_bytes, is_awaited, config).map(Some) }
+    fn reply_memory_for(
+        &mut self,
+        reply_bytes: usize,
+        is_awaited: bool,
+        config: &Config,
+    ) -> Option<Option<ReplyMemory>> {
+        if reply_bytes == 0 { Some(None) } else { self.try_reply_memory(reply_bytes, is_awaited, config).map(Some) }
     }
 
     /// Tries to reserve reply memory.
     ///
     /// That always succeeds for a session that holds none, and for the request whose reply all others wait for. The
     /// next request is awaited only after that reply is sent, so at most one reply exceeds the limits.
-    fn try_room(&mut self, bytes: usize, is_awaited: bool, config: &Config) -> Option<Room> {
+    fn try_reply_memory(&mut self, bytes: usize, is_awaited: bool, config: &Config) -> Option<ReplyMemory> {
         let taken = if self.reply_bytes == 0 || is_awaited {
-            config.node_replies.try_take(bytes).unwrap_or_else(Taken::reserve)
+            config.node_replies.try_take(bytes).unwrap_or_else(BudgetPermit::unbudgeted)
         } else if self.reply_bytes + bytes <= config.reply_bytes && self.unsent_bytes < config.unsent_bytes {
             config.node_replies.try_take(bytes)?
         } else {
             return None;
         };
         self.reply_bytes += bytes;
-        Some(Room { bytes, taken })
+        Some(ReplyMemory { bytes, taken })
     }
 
     /// Records that a job has ended with a reply of this size. Returns its reply memory, if any, which is held until
     /// the reply is sent or discarded.
-    pub fn done(&mut self, ticket: Ticket, reply_bytes: usize) -> Option<Room> {
+    pub fn done(&mut self, ticket: Ticket, reply_bytes: usize) -> Option<ReplyMemory> {
         self.running -= 1;
-        self.copies.remove(&ticket.place);
+        self.copies.remove(&ticket.sequence);
         self.release(ticket.payload);
         match ticket.handle {
             None => self.is_path_running = false,
-            Some(handle) => self.done_on(handle, ticket.place),
+            Some(handle) => self.done_on(handle, ticket.sequence),
         }
-        let mut room = ticket.room?;
+        let mut memory = ticket.memory?;
         // Release the memory that the reply did not use. For a status, that is nearly all of it.
-        let kept = reply_bytes.min(room.bytes);
-        self.reply_bytes -= room.bytes - kept;
-        room.bytes = kept;
-        room.taken.shrink_to(kept);
-        Some(room)
+        let kept = reply_bytes.min(memory.bytes);
+        self.reply_bytes -= memory.bytes - kept;
+        memory.bytes = kept;
+        memory.taken.shrink_to(kept);
+        Some(memory)
     }
 
-    fn done_on(&mut self, handle: Handle, place: u64) {
+    fn done_on(&mut self, handle: Handle, sequence: u64) {
         let Some(open) = self.handles.get_mut(handle) else { return };
-        open.running.retain(|running| running.place != place);
-        open.changes.remove(&place);
+        open.running.retain(|running| running.sequence != sequence);
+        open.changes.remove(&sequence);
     }
 
     /// Records that a reply is ready to send and waits only for the client.
-    pub fn due(&mut self, room: &Room) {
-        self.unsent_bytes += room.bytes;
+    pub fn due(&mut self, memory: &ReplyMemory) {
+        self.unsent_bytes += memory.bytes;
     }
 
     /// Releases the memory of a reply that was ready to send.
-    pub fn sent(&mut self, room: Room) {
-        self.reply_bytes -= room.bytes;
-        self.unsent_bytes -= room.bytes;
+    pub fn sent(&mut self, memory: ReplyMemory) {
+        self.reply_bytes -= memory.bytes;
+        self.unsent_bytes -= memory.bytes;
     }
 
     /// Releases the memory of a reply that was discarded before it was ready to send.
-    pub fn unheard(&mut self, room: Room) {
-        self.reply_bytes -= room.bytes;
+    pub fn discarded(&mut self, memory: ReplyMemory) {
+        self.reply_bytes -= memory.bytes;
     }
 
     pub fn remove_handle(&mut self, handle: Handle) -> Option<Target> {
@@ -304,29 +309,29 @@ impl Schedule {
 
     /// Drops all queued requests.
     pub fn clear(&mut self) {
-        self.keep(|_| false);
+        self.retain(|_| false);
     }
 
     /// Drops queued path operations, and requests that only fetch data or listings, after the client has left.
-    pub fn leave(&mut self) {
-        self.keep(|work| work.reply_bytes() == 0);
+    pub fn on_client_gone(&mut self) {
+        self.retain(|work| work.reply_bytes() == 0);
     }
 
     /// Drops all queued requests except the handle requests that match the predicate.
-    fn keep(&mut self, keeps: impl Fn(&HandleWork) -> bool) {
+    fn retain(&mut self, keeps: impl Fn(&HandleWork) -> bool) {
         let mut forgotten: Vec<Option<Payload>> = self.paths.drain(..).map(|job| job.payload).collect();
         for handle in std::mem::take(&mut self.waiting_handles).into_values() {
             let Some(open) = self.handles.get_mut(handle) else { continue };
             open.waiting.retain_mut(|job| {
                 let is_kept = keeps(&job.work);
                 if !is_kept {
-                    self.copies.remove(&job.place);
+                    self.copies.remove(&job.sequence);
                     forgotten.push(job.payload.take());
                 }
                 is_kept
             });
             if let Some(job) = open.waiting.front() {
-                self.waiting_handles.insert(job.place, handle);
+                self.waiting_handles.insert(job.sequence, handle);
             }
         }
         self.waiting -= forgotten.len();

@@ -2,36 +2,36 @@
 
 use std::sync::Arc;
 
-use super::{Gone, line::Reply, shared::Shared};
+use super::{ChannelClosed, reorder::Reply, shared::EngineCore};
 
 /// Sends replies until none is left. It is spawned when a reply is ready and no sender is running.
-pub(super) async fn run(shared: Arc<Shared>) {
-    while let Some(Reply { bytes, room }) = next_reply(&shared) {
+pub(super) async fn run(shared: Arc<EngineCore>) {
+    while let Some(Reply { bytes, memory }) = next_reply(&shared) {
         let result = send(&shared, bytes).await;
-        shared.change_and_tell(|state, _| {
-            if let Some(room) = room {
-                state.schedule.sent(room);
+        shared.change_and_notify(|state, _| {
+            if let Some(memory) = memory {
+                state.schedule.sent(memory);
             }
             if result.is_err() {
-                state.leave();
+                state.on_client_gone();
             }
         });
     }
 }
 
-fn next_reply(shared: &Arc<Shared>) -> Option<Reply> {
-    shared.change_and_tell(|state, _| {
+fn next_reply(shared: &Arc<EngineCore>) -> Option<Reply> {
+    shared.change_and_notify(|state, _| {
         let reply = state.replies.pop_front();
         state.is_sending = reply.is_some();
         reply
     })
 }
 
-async fn send(shared: &Shared, bytes: bytes::Bytes) -> Result<(), Gone> {
-    let mut unheard = shared.unheard.subscribe();
+async fn send(shared: &EngineCore, bytes: bytes::Bytes) -> Result<(), ChannelClosed> {
+    let mut client_gone = shared.client_gone.subscribe();
     tokio::select! {
         biased;
-        _ = unheard.wait_for(|unheard| *unheard) => Err(Gone),
+        _ = client_gone.wait_for(|client_gone| *client_gone) => Err(ChannelClosed),
         result = shared.out.send(bytes) => result,
     }
 }

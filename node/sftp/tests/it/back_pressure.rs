@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use flotilla_sftp::{Budget, CloseReason, Config, Feed};
+use flotilla_sftp::{Budget, CloseReason, Config, FeedResult};
 
 use crate::fixtures::{packet, rig::Rig};
 
@@ -80,7 +80,7 @@ async fn a_client_that_asks_without_end_and_reads_nothing_is_cut_off() {
     rig.set_window(false);
     rig.feed(&reads(&handle, 499)).await;
     let more = [packet::read(600, &handle, 0, 1), packet::read(601, &handle, 0, 1)].concat();
-    assert_eq!(rig.try_feed(&more).await, Feed::Close(CloseReason::Overload("requests")));
+    assert_eq!(rig.try_feed(&more).await, FeedResult::Close(CloseReason::Overload("requests")));
     rig.gates.wait_for("end abandon a").await;
 }
 
@@ -89,7 +89,7 @@ async fn statuses_that_are_not_read_count_too() {
     let mut rig = Rig::with(Config { outstanding_requests: 500, ..Config::default() }).await;
     rig.set_window(false);
     let stats: Vec<u8> = (0..1000).flat_map(|n| packet::close(n, b"none")).collect();
-    assert_eq!(rig.try_feed(&stats).await, Feed::Close(CloseReason::Overload("requests")));
+    assert_eq!(rig.try_feed(&stats).await, FeedResult::Close(CloseReason::Overload("requests")));
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn feed_waits_for_a_stalled_storage_and_goes_on_although_the_output_is_blo
         gates.release("write a 0");
     };
     let (fed, ()) = tokio::join!(crate::fixtures::rig::soon("feed", rig.try_feed(&writes)), release);
-    assert_eq!(fed, Feed::Go);
+    assert_eq!(fed, FeedResult::Continue);
     rig.set_window(true);
     for _ in 0..8 {
         assert_eq!(rig.reply().await.code(), 0);
@@ -128,7 +128,7 @@ async fn feed_waits_while_no_payload_fits() {
     }
     assert!(!gates.has("begin write a 100"));
     gates.release("write a 0");
-    assert_eq!(crate::fixtures::rig::soon("feed", feed).await, Feed::Go);
+    assert_eq!(crate::fixtures::rig::soon("feed", feed).await, FeedResult::Continue);
     rig.reply_to(1).await;
     rig.reply_to(2).await;
 }
@@ -145,7 +145,7 @@ async fn writes_that_wait_for_unread_replies_end_the_channel_instead_of_hanging_
     rig.feed(&packet::read(2, &handle, 1000, 900)).await;
     rig.feed(&packet::write(3, &handle, 1000, &[1; 90])).await;
     let fed = crate::fixtures::rig::soon("feed", rig.try_feed(&packet::write(4, &handle, 1000, &[1; 90]))).await;
-    assert!(matches!(fed, Feed::Close(CloseReason::Overload(_))), "{fed:?}");
+    assert!(matches!(fed, FeedResult::Close(CloseReason::Overload(_))), "{fed:?}");
 }
 
 #[tokio::test]

@@ -133,7 +133,7 @@ fn attributes_and_listings_are_read_by_their_client_as_meant() {
         }
         other => panic!("{other:?}"),
     }
-    let mut names = reply::Names::new(1, 0);
+    let mut names = reply::NameReply::new(1, 0);
     names.push(b"one", &stat);
     names.push(b"two", &stat);
     match decode(names.finish()) {

@@ -1,7 +1,7 @@
 //! Tests that corrupted input never makes the engine panic, hang or exceed its memory limits.
 
 use bytes::Bytes;
-use flotilla_sftp::{Budget, Config, Feed, codec::parse};
+use flotilla_sftp::{Budget, Config, FeedResult, codec::parse};
 
 use crate::fixtures::{packet, rig::Rig};
 
@@ -107,7 +107,7 @@ async fn a_damaged_conversation_ends_or_goes_on_within_its_bounds() {
         while !stream.is_empty() && !ended {
             let piece: Vec<u8> = stream.drain(..(1 + dice.below(200)).min(stream.len())).collect();
             let fed = tokio::time::timeout(std::time::Duration::from_secs(20), rig.try_feed(&piece)).await;
-            ended = matches!(fed.unwrap_or_else(|_| panic!("seed {seed} hangs")), Feed::Close(_));
+            ended = matches!(fed.unwrap_or_else(|_| panic!("seed {seed} hangs")), FeedResult::Close(_));
         }
         *if ended { &mut closed } else { &mut went_on } += 1;
         assert!(rig.finish().await, "seed {seed}: something of it never ended");

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use flotilla_sftp::{CloseReason, Feed};
+use flotilla_sftp::{CloseReason, FeedResult};
 
 use crate::fixtures::{
     packet::{self, packet, string},
@@ -11,7 +11,7 @@ use crate::fixtures::{
 
 async fn closes(rig: &mut Rig, bytes: &[u8]) {
     let fed = rig.try_feed(bytes).await;
-    assert!(matches!(fed, Feed::Close(CloseReason::Protocol(_))), "{fed:?}");
+    assert!(matches!(fed, FeedResult::Close(CloseReason::Protocol(_))), "{fed:?}");
 }
 
 #[tokio::test]

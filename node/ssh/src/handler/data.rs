@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_sftp::{CloseReason, Feed, Out};
+use flotilla_sftp::{CloseReason, FeedResult, ReplySink};
 use parking_lot::Mutex;
 use russh::ChannelId;
 use russh::server::Session;
@@ -39,7 +39,7 @@ impl Handler {
                     feed = serving.engine.feed(data, &mut inline) => feed,
                     reason = gate.closed() => return Err(Ended::Cut(reason.to_string())),
                 };
-                if let Feed::Close(reason) = feed {
+                if let FeedResult::Close(reason) = feed {
                     self.close_serving(id, reason);
                 }
                 Ok(())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use flotilla_sftp::Out;
+use flotilla_sftp::ReplySink;
 use russh::ChannelId;
 use russh::server::Session;
 use tokio::io::{AsyncReadExt, BufReader, DuplexStream, duplex};

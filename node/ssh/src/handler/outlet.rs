@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_sftp::{CloseReason, Gone, InlineOut, Out};
+use flotilla_sftp::{ChannelClosed, CloseReason, InlineSink, ReplySink};
 use futures::FutureExt;
 use russh::ChannelWriteHalf;
 use russh::server::Msg;
@@ -67,13 +67,13 @@ impl Outlet {
         self.closed.store(true, Ordering::Release);
     }
 
-    async fn write(&self, mut reply: Bytes) -> Result<(), Gone> {
+    async fn write(&self, mut reply: Bytes) -> Result<(), ChannelClosed> {
         while !reply.is_empty() {
             let part = reply.split_to(reply.len().min(MESSAGE));
             tokio::select! {
                 biased;
-                sent = self.channel.data_bytes(part) => sent.map_err(|_| Gone)?,
-                () = self.over.cancelled() => return Err(Gone),
+                sent = self.channel.data_bytes(part) => sent.map_err(|_| ChannelClosed)?,
+                () = self.over.cancelled() => return Err(ChannelClosed),
             }
         }
         Ok(())
@@ -82,8 +82,8 @@ impl Outlet {
 
 /// The output for jobs. They wait for the window and for russh, which provides back-pressure.
 #[async_trait]
-impl Out for Outlet {
-    async fn send(&self, reply: Bytes) -> Result<(), Gone> {
+impl ReplySink for Outlet {
+    async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed> {
         let _turn = self.turn.lock().await;
         self.write(reply).await
     }
@@ -101,7 +101,7 @@ pub(super) struct Inline<'a> {
     pub(super) open: bool,
 }
 
-impl InlineOut for Inline<'_> {
+impl InlineSink for Inline<'_> {
     /// Sends a reply without waiting. If it does not fit, or a job is sending, a task finishes the send. Inline replies
     /// pause until then.
     fn reply(&mut self, reply: Bytes) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_session::{ChannelRefused, Files};
-use flotilla_sftp::{Engine, Feed, Out};
+use flotilla_sftp::{Engine, FeedResult, ReplySink};
 use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use russh::server::{Handle, Session};
@@ -115,7 +115,7 @@ fn begin(
 
 fn serve(files: Arc<flotilla_session::Session>, outlet: Arc<Outlet>, config: flotilla_sftp::Config) -> Serving {
     let slot = Slot(Arc::clone(&files));
-    let engine = Engine::new(files as Arc<dyn Files>, config, Arc::clone(&outlet) as Arc<dyn Out>);
+    let engine = Engine::new(files as Arc<dyn Files>, config, Arc::clone(&outlet) as Arc<dyn ReplySink>);
     Serving { engine, slot, _reader: outlet.reader(), outlet }
 }
 
@@ -148,7 +148,7 @@ async fn succeed(id: ChannelId, mut serving: Serving, handle: &Handle, starting:
         }
         // Outside russh's loop, every request becomes a job.
         let mut inline = Inline { outlet: &serving.outlet, open: false };
-        if let Feed::Close(reason) = serving.engine.feed(&early, &mut inline).await {
+        if let FeedResult::Close(reason) = serving.engine.feed(&early, &mut inline).await {
             *lock(starting) = Starting::Over;
             serving.outlet.close(reason).await;
             break;

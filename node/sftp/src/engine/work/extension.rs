@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use flotilla_session::{FileError, Files, OpenFile};
 
-use crate::checksum::{self, Checksum, next_piece};
-use crate::codec::{Check, reply};
+use crate::checksum::{self, Checksum, next_chunk};
+use crate::codec::{ChecksumRequest, reply};
 
 /// The maximum total size of one request's checksums, in bytes.
 pub(super) const MAX_SUMS: usize = 32 << 10;
@@ -25,10 +25,10 @@ pub(super) async fn copy(
     let end = if length == 0 { source.size } else { offset.saturating_add(length) };
     let (mut range, mut at) = (offset..end.min(source.size), at);
     loop {
-        match next_piece(from, &mut range).await {
+        match next_chunk(from, &mut range).await {
             Ok(Some(data)) => {
-                let behind = at.saturating_add(data.len() as u64);
-                to.write(std::mem::replace(&mut at, behind), data).await?;
+                let next_offset = at.saturating_add(data.len() as u64);
+                to.write(std::mem::replace(&mut at, next_offset), data).await?;
             }
             Ok(None) if range.start < end => return Ok(reply::end_of_file(id)),
             Ok(None) => return Ok(reply::ok(id)),
@@ -40,30 +40,40 @@ pub(super) async fn copy(
     }
 }
 
-pub(super) async fn check(id: u32, file: &dyn OpenFile, asked: Check) -> Result<Bytes, FileError> {
-    let algorithm = asked.algorithm.unwrap_or_default();
+pub(super) async fn check(id: u32, file: &dyn OpenFile, request: ChecksumRequest) -> Result<Bytes, FileError> {
+    let algorithm = request.algorithm.unwrap_or_default();
     let sum = Checksum::named(&algorithm).ok_or(FileError::Unsupported("none of these checksums"))?;
     let size = file.stat().await?.size;
-    let end = if asked.length == 0 { size } else { size.min(asked.offset.saturating_add(asked.length)) };
-    if asked.block == 0 {
-        return Ok(reply::checksums(id, asked.names_extension, &algorithm, &sum.of(file, asked.offset..end).await?));
+    let end = if request.length == 0 { size } else { size.min(request.offset.saturating_add(request.length)) };
+    if request.block == 0 {
+        return Ok(reply::checksums(
+            id,
+            request.names_extension,
+            &algorithm,
+            &sum.of(file, request.offset..end).await?,
+        ));
     }
-    let blocks = end.saturating_sub(asked.offset).div_ceil(asked.block.into());
-    if asked.block < MIN_BLOCK || blocks > (MAX_SUMS / sum.clone().finish().len()) as u64 {
+    let blocks = end.saturating_sub(request.offset).div_ceil(request.block.into());
+    if request.block < MIN_BLOCK || blocks > (MAX_SUMS / sum.clone().finish().len()) as u64 {
         return Err(FileError::Invalid(format!(
             "blocks need {MIN_BLOCK} bytes, and their checksums must fit into {MAX_SUMS}"
         )));
     }
     let mut sums = Vec::new();
-    for start in (asked.offset..end).step_by(asked.block as usize) {
-        sums.extend(sum.clone().of(file, start..end.min(start + u64::from(asked.block))).await?);
+    for start in (request.offset..end).step_by(request.block as usize) {
+        sums.extend(sum.clone().of(file, start..end.min(start + u64::from(request.block))).await?);
     }
-    Ok(reply::checksums(id, asked.names_extension, &algorithm, &sums))
+    Ok(reply::checksums(id, request.names_extension, &algorithm, &sums))
 }
 
-pub(super) async fn check_name(id: u32, files: &dyn Files, path: &[u8], asked: Check) -> Result<Bytes, FileError> {
+pub(super) async fn check_name(
+    id: u32,
+    files: &dyn Files,
+    path: &[u8],
+    request: ChecksumRequest,
+) -> Result<Bytes, FileError> {
     let file = checksum::open(files, path).await?;
-    let checked = check(id, &*file, asked).await;
+    let checked = check(id, &*file, request).await;
     file.close().await.and(checked)
 }
 

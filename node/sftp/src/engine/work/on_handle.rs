@@ -5,8 +5,8 @@ use flotilla_session::{FileError, Files, OpenFile, SetStat};
 
 use super::{LISTING_REPLY_BYTES, Outcome, Target, extension};
 use crate::{
-    codec::Check,
-    codec::reply::{self, DATA_HEAD},
+    codec::ChecksumRequest,
+    codec::reply::{self, DATA_HEADER},
     engine::conflict::Access,
 };
 
@@ -25,7 +25,7 @@ pub(in crate::engine) enum HandleWork {
     Sync,
     Space,
     ReadDir,
-    Check(Check),
+    Check(ChecksumRequest),
     /// A copy into this handle's file.
     Copy {
         from: Target,
@@ -42,14 +42,14 @@ impl HandleWork {
             Self::Read { offset, length } => Access::Read(*offset..offset.saturating_add(*length as u64)),
             Self::Write { .. } if matches!(target, Target::File { append: true, .. }) => Access::Append,
             Self::Write { offset, data } => Access::Write(*offset..offset.saturating_add(data.len() as u64)),
-            _ => Access::Alone,
+            _ => Access::Exclusive,
         }
     }
 
     /// Returns the memory to reserve for the reply. Small replies, such as statuses, need none.
     pub fn reply_bytes(&self) -> usize {
         match self {
-            Self::Read { length, .. } => DATA_HEAD + length,
+            Self::Read { length, .. } => DATA_HEADER + length,
             Self::ReadDir => LISTING_REPLY_BYTES,
             Self::Check(_) => extension::MAX_SUMS,
             _ => 0,
@@ -92,7 +92,7 @@ impl HandleWork {
             Self::SetStat(wanted) => Outcome::of(file.set_stat(wanted).await, done),
             Self::Sync => Outcome::of(file.sync().await, done),
             Self::Close => Outcome::Closed(file.close().await),
-            Self::Check(asked) => Outcome::of(extension::check(id, file, asked).await, |reply| reply),
+            Self::Check(request) => Outcome::of(extension::check(id, file, request).await, |reply| reply),
             Self::Copy { from: Target::File { file: from, .. }, offset, length, at } => {
                 Outcome::of(extension::copy(id, &*from, (offset, length), file, at).await, |reply| reply)
             }
@@ -124,7 +124,7 @@ pub(in crate::engine) fn read_cached(
     let mut out = reply::begin_data(id, length);
     loop {
         // A short read can mean that the rest is not cached. Only an empty read means the end of the file.
-        let have = out.len() - DATA_HEAD;
+        let have = out.len() - DATA_HEADER;
         if have >= length {
             break;
         }
@@ -134,6 +134,6 @@ pub(in crate::engine) fn read_cached(
             Err(failure) => return Some(Err(failure)),
         }
     }
-    file.note_read(out.len() - DATA_HEAD);
-    Some(Ok(if out.len() == DATA_HEAD { reply::end_of_file(id) } else { reply::finish_data(out) }))
+    file.note_read(out.len() - DATA_HEADER);
+    Some(Ok(if out.len() == DATA_HEADER { reply::end_of_file(id) } else { reply::finish_data(out) }))
 }

@@ -7,7 +7,7 @@ use tokio::sync::Mutex;
 
 use super::{Listing, Outcome, Target, extension};
 use crate::{
-    codec::{Check, reply},
+    codec::{ChecksumRequest, reply},
     engine::conflict::canonical,
 };
 
@@ -35,7 +35,7 @@ pub(in crate::engine) enum PathWork {
     LinkSetStat { path: Vec<u8>, wanted: SetStat },
     Expand { path: Vec<u8> },
     Names { users: Vec<u8>, groups: Vec<u8> },
-    Check { path: Vec<u8>, check: Check },
+    Check { path: Vec<u8>, check: ChecksumRequest },
 }
 
 impl PathWork {

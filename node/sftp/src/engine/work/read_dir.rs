@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use flotilla_session::{DirEntry, FileError, FileKind, FileStat, Files, OpenDir};
 
-use crate::codec::reply::{self, Names};
+use crate::codec::reply::{self, NameReply};
 
 const ENTRIES: usize = 100;
 /// The maximum size of a NAME reply.
@@ -36,7 +36,7 @@ impl Listing {
     }
 
     pub async fn next_reply(&mut self, id: u32) -> Result<Bytes, FileError> {
-        let mut names = Names::new(id, now_s());
+        let mut names = NameReply::new(id, now_s());
         while (names.count() as usize) < ENTRIES && self.refill(ENTRIES - names.count() as usize).await {
             if !self.move_to(&mut names) {
                 break;
@@ -62,10 +62,10 @@ impl Listing {
     }
 
     /// Moves entries into the reply while they fit. Returns `false` if one must wait for the next reply.
-    fn move_to(&mut self, names: &mut Names) -> bool {
+    fn move_to(&mut self, names: &mut NameReply) -> bool {
         while let Some(entry) = self.ready.front() {
             let is_full =
-                names.count() as usize >= ENTRIES || names.size() + Names::entry_size(&entry.name) > REPLY_BYTES;
+                names.count() as usize >= ENTRIES || names.size() + NameReply::entry_size(&entry.name) > REPLY_BYTES;
             if is_full && names.count() > 0 {
                 return false;
             }

@@ -4,7 +4,7 @@ use std::io;
 
 use flotilla_model::rights::fits;
 use flotilla_session::{FileError, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat, VPath};
-use flotilla_sftp::checksum::next_piece;
+use flotilla_sftp::checksum::next_chunk;
 use tokio::io::AsyncWriteExt;
 
 use super::{MAX_DEPTH, Scp, about, join};
@@ -102,7 +102,7 @@ impl Scp<'_> {
             return Ok(false);
         }
         let mut range = 0..found.size;
-        while let Ok(Some(data)) = next_piece(file, &mut range).await {
+        while let Ok(Some(data)) = next_chunk(file, &mut range).await {
             self.streams.output.write_all(&data).await?;
         }
         if !range.is_empty() {
