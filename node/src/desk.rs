@@ -200,7 +200,7 @@ impl NodeDesk {
                     brought.allow_rsa || !keys.has_rsa(),
                     "{RSA_RISK}. Leave the key out, or pass --allow-rsa if a client needs it"
                 );
-                if brought.only { keys } else { keys.beside(present) }
+                if brought.only { keys } else { keys.with_missing_types(present) }
             }
         };
         let plain: Vec<u8> = made.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect();

@@ -103,7 +103,7 @@ impl Reloader {
         let changes = compare(&config, &next, self.tls.is_some())?;
         let applied = self.merged(&config, &next);
         // All that can fail comes first.
-        let ssh = flotilla_ssh::Reloadable::of(applied.sftp.trusted_proxies()?, &applied.sftp.limits()?);
+        let ssh = flotilla_ssh::ReloadableConfig::of(applied.sftp.trusted_proxies()?, &applied.sftp.limits()?);
         let material = admin_tls::load_valid(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.

@@ -89,7 +89,7 @@ impl Command {
         written.await.map_err(|error| format!("{name}: {error}\n"))
     }
 
-    fn only_options(&self, known: &[u8]) -> io::Result<()> {
+    fn check_options(&self, known: &[u8]) -> io::Result<()> {
         match self.options.iter().find(|letter| !known.contains(letter)) {
             Some(letter) => Err(io::Error::other(format!("option -{} is not supported", letter.escape_ascii()))),
             None => Ok(()),
@@ -98,7 +98,7 @@ impl Command {
 }
 
 /// Formats a failure as one line. It is capitalized like the system's messages, because scripts match "No such file".
-fn about(path: &[u8], failure: &FileError) -> io::Error {
+fn path_error(path: &[u8], failure: &FileError) -> io::Error {
     let mut text = failure.to_string();
     text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     io::Error::other(format!("{}: {text}", String::from_utf8_lossy(path)).replace(char::is_control, "?"))

@@ -25,7 +25,7 @@ pub struct Config {
 
 /// The settings that can change while the front end runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reloadable {
+pub struct ReloadableConfig {
     pub trusted_proxies: Vec<Cidr>,
     pub login_grace: Duration,
     pub connections: usize,
@@ -42,9 +42,9 @@ pub enum Algorithms {
     Strict,
 }
 
-impl Reloadable {
+impl ReloadableConfig {
     pub fn of(trusted_proxies: Vec<Cidr>, limits: &Limits) -> Self {
-        Reloadable {
+        ReloadableConfig {
             trusted_proxies,
             login_grace: limits.login_grace,
             connections: limits.connections,

@@ -17,22 +17,22 @@ use tokio::time::Instant;
 use tracing::Instrument;
 use tracing::field::Empty;
 
-use crate::handler::{Ended, Handler, Peer, Tried};
-use crate::pulse;
-use crate::shared::{DRAINED, Shared};
-use crate::sock::{Sock, Wire};
-use crate::turned_away;
+use crate::handler::{AttemptOutcome, Handler, HandlerError, Peer};
+use crate::liveness;
+use crate::refusal;
+use crate::shared::{DRAINED, ServerState};
+use crate::stream::{SshStream, StreamState};
 
 /// The time that russh gets to finish after the stream has died. A callback that waits for storage can delay it.
-const RUSSH_ENDS: Duration = Duration::from_secs(5);
+const RUSSH_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time without traffic after which a connection counts as idle during a drain. Within it, a client has read the
 /// reply for its last file and started its next one.
-const QUIET: Duration = Duration::from_secs(2);
+const DRAIN_IDLE_TIME: Duration = Duration::from_secs(2);
 
 /// Why a connection ended before its handshake.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Closed {
+pub(crate) enum PreLoginError {
     #[error(transparent)]
     Dropped(#[from] DropReason),
     #[error("too many connections")]
@@ -48,24 +48,24 @@ pub(crate) enum Closed {
     #[error("client sent no identification in time")]
     NoIdentification,
     #[error("{0}")]
-    Handshake(#[from] Ended),
+    Handshake(#[from] HandlerError),
     #[error("socket: {0}")]
     Socket(#[from] std::io::Error),
 }
 
 /// Counts an open connection until dropped.
-struct Open(Arc<Shared>);
+struct ConnectionGuard(Arc<ServerState>);
 
-impl Open {
-    fn new(shared: &Arc<Shared>) -> Result<Self, Closed> {
+impl ConnectionGuard {
+    fn new(shared: &Arc<ServerState>) -> Result<Self, PreLoginError> {
         let before = shared.open.fetch_add(1, Ordering::AcqRel);
         metrics::gauge!("flotilla_ssh_connections").increment(1.0);
-        let open = Open(Arc::clone(shared));
-        if before < shared.now.load().connections { Ok(open) } else { Err(Closed::Full) }
+        let open = ConnectionGuard(Arc::clone(shared));
+        if before < shared.reloadable.load().connections { Ok(open) } else { Err(PreLoginError::Full) }
     }
 }
 
-impl Drop for Open {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::AcqRel);
         metrics::gauge!("flotilla_ssh_connections").decrement(1.0);
@@ -73,18 +73,18 @@ impl Drop for Open {
 }
 
 /// Spawns the task of a new connection. If the node has too many, it drops the connection before any work is done.
-pub(crate) fn spawn(shared: &Arc<Shared>, tcp: TcpStream, peer: SocketAddr, proxy: ProxyProtocol) {
-    let entered = Open::new(shared).and_then(|open| {
-        let place = shared.startups.enter()?;
-        Ok((open, place))
+pub(crate) fn spawn(shared: &Arc<ServerState>, tcp: TcpStream, peer: SocketAddr, proxy: ProxyProtocol) {
+    let entered = ConnectionGuard::new(shared).and_then(|open| {
+        let permit = shared.startups.enter()?;
+        Ok((open, permit))
     });
-    let (open, place) = match entered {
+    let (open, permit) = match entered {
         Ok(entered) => entered,
         Err(closed) => return log_closed(shared, peer, "", &closed),
     };
     let shared_task = Arc::clone(shared);
     shared.tasks.spawn(async move {
-        let served = serve(&shared_task, tcp, peer, proxy, place).await;
+        let served = serve(&shared_task, tcp, peer, proxy, permit).await;
         drop(open);
         if let Err(closed) = served {
             log_closed(&shared_task, peer, "", &closed);
@@ -92,36 +92,36 @@ pub(crate) fn spawn(shared: &Arc<Shared>, tcp: TcpStream, peer: SocketAddr, prox
     });
 }
 
-fn log_closed(shared: &Shared, peer: SocketAddr, client: &str, closed: &Closed) {
+fn log_closed(shared: &ServerState, peer: SocketAddr, client: &str, closed: &PreLoginError) {
     metrics::counter!("flotilla_ssh_closed_before_login_total").increment(1);
-    if let Some(why) = turned_away::why(closed, shared.config.algorithms) {
+    if let Some(why) = refusal::refusal_reason(closed, shared.config.algorithms) {
         shared.core.login_monitor().record_refused_connection(peer.ip(), client, &why);
     }
     tracing::debug!(sender = "ssh", remote_addr = %peer, reason = %closed, "connection closed");
 }
 
 async fn serve(
-    shared: &Arc<Shared>,
+    shared: &Arc<ServerState>,
     mut tcp: TcpStream,
     peer: SocketAddr,
     proxy: ProxyProtocol,
-    mut place: StartupPermit,
-) -> Result<(), Closed> {
-    let deadline = Instant::now() + shared.now.load().login_grace;
+    mut permit: StartupPermit,
+) -> Result<(), PreLoginError> {
+    let deadline = Instant::now() + shared.reloadable.load().login_grace;
     let own = (peer, tcp.local_addr()?);
-    let (said, first) = match proxy {
+    let (header, first) = match proxy {
         ProxyProtocol::Off => (ProxyHeader::Local, Vec::new()),
         ProxyProtocol::Required => read_proxy(shared, &mut tcp, peer).await?,
     };
-    let (remote, local) = match said {
+    let (remote, local) = match header {
         ProxyHeader::Proxied { source, destination } => (source, destination),
         ProxyHeader::Local => own,
     };
     // A trusted proxy's own address is never banned, because all of its clients connect through it.
-    let is_proxy = proxy == ProxyProtocol::Required && said == ProxyHeader::Local;
-    let is_held = !is_proxy && shared.penalties.is_banned(remote.ip());
+    let is_proxy = proxy == ProxyProtocol::Required && header == ProxyHeader::Local;
+    let is_banned = !is_proxy && shared.penalties.is_banned(remote.ip());
     let admitted =
-        if is_held { Err(DropReason::Penalised) } else { place.set_source(remote.ip(), rand::random_range(0..100)) };
+        if is_banned { Err(DropReason::Penalised) } else { permit.set_source(remote.ip(), rand::random_range(0..100)) };
     if let Err(dropped) = admitted {
         // Log the client's address, not the proxy's.
         log_closed(shared, remote, "", &dropped.into());
@@ -131,10 +131,10 @@ async fn serve(
     let span = tracing::error_span!("connection", remote_addr = %remote, connection_id = Empty, username = Empty);
     let served = async {
         let connection = shared.core.connection(remote, local);
-        let wire = Wire::new(tcp, Arc::clone(&connection), deadline);
-        let sock = Sock::new(Arc::clone(&wire), first, shared.config.limits.handshake_bytes);
-        let peer = Peer::new(Arc::clone(shared), Arc::clone(&connection), wire, place, is_proxy);
-        if let Err(closed) = converse(peer, sock).await {
+        let stream = StreamState::new(tcp, Arc::clone(&connection), deadline);
+        let sock = SshStream::new(Arc::clone(&stream), first, shared.config.limits.handshake_bytes);
+        let peer = Peer::new(Arc::clone(shared), Arc::clone(&connection), stream, permit, is_proxy);
+        if let Err(closed) = run_ssh(peer, sock).await {
             log_closed(shared, remote, connection.client(), &closed);
         }
         shared.core.left_without_login(&connection);
@@ -143,31 +143,35 @@ async fn serve(
     Ok(())
 }
 
-async fn read_proxy(shared: &Shared, tcp: &mut TcpStream, peer: SocketAddr) -> Result<(ProxyHeader, Vec<u8>), Closed> {
-    if !shared.now.load().trusted_proxies.iter().any(|range| range.contains(peer.ip())) {
-        return Err(Closed::Untrusted(peer));
+async fn read_proxy(
+    shared: &ServerState,
+    tcp: &mut TcpStream,
+    peer: SocketAddr,
+) -> Result<(ProxyHeader, Vec<u8>), PreLoginError> {
+    if !shared.reloadable.load().trusted_proxies.iter().any(|range| range.contains(peer.ip())) {
+        return Err(PreLoginError::Untrusted(peer));
     }
     let header = tokio::time::timeout(shared.config.limits.first_bytes, proxy::read(tcp)).await;
-    Ok(header.map_err(|_| Closed::ProxyTimeout)??)
+    Ok(header.map_err(|_| PreLoginError::ProxyTimeout)??)
 }
 
 /// Runs the SSH protocol, from our identification string to the last byte.
-async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
+async fn run_ssh(peer: Arc<Peer>, sock: SshStream) -> Result<(), PreLoginError> {
     // Check this before russh starts. russh first calls the handler within a login request, where the reason could only
     // be sent after a misleading authentication failure.
     let unavailable = peer.unavailable().await;
-    let patience = peer.shared.config.limits.first_bytes.min(peer.shared.now.load().login_grace);
+    let timeout = peer.shared.config.limits.first_bytes.min(peer.shared.reloadable.load().login_grace);
     let started = russh::server::run_stream(peer.shared.russh(), sock, Handler::new(Arc::clone(&peer)));
-    let mut running = match tokio::time::timeout(patience, started).await {
+    let mut running = match tokio::time::timeout(timeout, started).await {
         Ok(Ok(running)) => running,
         Ok(Err(error)) => {
             penalise(&peer, Some(Offence::NoAuth));
-            let is_proxy = peer.wire.greeting().is_proxy_header();
-            return Err(if is_proxy { Closed::UnexpectedProxy } else { Closed::Handshake(error) });
+            let is_proxy = peer.stream.greeting().is_proxy_header();
+            return Err(if is_proxy { PreLoginError::UnexpectedProxy } else { PreLoginError::Handshake(error) });
         }
         Err(_) => {
             penalise(&peer, Some(Offence::Grace));
-            return Err(Closed::NoIdentification);
+            return Err(PreLoginError::NoIdentification);
         }
     };
     peer.set_handle(running.handle());
@@ -177,48 +181,52 @@ async fn converse(peer: Arc<Peer>, sock: Sock) -> Result<(), Closed> {
     let gate = Arc::clone(peer.connection.gate());
     let ended = tokio::select! {
         ended = &mut running => Some(ended),
-        () = peer.wire.dead() => None,
+        () = peer.stream.dead() => None,
         () = peer.shared.stop.cancelled() => { gate.cut(DRAINED); None }
         () = drained(&peer) => { gate.cut(DRAINED); None }
-        why = pulse::stops(&peer) => part(&peer, &mut running, why).await,
+        why = liveness::wait_until_inactive(&peer) => end_inactive(&peer, &mut running, why).await,
     };
     // End the session without waiting for russh, because another login may be waiting for the slot.
     peer.finish();
     let ended = match ended {
         Some(ended) => ended,
-        None => outlast(running, &gate).await,
+        None => wait_for_russh(running, &gate).await,
     };
-    note_end(&peer.connection, &peer.wire, &ended);
+    note_end(&peer.connection, &peer.stream, &ended);
     penalise(&peer, offence(&peer, &ended));
-    if peer.wire.is_logged_in() { Ok(()) } else { ended.map_err(Closed::Handshake) }
+    if peer.stream.is_logged_in() { Ok(()) } else { ended.map_err(PreLoginError::Handshake) }
 }
 
 /// Ends a session whose client is idle or gone. An idle client is sent the reason.
-async fn part(peer: &Peer, running: &mut RunningSession<Handler>, why: EndReason) -> Option<Result<(), Ended>> {
-    peer.part(why.clone());
+async fn end_inactive(
+    peer: &Peer,
+    running: &mut RunningSession<Handler>,
+    why: EndReason,
+) -> Option<Result<(), HandlerError>> {
+    peer.set_end_reason(why.clone());
     let text = why.to_string();
     let goodbye = async {
         peer.disconnect(Disconnect::ByApplication, text).await;
         running.await
     };
-    let heard = match why {
-        EndReason::Idle => tokio::time::timeout(RUSSH_ENDS, goodbye).await.ok(),
+    let outcome = match why {
+        EndReason::Idle => tokio::time::timeout(RUSSH_EXIT_TIMEOUT, goodbye).await.ok(),
         _ => None,
     };
-    if heard.is_none() {
+    if outcome.is_none() {
         peer.connection.gate().cut(why);
     }
-    heard
+    outcome
 }
 
-/// Waits until a drain has begun and this connection has no open file, no running job and no traffic for [`QUIET`].
+/// Waits until a drain has begun and this connection has no open file, no running job and no traffic for [`DRAIN_IDLE_TIME`].
 async fn drained(peer: &Peer) {
     peer.shared.drain.cancelled().await;
-    let mut moved = peer.wire.moved();
+    let mut moved = peer.stream.bytes_transferred();
     loop {
-        tokio::time::sleep(QUIET).await;
-        let open = peer.wire.session().map_or(0, |session| session.open_files());
-        let now = peer.wire.moved();
+        tokio::time::sleep(DRAIN_IDLE_TIME).await;
+        let open = peer.stream.session().map_or(0, |session| session.open_files());
+        let now = peer.stream.bytes_transferred();
         if open == 0 && peer.connection.jobs() == 0 && now == moved {
             return;
         }
@@ -227,16 +235,16 @@ async fn drained(peer: &Peer) {
 }
 
 /// Returns the offence, if any, of a connection that never logged in.
-fn offence(peer: &Peer, ended: &Result<(), Ended>) -> Option<Offence> {
-    if peer.wire.is_logged_in() {
+fn offence(peer: &Peer, ended: &Result<(), HandlerError>) -> Option<Offence> {
+    if peer.stream.is_logged_in() {
         return None;
     }
     match (peer.tried(), ended) {
-        (_, Err(Ended::Panicked)) => Some(Offence::Crashed),
-        (_, Err(Ended::Unavailable(_))) | (Tried::Blameless, _) => None,
-        (Tried::WrongCredential, _) => Some(Offence::AuthFailed),
-        (Tried::Nothing, _) if Instant::now() >= peer.wire.login_deadline() => Some(Offence::Grace),
-        (Tried::Nothing, _) => Some(Offence::NoAuth),
+        (_, Err(HandlerError::Panicked)) => Some(Offence::Crashed),
+        (_, Err(HandlerError::Unavailable(_))) | (AttemptOutcome::Blameless, _) => None,
+        (AttemptOutcome::WrongCredential, _) => Some(Offence::AuthFailed),
+        (AttemptOutcome::Nothing, _) if Instant::now() >= peer.stream.login_deadline() => Some(Offence::Grace),
+        (AttemptOutcome::Nothing, _) => Some(Offence::NoAuth),
     }
 }
 
@@ -249,21 +257,21 @@ fn penalise(peer: &Peer, offence: Option<Offence>) {
 }
 
 /// Waits for russh to finish. Cuts the connection if a callback does not return, and gives up if that does not help.
-async fn outlast(mut running: RunningSession<Handler>, gate: &Gate) -> Result<(), Ended> {
+async fn wait_for_russh(mut running: RunningSession<Handler>, gate: &Gate) -> Result<(), HandlerError> {
     for _ in 0..2 {
-        if let Ok(ended) = tokio::time::timeout(RUSSH_ENDS, &mut running).await {
+        if let Ok(ended) = tokio::time::timeout(RUSSH_EXIT_TIMEOUT, &mut running).await {
             return ended;
         }
         gate.cut(EndReason::Other("connection closed".into()));
     }
-    Err(Ended::Stuck)
+    Err(HandlerError::Stuck)
 }
 
-fn note_end(connection: &Connection, wire: &Wire, ended: &Result<(), Ended>) {
-    let (received, sent) = wire.moved();
+fn note_end(connection: &Connection, stream: &StreamState, ended: &Result<(), HandlerError>) {
+    let (received, sent) = stream.bytes_transferred();
     metrics::counter!("flotilla_ssh_received_bytes_total").increment(received);
     metrics::counter!("flotilla_ssh_sent_bytes_total").increment(sent);
-    if let Err(Ended::Panicked) = ended {
+    if let Err(HandlerError::Panicked) = ended {
         metrics::counter!("flotilla_panics_total", "in" => "ssh_session").increment(1);
         tracing::error!(sender = "ssh", remote_addr = %connection.remote(), "a session panicked and was ended");
     }

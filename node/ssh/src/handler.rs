@@ -23,13 +23,13 @@ use tracing::{Instrument, Span};
 
 use channels::Channels;
 use login::Login;
-pub(crate) use peer::{Peer, Tried};
+pub(crate) use peer::{AttemptOutcome, Peer};
 
 use std::sync::Arc;
 
 /// Why a connection ended, as far as russh or a callback knows.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Ended {
+pub(crate) enum HandlerError {
     #[error("client left")]
     ClientLeft,
     #[error("{0}")]
@@ -41,7 +41,7 @@ pub(crate) enum Ended {
     #[error("too many channels were asked for at once")]
     TooManyChannels,
     #[error("too many channels were opened, one after the other")]
-    WornOut,
+    ChannelsExhausted,
     #[error("{0}")]
     Cut(String),
     #[error("session panicked")]
@@ -52,11 +52,11 @@ pub(crate) enum Ended {
     Ssh(russh::Error),
 }
 
-impl From<russh::Error> for Ended {
+impl From<russh::Error> for HandlerError {
     fn from(error: russh::Error) -> Self {
         match error {
-            russh::Error::Join(_) => Ended::Panicked,
-            other => Ended::Ssh(other),
+            russh::Error::Join(_) => HandlerError::Panicked,
+            other => HandlerError::Ssh(other),
         }
     }
 }
@@ -88,38 +88,38 @@ impl Drop for Handler {
 }
 
 impl russh::server::Handler for Handler {
-    type Error = Ended;
+    type Error = HandlerError;
 
-    async fn lookup_dh_gex_group(&mut self, wanted: &GexParams) -> Result<Option<DhGroup>, Ended> {
+    async fn lookup_dh_gex_group(&mut self, wanted: &GexParams) -> Result<Option<DhGroup>, HandlerError> {
         Ok(crate::policy::exchange_group(wanted))
     }
 
-    async fn authentication_banner(&mut self) -> Result<Option<String>, Ended> {
-        self.say_if_unavailable().instrument(self.span()).await;
+    async fn authentication_banner(&mut self) -> Result<Option<String>, HandlerError> {
+        self.disconnect_if_unavailable().instrument(self.span()).await;
         let banner = &self.peer.shared.config.login_banner;
         Ok((!banner.is_empty()).then(|| banner.clone()))
     }
 
-    async fn auth_none(&mut self, user: &str) -> Result<Auth, Ended> {
+    async fn auth_none(&mut self, user: &str) -> Result<Auth, HandlerError> {
         self.login_none(user)
     }
 
-    async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, Ended> {
+    async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, HandlerError> {
         let span = self.span();
         self.login_password(user, Secret::from(password)).instrument(span).await
     }
 
-    async fn auth_publickey_offered(&mut self, user: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, Ended> {
+    async fn auth_publickey_offered(&mut self, user: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, HandlerError> {
         let span = self.span();
         self.login_key_offered(user, offer).instrument(span).await
     }
 
-    async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, Ended> {
+    async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, HandlerError> {
         let span = self.span();
         self.login_key(user, key).instrument(span).await
     }
 
-    async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), Ended> {
+    async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), HandlerError> {
         self.login_succeeded(session)
     }
 
@@ -128,7 +128,7 @@ impl russh::server::Handler for Handler {
         channel: Channel<Msg>,
         reply: ChannelOpenHandle,
         _: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         let span = self.span();
         self.open_channel(channel, reply).instrument(span).await
     }
@@ -140,7 +140,7 @@ impl russh::server::Handler for Handler {
         _: u32,
         reply: ChannelOpenHandle,
         _: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await
     }
 
@@ -153,7 +153,7 @@ impl russh::server::Handler for Handler {
         _: u32,
         reply: ChannelOpenHandle,
         _: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await
     }
 
@@ -166,7 +166,7 @@ impl russh::server::Handler for Handler {
         _: u32,
         reply: ChannelOpenHandle,
         _: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await
     }
 
@@ -176,37 +176,47 @@ impl russh::server::Handler for Handler {
         _: &str,
         reply: ChannelOpenHandle,
         _: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await
     }
 
-    async fn channel_close(&mut self, channel: ChannelId, _: &mut Session) -> Result<(), Ended> {
+    async fn channel_close(&mut self, channel: ChannelId, _: &mut Session) -> Result<(), HandlerError> {
         let span = self.span();
         span.in_scope(|| self.channel_closed(channel));
         Ok(())
     }
 
-    async fn channel_eof(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), Ended> {
+    async fn channel_eof(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), HandlerError> {
         let span = self.span();
         span.in_scope(|| self.channel_ended(channel, session))
     }
 
-    async fn data(&mut self, channel: ChannelId, data: &[u8], session: &mut Session) -> Result<(), Ended> {
+    async fn data(&mut self, channel: ChannelId, data: &[u8], session: &mut Session) -> Result<(), HandlerError> {
         let span = self.span();
         self.take_data(channel, data, session).instrument(span).await
     }
 
-    async fn subsystem_request(&mut self, channel: ChannelId, name: &str, session: &mut Session) -> Result<(), Ended> {
+    async fn subsystem_request(
+        &mut self,
+        channel: ChannelId,
+        name: &str,
+        session: &mut Session,
+    ) -> Result<(), HandlerError> {
         let span = self.span();
         span.in_scope(|| self.start_subsystem(channel, name, session))
     }
 
-    async fn shell_request(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), Ended> {
+    async fn shell_request(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), HandlerError> {
         let span = self.span();
         span.in_scope(|| self.refuse_command(channel, session))
     }
 
-    async fn exec_request(&mut self, channel: ChannelId, line: &[u8], session: &mut Session) -> Result<(), Ended> {
+    async fn exec_request(
+        &mut self,
+        channel: ChannelId,
+        line: &[u8],
+        session: &mut Session,
+    ) -> Result<(), HandlerError> {
         let span = self.span();
         span.in_scope(|| self.start_command(channel, line, session))
     }
@@ -221,11 +231,17 @@ impl russh::server::Handler for Handler {
         _: u32,
         _: &[(Pty, u32)],
         session: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         refuse::silently(channel, session)
     }
 
-    async fn env_request(&mut self, channel: ChannelId, _: &str, _: &str, session: &mut Session) -> Result<(), Ended> {
+    async fn env_request(
+        &mut self,
+        channel: ChannelId,
+        _: &str,
+        _: &str,
+        session: &mut Session,
+    ) -> Result<(), HandlerError> {
         refuse::silently(channel, session)
     }
 
@@ -237,7 +253,7 @@ impl russh::server::Handler for Handler {
         _: &str,
         _: u32,
         session: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         refuse::silently(channel, session)
     }
 
@@ -249,11 +265,11 @@ impl russh::server::Handler for Handler {
         _: u32,
         _: u32,
         session: &mut Session,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         refuse::silently(channel, session)
     }
 
-    async fn signal(&mut self, channel: ChannelId, _: russh::Sig, session: &mut Session) -> Result<(), Ended> {
+    async fn signal(&mut self, channel: ChannelId, _: russh::Sig, session: &mut Session) -> Result<(), HandlerError> {
         refuse::silently(channel, session)
     }
 }

@@ -57,7 +57,7 @@ impl HostKeys {
     }
 
     /// Adds those keys of `others` whose types are missing here.
-    pub fn beside(mut self, mut others: HostKeys) -> HostKeys {
+    pub fn with_missing_types(mut self, mut others: HostKeys) -> HostKeys {
         others.0.retain(|other| !has_type_of(&self.0, other));
         self.0.append(&mut others.0);
         self

@@ -9,19 +9,19 @@ mod connection;
 mod error;
 mod handler;
 mod host_keys;
+mod liveness;
 pub mod local;
 mod policy;
-mod pulse;
+mod refusal;
 mod server;
 mod shared;
-mod sock;
-mod turned_away;
+mod stream;
 
 #[cfg(test)]
 mod plain_tests;
 
 pub use command::Program;
-pub use config::{Algorithms, Config, Limits, Reloadable};
+pub use config::{Algorithms, Config, Limits, ReloadableConfig};
 pub use error::Error;
 pub use flotilla_net::listener::{Listen, ProxyProtocol};
 pub use flotilla_net::penalties::PenaltyRules;

@@ -17,11 +17,11 @@ pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla
     if session.open_channel().await.is_err() {
         return;
     }
-    let half = || Half { session, socket, throttle: Throttle::default() };
+    let half = || SocketHalf { session, socket, throttle: Throttle::default() };
     let ends = async {
         tokio::select! {
             _ = session.connection().gate().closed() => {}
-            () = rest(session, idle), if !idle.is_zero() => session.finish("idle for too long"),
+            () = wait_until_idle(session, idle), if !idle.is_zero() => session.finish("idle for too long"),
         }
         let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
         std::future::pending().await
@@ -33,19 +33,19 @@ pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla
     session.close_channel();
 }
 
-async fn rest(session: &Session, idle: Duration) {
+async fn wait_until_idle(session: &Session, idle: Duration) {
     while let Some(left) = idle.checked_sub(session.connection().idle_time()) {
         tokio::time::sleep(left).await;
     }
 }
 
-struct Half<'a> {
+struct SocketHalf<'a> {
     session: &'a Session,
     socket: &'a UnixStream,
     throttle: Throttle,
 }
 
-impl AsyncRead for Half<'_> {
+impl AsyncRead for SocketHalf<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let rate = self.session.bandwidth().upload.saturating_mul(1_000);
         let allowed = ready!(self.throttle.poll_allowed(cx, rate, buffer.remaining()));
@@ -63,7 +63,7 @@ impl AsyncRead for Half<'_> {
     }
 }
 
-impl AsyncWrite for Half<'_> {
+impl AsyncWrite for SocketHalf<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let rate = self.session.bandwidth().download.saturating_mul(1_000);
         let allowed = ready!(self.throttle.poll_allowed(cx, rate, data.len()));

@@ -19,7 +19,7 @@ const WINDOW: u32 = 16 << 20;
 const MAX_PACKET: u32 = 261_000;
 /// The length of russh's queue, in packets of at most 32 KiB. A reply of 255 KiB takes eight. Further replies wait in
 /// the engine.
-const EVENTS: usize = 32;
+const EVENT_BUFFER_SIZE: usize = 32;
 /// The extra attempts that russh allows, so that our own counters end a login first. russh also counts the first
 /// "none".
 const SPARE_ATTEMPTS: usize = 2;
@@ -113,7 +113,7 @@ pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Con
     russh.window_size = WINDOW;
     russh.maximum_packet_size = MAX_PACKET;
     russh.channel_buffer_size = 1;
-    russh.event_buffer_size = EVENTS;
+    russh.event_buffer_size = EVENT_BUFFER_SIZE;
     russh.preferred = preferred(config.algorithms);
     russh.max_auth_attempts = limits.password_attempts + limits.key_offers + SPARE_ATTEMPTS;
     // Our liveness check finds dead and idle clients. russh would treat a client that is not reading as dead.

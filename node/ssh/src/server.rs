@@ -16,16 +16,16 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::{Config, Reloadable};
+use crate::config::{Config, ReloadableConfig};
 use crate::connection;
 use crate::error::Error;
 use crate::host_keys::HostKeys;
 use crate::policy;
-use crate::shared::Shared;
+use crate::shared::ServerState;
 
 /// The SSH front end, bound and not yet accepting.
 pub struct SshServer {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     listeners: Vec<(TcpListener, ProxyProtocol)>,
     addresses: Vec<SocketAddr>,
 }
@@ -33,7 +33,7 @@ pub struct SshServer {
 /// A handle to inspect and reconfigure a running front end.
 #[derive(Clone)]
 pub struct Handle {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     addresses: Vec<SocketAddr>,
 }
 
@@ -44,8 +44,8 @@ impl Handle {
     }
 
     /// Applies the settings to new connections. The idle timeout also applies to open ones.
-    pub fn reload(&self, settings: Reloadable) {
-        self.shared.now.store(Arc::new(settings));
+    pub fn reload(&self, settings: ReloadableConfig) {
+        self.shared.reloadable.store(Arc::new(settings));
     }
 
     /// Uses these host keys for new connections.
@@ -76,10 +76,10 @@ impl SshServer {
         }
         let penalties = Penalties::new(config.limits.penalties.clone());
         core.login_monitor().add_ban_list(Arc::clone(&penalties) as _);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ServerState {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
             startups: Startups::new(&config.limits.startups()),
-            now: ArcSwap::from_pointee(Reloadable::of(config.trusted_proxies.clone(), &config.limits)),
+            reloadable: ArcSwap::from_pointee(ReloadableConfig::of(config.trusted_proxies.clone(), &config.limits)),
             penalties,
             config,
             core,

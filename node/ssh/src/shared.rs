@@ -11,15 +11,15 @@ use flotilla_session::{Core, EndReason};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::{Config, Reloadable};
+use crate::config::{Config, ReloadableConfig};
 
 /// Why a connection is cut at the end of a drain.
 pub(crate) const DRAINED: EndReason = EndReason::Drained;
 
-pub(crate) struct Shared {
+pub(crate) struct ServerState {
     pub(crate) config: Config,
     /// The settings that `Handle::reload` changes. They override the same fields of `config`.
-    pub(crate) now: ArcSwap<Reloadable>,
+    pub(crate) reloadable: ArcSwap<ReloadableConfig>,
     /// russh's configuration for new connections. It is replaced when the host keys change.
     pub(crate) russh: RwLock<Arc<russh::server::Config>>,
     pub(crate) core: Arc<Core>,
@@ -34,7 +34,7 @@ pub(crate) struct Shared {
     pub(crate) stop: CancellationToken,
 }
 
-impl Shared {
+impl ServerState {
     /// Returns russh's configuration for a new connection.
     pub(crate) fn russh(&self) -> Arc<russh::server::Config> {
         Arc::clone(&self.russh.read().expect("no panic while the settings are locked"))

@@ -11,7 +11,7 @@ use std::io;
 use flotilla_session::{FileError, Session};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
-use super::{Command, Streams, about};
+use super::{Command, Streams, path_error};
 
 const MAX_LINE: u64 = 8 << 10;
 const MAX_DEPTH: usize = 64;
@@ -29,7 +29,7 @@ pub(super) async fn run(command: &Command, session: &Session, streams: Streams) 
     let has = |letter| command.options.contains(&letter);
     let mut scp = Scp { session, streams, is_recursive: has(b'r'), preserves: has(b'p'), has_failed: false };
     let served = async {
-        command.only_options(b"tfrpdvq")?;
+        command.check_options(b"tfrpdvq")?;
         let slot = scp.streams.gone.run_until_cancelled(session.open_channel()).await;
         slot.ok_or(io::ErrorKind::BrokenPipe)?.map_err(io::Error::other)?;
         let served = match (has(b't'), has(b'f'), &command.paths[..]) {
@@ -42,7 +42,7 @@ pub(super) async fn run(command: &Command, session: &Session, streams: Streams) 
         served
     };
     if let Err(error) = served.await {
-        let _ = scp.complain(error).await;
+        let _ = scp.send_error(error).await;
     }
     if scp.has_failed { Err(String::new()) } else { Ok(()) }
 }
@@ -55,7 +55,7 @@ impl Scp<'_> {
         match line.pop() {
             None => Ok(None),
             Some(b'\n') => Ok(Some(line)),
-            Some(_) => Err(broken("a line without an end")),
+            Some(_) => Err(protocol_error("a line without an end")),
         }
     }
 
@@ -79,18 +79,18 @@ impl Scp<'_> {
     async fn answer(&mut self, path: &[u8], outcome: Result<(), FileError>) -> io::Result<()> {
         match outcome {
             Ok(()) => self.streams.output.write_u8(0).await,
-            Err(failure @ FileError::SessionOver(_)) => Err(about(path, &failure)),
-            Err(failure) => self.complain(about(path, &failure)).await,
+            Err(failure @ FileError::SessionOver(_)) => Err(path_error(path, &failure)),
+            Err(failure) => self.send_error(path_error(path, &failure)).await,
         }
     }
 
-    async fn complain(&mut self, error: io::Error) -> io::Result<()> {
+    async fn send_error(&mut self, error: io::Error) -> io::Result<()> {
         self.has_failed = true;
         self.streams.output.write_all(format!("\x01scp: {error}\n").as_bytes()).await
     }
 }
 
-fn broken(what: &str) -> io::Error {
+fn protocol_error(what: &str) -> io::Error {
     io::Error::other(format!("protocol error: {what}"))
 }
 

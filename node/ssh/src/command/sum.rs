@@ -6,10 +6,10 @@ use flotilla_session::{FileError, Session};
 use flotilla_sftp::checksum::{self, Checksum};
 use tokio::io::AsyncReadExt;
 
-use super::{Command, Streams, about};
+use super::{Command, Streams, path_error};
 
 pub(super) async fn run(command: &Command, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
-    command.only_options(b"bt")?;
+    command.check_options(b"bt")?;
     let sum = Checksum::named(command.program.name().trim_end_matches("sum").as_bytes()).expect("a checksum's program");
     if command.paths.is_empty() {
         return Ok(line(&of_input(sum, session, streams).await?, b"-"));
@@ -17,7 +17,7 @@ pub(super) async fn run(command: &Command, session: &Session, streams: &mut Stre
     let mut lines = Vec::new();
     for path in &command.paths {
         let found = of_file(sum.clone(), session, path, streams).await;
-        lines.extend(line(&found.map_err(|failure| about(path, &failure))?, path));
+        lines.extend(line(&found.map_err(|failure| path_error(path, &failure))?, path));
     }
     Ok(lines)
 }
@@ -35,7 +35,7 @@ async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Stream
 /// probe must fail, or the uploads would.
 async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
     if !session.downloads_everywhere() {
-        return Err(about(b"-", &FileError::NotAllowed("download")));
+        return Err(path_error(b"-", &FileError::NotAllowed("download")));
     }
     let mut buffer = vec![0; 32 << 10];
     loop {

@@ -14,9 +14,9 @@ use tokio_util::sync::DropGuard;
 use tracing::Instrument;
 
 use super::outlet::Outlet;
-use super::running::Running;
-use super::subsystem::{Starting, lock};
-use super::{Ended, Handler};
+use super::running::RunningCommand;
+use super::subsystem::{PendingChannel, lock};
+use super::{Handler, HandlerError};
 
 /// A channel's slot in the session. Dropping it leaves the slot to the next channel (protocol rule 2.2).
 pub(super) struct Slot(pub(super) Arc<Session>);
@@ -28,37 +28,37 @@ impl Drop for Slot {
 }
 
 /// A channel that serves SFTP.
-pub(super) struct Serving {
+pub(super) struct SftpChannel {
     pub(super) engine: Engine,
     pub(super) slot: Slot,
     pub(super) outlet: Arc<Outlet>,
-    /// See [`Outlet::reader`].
+    /// See [`Outlet::reader_guard`].
     pub(super) _reader: DropGuard,
 }
 
-pub(super) enum Stage {
+pub(super) enum ChannelStage {
     /// The client has not requested a subsystem or command yet.
     Open(Arc<Outlet>),
-    Starting(Arc<Mutex<Starting>>),
-    Serving(Box<Serving>),
-    Running(Running),
+    Starting(Arc<Mutex<PendingChannel>>),
+    Serving(Box<SftpChannel>),
+    Running(RunningCommand),
     /// The channel is closing. It stays in this stage until our close has been sent.
-    Over(Arc<Outlet>),
+    Closing(Arc<Outlet>),
 }
 
 /// The maximum number of channel refusals that wait to be sent. During a key exchange, which the client can prolong,
 /// russh queues them without a bound, at some KiB each.
-const MOST_REFUSALS: usize = 64;
+const MAX_PENDING_REFUSALS: usize = 64;
 
 /// The maximum number of channels that russh may retain for one connection, at some KiB each. It never frees a channel
 /// that we closed first, as we do after each EOF.
-const MOST_KEPT: usize = 4_096;
+const MAX_RETAINED_CHANNELS: usize = 4_096;
 
 #[derive(Default)]
 pub(super) struct Channels {
-    pub(super) stages: HashMap<ChannelId, Stage>,
+    pub(super) stages: HashMap<ChannelId, ChannelStage>,
     /// The number of accepted channels, minus those that the client closed first.
-    kept: usize,
+    retained: usize,
     /// The refused channels. Each ends once its refusal has been sent.
     refused: Vec<ChannelReadHalf>,
 }
@@ -72,34 +72,41 @@ impl Channels {
     /// Removes the channels that we closed first, because russh has no callback for them.
     fn sweep(&mut self) {
         self.stages.retain(|_, stage| match stage {
-            Stage::Serving(serving) => !serving.outlet.is_closed(),
-            Stage::Running(Running { outlet, .. }) | Stage::Over(outlet) => !outlet.is_closed(),
+            ChannelStage::Serving(serving) => !serving.outlet.is_closed(),
+            ChannelStage::Running(RunningCommand { outlet, .. }) | ChannelStage::Closing(outlet) => !outlet.is_closed(),
             // We have closed a channel that was refused a slot.
-            Stage::Starting(starting) => !matches!(*lock(starting), Starting::Over),
-            Stage::Open(_) => true,
+            ChannelStage::Starting(starting) => !matches!(*lock(starting), PendingChannel::Closed),
+            ChannelStage::Open(_) => true,
         });
     }
 }
 
 impl Handler {
-    pub(super) async fn open_channel(&mut self, channel: Channel<Msg>, reply: ChannelOpenHandle) -> Result<(), Ended> {
+    pub(super) async fn open_channel(
+        &mut self,
+        channel: Channel<Msg>,
+        reply: ChannelOpenHandle,
+    ) -> Result<(), HandlerError> {
         self.channels.sweep();
-        let most = self.peer.shared.config.limits.channels_per_connection;
+        let limit = self.peer.shared.config.limits.channels_per_connection;
         // This includes channels that the client has closed but that still have work to finish.
         let served = self.login.session().map_or(0, |session| session.open_channels());
         if self.login.session().is_none() || !self.peer.connection.gate().is_open() {
             self.refuse_channel(channel, reply, ChannelOpenFailure::AdministrativelyProhibited).await?;
-        } else if self.channels.kept >= MOST_KEPT && self.channels.stages.is_empty() {
+        } else if self.channels.retained >= MAX_RETAINED_CHANNELS && self.channels.stages.is_empty() {
             // Such a long-running client will reconnect.
-            return Err(Ended::WornOut);
-        } else if self.channels.stages.len() >= most || served >= 2 * most || self.channels.kept >= MOST_KEPT {
+            return Err(HandlerError::ChannelsExhausted);
+        } else if self.channels.stages.len() >= limit
+            || served >= 2 * limit
+            || self.channels.retained >= MAX_RETAINED_CHANNELS
+        {
             self.refuse_channel(channel, reply, ChannelOpenFailure::ResourceShortage).await?;
         } else {
             let id = channel.id();
             // Drop the read half, or russh's loop would wait for it to be read.
             let (_, writing) = channel.split();
-            self.channels.stages.insert(id, Stage::Open(Outlet::new(writing)));
-            self.channels.kept += 1;
+            self.channels.stages.insert(id, ChannelStage::Open(Outlet::new(writing)));
+            self.channels.retained += 1;
             reply.accept().await;
         }
         Ok(())
@@ -110,11 +117,11 @@ impl Handler {
         channel: Channel<Msg>,
         reply: ChannelOpenHandle,
         why: ChannelOpenFailure,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), HandlerError> {
         let refused = &mut self.channels.refused;
         refused.retain_mut(|channel| channel.wait().now_or_never().is_none());
-        if refused.len() >= MOST_REFUSALS {
-            return Err(Ended::TooManyChannels);
+        if refused.len() >= MAX_PENDING_REFUSALS {
+            return Err(HandlerError::TooManyChannels);
         }
         refused.push(channel.split().0);
         reply.reject(why).await;
@@ -123,16 +130,16 @@ impl Handler {
 
     /// Handles the client's close. Earlier requests finish, open files are abandoned, and then the slot is free.
     pub(super) fn channel_closed(&mut self, id: ChannelId) {
-        self.channels.kept = self.channels.kept.saturating_sub(1);
+        self.channels.retained = self.channels.retained.saturating_sub(1);
         self.channels.stages.remove(&id).into_iter().for_each(leave);
     }
 
     /// Handles the client's EOF as OpenSSH's server does: finishes the channel, reports success and closes it.
-    pub(super) fn channel_ended(&mut self, id: ChannelId, session: &mut server::Session) -> Result<(), Ended> {
+    pub(super) fn channel_ended(&mut self, id: ChannelId, session: &mut server::Session) -> Result<(), HandlerError> {
         match self.channels.stages.remove(&id) {
-            Some(Stage::Serving(serving)) => {
+            Some(ChannelStage::Serving(serving)) => {
                 let outlet = Arc::clone(&serving.outlet);
-                self.channels.stages.insert(id, Stage::Over(Arc::clone(&outlet)));
+                self.channels.stages.insert(id, ChannelStage::Closing(Arc::clone(&outlet)));
                 let ended = end(*serving);
                 let ended = async move {
                     ended.await;
@@ -141,17 +148,17 @@ impl Handler {
                 tokio::spawn(ended.in_current_span());
                 Ok(())
             }
-            Some(Stage::Starting(starting)) => {
-                super::subsystem::give_up(&starting);
+            Some(ChannelStage::Starting(starting)) => {
+                super::subsystem::cancel_start(&starting);
                 Ok(session.close(id)?)
             }
-            Some(Stage::Open(_)) => Ok(session.close(id)?),
-            Some(Stage::Running(mut running)) => {
+            Some(ChannelStage::Open(_)) => Ok(session.close(id)?),
+            Some(ChannelStage::Running(mut running)) => {
                 running.input = None;
-                self.channels.stages.insert(id, Stage::Running(running));
+                self.channels.stages.insert(id, ChannelStage::Running(running));
                 Ok(())
             }
-            Some(over @ Stage::Over(_)) => {
+            Some(over @ ChannelStage::Closing(_)) => {
                 self.channels.stages.insert(id, over);
                 Ok(())
             }
@@ -161,15 +168,15 @@ impl Handler {
 }
 
 /// Ends a channel that the client has left.
-fn leave(stage: Stage) {
+fn leave(stage: ChannelStage) {
     match stage {
-        Stage::Serving(serving) => end_aside(*serving),
-        Stage::Starting(starting) => super::subsystem::give_up(&starting),
-        Stage::Open(_) | Stage::Over(_) | Stage::Running(_) => {}
+        ChannelStage::Serving(serving) => spawn_end(*serving),
+        ChannelStage::Starting(starting) => super::subsystem::cancel_start(&starting),
+        ChannelStage::Open(_) | ChannelStage::Closing(_) | ChannelStage::Running(_) => {}
     }
 }
 
-pub(super) fn end_aside(serving: Serving) {
+pub(super) fn spawn_end(serving: SftpChannel) {
     // There is no runtime any more when the process ends.
     if let Ok(runtime) = Handle::try_current() {
         runtime.spawn(end(serving).in_current_span());
@@ -178,10 +185,10 @@ pub(super) fn end_aside(serving: Serving) {
 
 /// Marks the channel as ending at once, so that the next channel can wait for its slot. The returned future waits for
 /// the engine to finish, within its time limit, and then releases the slot.
-pub(super) fn end(serving: Serving) -> impl Future<Output = ()> + Send {
+pub(super) fn end(serving: SftpChannel) -> impl Future<Output = ()> + Send {
     serving.slot.0.end_channel();
     async move {
-        let Serving { engine, slot, .. } = serving;
+        let SftpChannel { engine, slot, .. } = serving;
         engine.finish().await;
         drop(slot);
     }

@@ -10,35 +10,41 @@ use tokio::io::{AsyncReadExt, BufReader, DuplexStream, duplex};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use super::channels::Stage;
+use super::channels::ChannelStage;
 use super::outlet::Outlet;
-use super::running::Running;
-use super::{Ended, Handler};
+use super::running::RunningCommand;
+use super::{Handler, HandlerError};
 use crate::command::{Command, Streams};
 
 const PIPE: usize = 256 << 10;
 
 impl Handler {
-    pub(super) fn start_command(&mut self, id: ChannelId, line: &[u8], session: &mut Session) -> Result<(), Ended> {
+    pub(super) fn start_command(
+        &mut self,
+        id: ChannelId,
+        line: &[u8],
+        session: &mut Session,
+    ) -> Result<(), HandlerError> {
         let command = Command::parse(line, &self.peer.shared.config.limits.commands);
-        let (Some(command), Some(files), Some(Stage::Open(outlet))) =
+        let (Some(command), Some(files), Some(ChannelStage::Open(outlet))) =
             (command, self.login.session(), self.channels.stages.get(&id))
         else {
             return self.refuse_command(id, session);
         };
         let (files, outlet, gone) = (Arc::clone(files), Arc::clone(outlet), CancellationToken::new());
         let ((fed, input), (output, printed)) = (duplex(PIPE), duplex(PIPE));
-        let _ends = [outlet.reader(), gone.clone().drop_guard()];
-        self.channels
-            .stages
-            .insert(id, Stage::Running(Running { input: Some(fed), outlet: Arc::clone(&outlet), _ends }));
+        let _guards = [outlet.reader_guard(), gone.clone().drop_guard()];
+        self.channels.stages.insert(
+            id,
+            ChannelStage::Running(RunningCommand { input: Some(fed), outlet: Arc::clone(&outlet), _guards }),
+        );
         session.channel_success(id)?;
         let streams = Streams { input: BufReader::new(input), output, gone };
         let served = async move {
             let (outcome, ()) = tokio::join!(command.run(files, streams), forward(printed, &outlet));
             let status = u32::from(outcome.is_err());
             if let Some(text) = outcome.err().filter(|text| !text.is_empty()) {
-                outlet.say(text).await;
+                outlet.send_stderr(text).await;
             }
             outlet.end(status).await;
         };

@@ -6,11 +6,11 @@
 
 /// The identification prefixes, after `SSH-2.0-`, of clients that send the link first. libssh2 is a different library
 /// from libssh, and uses OpenSSH's order.
-const BY_THE_DRAFT: [&str; 6] = ["AsyncSSH_", "WinSCP_", "libssh-", "libssh_", "phpseclib_", "ssh2js"];
+const LINK_FIRST_CLIENTS: [&str; 6] = ["AsyncSSH_", "WinSCP_", "libssh-", "libssh_", "phpseclib_", "ssh2js"];
 
 pub(super) fn come_first(client: &[u8]) -> bool {
     let name = client.strip_prefix(b"SSH-2.0-").unwrap_or_default();
-    BY_THE_DRAFT.iter().any(|known| name.starts_with(known.as_bytes()))
+    LINK_FIRST_CLIENTS.iter().any(|known| name.starts_with(known.as_bytes()))
 }
 
 #[cfg(test)]

@@ -18,22 +18,22 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
 /// The maximum size of one message. A client may accept larger ones, but russh bounds its queue by count, not by bytes.
-const MESSAGE: usize = 32 << 10;
+const MAX_MESSAGE_BYTES: usize = 32 << 10;
 
 /// The sending side of one channel.
 pub(super) struct Outlet {
     channel: ChannelWriteHalf<Msg>,
     /// Held while a reply is sent: it must stay contiguous on the channel.
-    turn: Mutex<()>,
+    send_lock: Mutex<()>,
     /// Cancelled when the pending replies will never be read.
-    over: CancellationToken,
+    reader_gone: CancellationToken,
     closed: AtomicBool,
 }
 
 impl Outlet {
     pub(super) fn new(channel: ChannelWriteHalf<Msg>) -> Arc<Self> {
-        let (turn, over, closed) = Default::default();
-        Arc::new(Outlet { channel, turn, over, closed })
+        let (send_lock, reader_gone, closed) = Default::default();
+        Arc::new(Outlet { channel, send_lock, reader_gone, closed })
     }
 
     /// Returns whether our close, the channel's last message, has been sent.
@@ -42,12 +42,12 @@ impl Outlet {
     }
 
     /// Returns a guard that, when dropped, cancels the sends that wait for the window.
-    pub(super) fn reader(&self) -> DropGuard {
-        self.over.clone().drop_guard()
+    pub(super) fn reader_guard(&self) -> DropGuard {
+        self.reader_gone.clone().drop_guard()
     }
 
     /// Sends a text to the client's standard error, if it fits into the window.
-    pub(super) async fn say(&self, text: String) {
+    pub(super) async fn send_stderr(&self, text: String) {
         if text.len() <= self.channel.writable_packet_size().await {
             let _ = self.channel.extended_data_bytes(1, text).await;
         }
@@ -58,22 +58,22 @@ impl Outlet {
         // Errors mean that the connection is gone.
         let _ = self.channel.exit_status(status).await;
         let _ = self.channel.eof().await;
-        self.shut().await;
+        self.send_close().await;
     }
 
     /// Closes the channel after all data sent so far.
-    pub(super) async fn shut(&self) {
+    pub(super) async fn send_close(&self) {
         let _ = self.channel.close().await;
         self.closed.store(true, Ordering::Release);
     }
 
     async fn write(&self, mut reply: Bytes) -> Result<(), ChannelClosed> {
         while !reply.is_empty() {
-            let part = reply.split_to(reply.len().min(MESSAGE));
+            let part = reply.split_to(reply.len().min(MAX_MESSAGE_BYTES));
             tokio::select! {
                 biased;
                 sent = self.channel.data_bytes(part) => sent.map_err(|_| ChannelClosed)?,
-                () = self.over.cancelled() => return Err(ChannelClosed),
+                () = self.reader_gone.cancelled() => return Err(ChannelClosed),
             }
         }
         Ok(())
@@ -84,24 +84,24 @@ impl Outlet {
 #[async_trait]
 impl ReplySink for Outlet {
     async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.send_lock.lock().await;
         self.write(reply).await
     }
 
     async fn close(&self, reason: CloseReason) {
         tracing::info!(sender = "ssh", %reason, "channel closed");
-        self.shut().await;
+        self.send_close().await;
     }
 }
 
 /// The output for inline replies. russh sends its queue as soon as the callback returns.
-pub(super) struct Inline<'a> {
+pub(super) struct InlineSender<'a> {
     pub(super) outlet: &'a Arc<Outlet>,
     /// Whether inline replies are allowed. The last reply before a close is always allowed.
     pub(super) open: bool,
 }
 
-impl InlineSink for Inline<'_> {
+impl InlineSink for InlineSender<'_> {
     /// Sends a reply without waiting. If it does not fit, or a job is sending, a task finishes the send. Inline replies
     /// pause until then.
     fn reply(&mut self, reply: Bytes) {
@@ -113,6 +113,6 @@ impl InlineSink for Inline<'_> {
     }
 
     fn window_open(&self) -> bool {
-        self.open && self.outlet.turn.try_lock().is_ok()
+        self.open && self.outlet.send_lock.try_lock().is_ok()
     }
 }

@@ -11,34 +11,34 @@ use russh::server::Handle;
 use tokio::sync::SetOnce;
 use tracing::{Instrument, Span};
 
-use crate::shared::Shared;
-use crate::sock::Wire;
+use crate::shared::ServerState;
+use crate::stream::StreamState;
 
 /// The maximum wait for russh's handle. `run_stream` returns it as soon as the client has sent its identification, well
 /// before any callback.
 const HANDLE_WAIT: Duration = Duration::from_secs(1);
 /// The time allowed for a keepalive to be queued and answered.
-const GREETING_WAIT: Duration = Duration::from_secs(2);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Peer {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ServerState>,
     pub(crate) connection: Arc<Connection>,
-    pub(crate) wire: Arc<Wire>,
+    pub(crate) stream: Arc<StreamState>,
     /// Whether this is a trusted proxy's own connection, such as a health check.
     pub(crate) is_proxy: bool,
     /// Identifies the connection in each log line. russh's task has no span, so every callback enters this one.
     pub(crate) span: Span,
     handle: SetOnce<Handle>,
     /// Counts the connection as unauthenticated. It is released at the end of the login.
-    place: Mutex<Option<StartupPermit>>,
-    tried: Mutex<Tried>,
+    permit: Mutex<Option<StartupPermit>>,
+    tried: Mutex<AttemptOutcome>,
     /// The reason for an orderly disconnect. The reason of a cut takes precedence.
-    parting: OnceLock<EndReason>,
+    end_reason: OnceLock<EndReason>,
 }
 
 /// The result of the client's login attempts so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Tried {
+pub(crate) enum AttemptOutcome {
     #[default]
     Nothing,
     WrongCredential,
@@ -48,22 +48,22 @@ pub(crate) enum Tried {
 
 impl Peer {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<ServerState>,
         connection: Arc<Connection>,
-        wire: Arc<Wire>,
-        place: StartupPermit,
+        stream: Arc<StreamState>,
+        permit: StartupPermit,
         is_proxy: bool,
     ) -> Arc<Self> {
         Arc::new(Peer {
             shared,
             connection,
-            wire,
+            stream,
             is_proxy,
             span: Span::current(),
             handle: SetOnce::new(),
-            place: Mutex::new(Some(place)),
+            permit: Mutex::new(Some(permit)),
             tried: Mutex::default(),
-            parting: OnceLock::new(),
+            end_reason: OnceLock::new(),
         })
     }
 
@@ -71,11 +71,11 @@ impl Peer {
         let _ = self.handle.set(handle);
     }
 
-    pub(crate) fn tried(&self) -> Tried {
+    pub(crate) fn tried(&self) -> AttemptOutcome {
         *self.tried.lock()
     }
 
-    pub(super) fn note_tried(&self, tried: Tried) {
+    pub(super) fn note_tried(&self, tried: AttemptOutcome) {
         *self.tried.lock() = tried;
     }
 
@@ -89,37 +89,37 @@ impl Peer {
     }
 
     /// Stops counting the connection as unauthenticated, and adds the session id and user name to its span.
-    pub(super) fn login_over(&self, session: &Session) {
-        drop(self.place.lock().take());
+    pub(super) fn complete_login(&self, session: &Session) {
+        drop(self.permit.lock().take());
         self.span.record("connection_id", tracing::field::display(session.id()));
         self.span.record("username", session.username().as_str());
     }
 
     /// Sends a keepalive. It is a global request that clients answer once they read it, if only with a failure.
-    pub(crate) fn greet(&self) {
+    pub(crate) fn send_keepalive(&self) {
         let Some(handle) = self.handle.get().cloned() else { return };
         let greeting = async move {
-            let _ = tokio::time::timeout(GREETING_WAIT, handle.cancel_forward_tcpip(String::new(), 0)).await;
+            let _ = tokio::time::timeout(KEEPALIVE_TIMEOUT, handle.cancel_forward_tcpip(String::new(), 0)).await;
         };
         tokio::spawn(greeting.in_current_span());
     }
 
     /// Records the reason for an orderly disconnect. The first reason wins.
-    pub(crate) fn part(&self, why: EndReason) {
-        let _ = self.parting.set(why);
+    pub(crate) fn set_end_reason(&self, why: EndReason) {
+        let _ = self.end_reason.set(why);
     }
 
     /// Ends the session after its connection has ended.
     pub(crate) fn finish(&self) {
-        if let Some(session) = self.wire.session() {
-            let reason = self.connection.gate().ended().or(self.parting.get());
+        if let Some(session) = self.stream.session() {
+            let reason = self.connection.gate().ended().or(self.end_reason.get());
             session.finish(&reason.map_or("connection closed".to_owned(), ToString::to_string));
         }
     }
 
     /// Sends a disconnect message, after all data sent so far.
     pub(crate) async fn disconnect(&self, reason: Disconnect, text: String) {
-        self.wire.say_goodbye();
+        self.stream.note_disconnect();
         if let Some(handle) = self.wait_for_handle().await {
             // An error means that the connection is gone.
             let _ = handle.disconnect(reason, text, "en".into()).await;

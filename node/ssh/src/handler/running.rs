@@ -10,20 +10,20 @@ use super::outlet::Outlet;
 
 /// The time allowed for a command to accept input. A command that waits for its client to read accepts none, so a
 /// client that only sends would otherwise block russh's loop forever.
-const TAKEN_WITHIN: Duration = Duration::from_secs(120);
+const INPUT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A handle to a running command. Dropping it ends the command.
-pub(super) struct Running {
+pub(super) struct RunningCommand {
     /// The command's standard input, or `None` after the client's EOF.
     pub(super) input: Option<DuplexStream>,
     pub(super) outlet: Arc<Outlet>,
-    pub(super) _ends: [DropGuard; 2],
+    pub(super) _guards: [DropGuard; 2],
 }
 
-impl Running {
+impl RunningCommand {
     /// Passes input to the command. Returns `false` if it is stuck. Input for a finished command is discarded.
     pub(super) async fn feed(&mut self, data: &[u8]) -> bool {
         let Some(input) = &mut self.input else { return true };
-        tokio::time::timeout(TAKEN_WITHIN, input.write_all(data)).await.is_ok()
+        tokio::time::timeout(INPUT_TIMEOUT, input.write_all(data)).await.is_ok()
     }
 }

@@ -11,39 +11,39 @@ use russh::{ChannelId, server};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
-use super::channels::{Serving, Slot, Stage, end, end_aside};
-use super::outlet::{Inline, Outlet};
-use super::{Ended, Handler, links, refuse};
+use super::channels::{ChannelStage, SftpChannel, Slot, end, spawn_end};
+use super::outlet::{InlineSender, Outlet};
+use super::{Handler, HandlerError, links, refuse};
 
 /// The maximum number of bytes buffered before the engine starts. Clients send INIT without waiting for our answer, but
 /// have no reason to send more than a few requests.
 const MAX_EARLY: usize = 256 * 1024;
 
 /// A channel that waits for its slot, or processes the data that arrived meanwhile.
-pub(super) enum Starting {
+pub(super) enum PendingChannel {
     /// The channel buffers its data. Dropping the guard cancels the request for a slot.
     Waiting {
         early: Vec<u8>,
         _asks: DropGuard,
     },
-    Ready(Box<Serving>),
+    Ready(Box<SftpChannel>),
     /// Refused, or closed by the client.
-    Over,
+    Closed,
 }
 
-pub(super) fn lock(starting: &Mutex<Starting>) -> MutexGuard<'_, Starting> {
+pub(super) fn lock(starting: &Mutex<PendingChannel>) -> MutexGuard<'_, PendingChannel> {
     starting.lock()
 }
 
 /// Cancels the start of a channel that is being closed.
-pub(super) fn give_up(starting: &Mutex<Starting>) {
-    if let Starting::Ready(serving) = std::mem::replace(&mut *lock(starting), Starting::Over) {
-        end_aside(*serving);
+pub(super) fn cancel_start(starting: &Mutex<PendingChannel>) {
+    if let PendingChannel::Ready(serving) = std::mem::replace(&mut *lock(starting), PendingChannel::Closed) {
+        spawn_end(*serving);
     }
 }
 
 /// Buffers data that arrives before the engine starts. Returns `false` if it would exceed [`MAX_EARLY`].
-pub(super) fn keep(early: &mut Vec<u8>, data: &[u8]) -> bool {
+pub(super) fn buffer_early(early: &mut Vec<u8>, data: &[u8]) -> bool {
     let fits = early.len() + data.len() <= MAX_EARLY;
     if fits {
         early.extend_from_slice(data);
@@ -52,12 +52,17 @@ pub(super) fn keep(early: &mut Vec<u8>, data: &[u8]) -> bool {
 }
 
 impl Handler {
-    pub(super) fn start_subsystem(&mut self, id: ChannelId, name: &str, session: &mut Session) -> Result<(), Ended> {
+    pub(super) fn start_subsystem(
+        &mut self,
+        id: ChannelId,
+        name: &str,
+        session: &mut Session,
+    ) -> Result<(), HandlerError> {
         let (Some(files), Some(handle)) = (self.login.session().cloned(), self.peer.handle().cloned()) else {
             return refuse::silently(id, session);
         };
         let outlet = match self.channels.stages.get(&id) {
-            Some(Stage::Open(outlet)) if name == "sftp" => Arc::clone(outlet),
+            Some(ChannelStage::Open(outlet)) if name == "sftp" => Arc::clone(outlet),
             // An unknown subsystem, or a second request, which would put two sessions into one slot (protocol rule
             // 2.2).
             _ => return refuse::silently(id, session),
@@ -78,22 +83,22 @@ fn begin(
     outlet: Arc<Outlet>,
     config: flotilla_sftp::Config,
     session: &mut server::Session,
-) -> Result<Stage, Ended> {
+) -> Result<ChannelStage, HandlerError> {
     let asker = Arc::clone(&files);
     let mut asked = Box::pin(async move { asker.open_channel().await });
     match (&mut asked).now_or_never() {
         Some(Ok(())) => {
             session.channel_success(id)?;
-            Ok(Stage::Serving(Box::new(serve(files, outlet, config))))
+            Ok(ChannelStage::Serving(Box::new(serve(files, outlet, config))))
         }
         // Only an ended session is refused at once, so the client would not read the reason.
         Some(Err(ChannelRefused(_))) => {
             session.channel_failure(id)?;
-            Ok(Stage::Open(outlet))
+            Ok(ChannelStage::Open(outlet))
         }
         None => {
             let given_up = CancellationToken::new();
-            let waiting = Starting::Waiting { early: Vec::new(), _asks: given_up.clone().drop_guard() };
+            let waiting = PendingChannel::Waiting { early: Vec::new(), _asks: given_up.clone().drop_guard() };
             let starting = Arc::new(Mutex::new(waiting));
             let shared = Arc::clone(&starting);
             let answered = async move {
@@ -108,48 +113,48 @@ fn begin(
                 }
             };
             tokio::spawn(answered.in_current_span());
-            Ok(Stage::Starting(starting))
+            Ok(ChannelStage::Starting(starting))
         }
     }
 }
 
-fn serve(files: Arc<flotilla_session::Session>, outlet: Arc<Outlet>, config: flotilla_sftp::Config) -> Serving {
+fn serve(files: Arc<flotilla_session::Session>, outlet: Arc<Outlet>, config: flotilla_sftp::Config) -> SftpChannel {
     let slot = Slot(Arc::clone(&files));
     let engine = Engine::new(files as Arc<dyn Files>, config, Arc::clone(&outlet) as Arc<dyn ReplySink>);
-    Serving { engine, slot, _reader: outlet.reader(), outlet }
+    SftpChannel { engine, slot, _reader: outlet.reader_guard(), outlet }
 }
 
-async fn fail(id: ChannelId, text: String, outlet: &Outlet, handle: &Handle, starting: &Mutex<Starting>) {
-    *lock(starting) = Starting::Over;
-    outlet.say(format!("{text}\r\n")).await;
+async fn fail(id: ChannelId, text: String, outlet: &Outlet, handle: &Handle, starting: &Mutex<PendingChannel>) {
+    *lock(starting) = PendingChannel::Closed;
+    outlet.send_stderr(format!("{text}\r\n")).await;
     // Errors mean that the connection is gone.
     let _ = handle.channel_failure(id).await;
-    outlet.shut().await;
+    outlet.send_close().await;
 }
 
 /// Confirms the subsystem request and feeds all buffered data to the engine. Only then may russh's loop feed it.
-async fn succeed(id: ChannelId, mut serving: Serving, handle: &Handle, starting: &Mutex<Starting>) {
+async fn succeed(id: ChannelId, mut serving: SftpChannel, handle: &Handle, starting: &Mutex<PendingChannel>) {
     let _ = handle.channel_success(id).await;
     loop {
         let early = match &mut *lock(starting) {
-            Starting::Waiting { early, .. } => std::mem::take(early),
-            Starting::Ready(_) | Starting::Over => break,
+            PendingChannel::Waiting { early, .. } => std::mem::take(early),
+            PendingChannel::Ready(_) | PendingChannel::Closed => break,
         };
         if early.is_empty() {
             let mut state = lock(starting);
             match &*state {
-                Starting::Waiting { early, .. } if early.is_empty() => {
-                    *state = Starting::Ready(Box::new(serving));
+                PendingChannel::Waiting { early, .. } if early.is_empty() => {
+                    *state = PendingChannel::Ready(Box::new(serving));
                     return;
                 }
-                Starting::Waiting { .. } => continue,
-                Starting::Ready(_) | Starting::Over => break,
+                PendingChannel::Waiting { .. } => continue,
+                PendingChannel::Ready(_) | PendingChannel::Closed => break,
             }
         }
         // Outside russh's loop, every request becomes a job.
-        let mut inline = Inline { outlet: &serving.outlet, open: false };
+        let mut inline = InlineSender { outlet: &serving.outlet, open: false };
         if let FeedResult::Close(reason) = serving.engine.feed(&early, &mut inline).await {
-            *lock(starting) = Starting::Over;
+            *lock(starting) = PendingChannel::Closed;
             serving.outlet.close(reason).await;
             break;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_session::RefusalCause;
 use russh::Disconnect;
 
-use super::{Peer, Tried};
+use super::{AttemptOutcome, Peer};
 
 /// How long a login waits for this node to have a lease, as in an election.
 const LEASE_WAIT: Duration = Duration::from_secs(5);
@@ -23,14 +23,14 @@ impl Peer {
                 Ok(Ok(_)) => None,
                 _ => Some("this node has no quorum: try again later, or another node".into()),
             },
-            () = self.wire.socket.client_left() => None,
+            () = self.stream.socket.client_left() => None,
             _ = self.connection.gate().closed() => None,
         }
     }
 
     /// Records the refusal and disconnects. russh sends the reason after the key exchange, before it reads any further.
     pub(crate) async fn turn_away(&self, reason: String) {
-        self.note_tried(Tried::Blameless);
+        self.note_tried(AttemptOutcome::Blameless);
         let cause = RefusalCause::Unavailable.because(reason.clone());
         self.shared.core.login_monitor().record_refused_connection(
             self.connection.remote().ip(),

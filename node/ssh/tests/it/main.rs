@@ -11,12 +11,12 @@ mod client;
 mod containment;
 mod cuts;
 mod limits;
+mod liveness;
 mod login;
 mod machine;
 mod openssh;
 mod penalties;
 mod proxy;
-mod pulse;
 mod refused;
 mod slow;
 #[path = "../../../session/tests/it/support.rs"]

@@ -6,12 +6,12 @@ use bytes::BytesMut;
 use flotilla_session::{FileError, Files, OpenFile, OpenFlags, SetStat};
 use tokio::io::AsyncReadExt;
 
-use super::{MAX_DEPTH, Scp, about, broken, join};
+use super::{MAX_DEPTH, Scp, join, path_error, protocol_error};
 
-const AT_ONCE: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 
 /// A file or folder that the client announces.
-struct Announced {
+struct EntryHeader {
     path: Vec<u8>,
     mode: u32,
     size: u64,
@@ -23,22 +23,23 @@ impl Scp<'_> {
     pub(super) async fn receive(&mut self, target: &[u8], must_be_folder: bool) -> io::Result<()> {
         let is_folder = must_be_folder || target.ends_with(b"/") || self.session.takes_files(target).await;
         self.answer(target, Ok(())).await?;
-        let (mut folders, mut times) = (Vec::<Announced>::new(), None);
+        let (mut folders, mut times) = (Vec::<EntryHeader>::new(), None);
         while let Some(line) = self.line().await? {
             match line.split_first() {
                 Some((b'T', rest)) => {
-                    times = Some(parse_times(rest).ok_or_else(|| broken("bad times"))?);
+                    times = Some(parse_times(rest).ok_or_else(|| protocol_error("bad times"))?);
                     self.answer(target, Ok(())).await?;
                 }
                 Some((kind @ (b'C' | b'D'), rest)) => {
-                    let (mode, size, name) = parse_entry(rest).ok_or_else(|| broken("bad mode, size or name"))?;
+                    let (mode, size, name) =
+                        parse_entry(rest).ok_or_else(|| protocol_error("bad mode, size or name"))?;
                     let folder = folders.last().map(|folder| &folder.path[..]).or(is_folder.then_some(target));
                     let path = folder.map_or_else(|| target.to_vec(), |folder| join(folder, name));
                     let attributes =
                         SetStat { mode: self.preserves.then_some(mode), times: times.take(), ..SetStat::default() };
-                    let entry = Announced { path, mode, size, attributes };
+                    let entry = EntryHeader { path, mode, size, attributes };
                     match kind {
-                        b'C' => self.take_file(entry).await?,
+                        b'C' => self.receive_file(entry).await?,
                         _ => self.enter(entry, &mut folders).await?,
                     }
                 }
@@ -47,15 +48,15 @@ impl Scp<'_> {
                     self.answer(&folder.path, self.session.set_stat(&folder.path, folder.attributes).await).await?;
                 }
                 Some((1, _)) => self.has_failed = true,
-                _ => return Err(broken("an unknown line")),
+                _ => return Err(protocol_error("an unknown line")),
             }
         }
         Ok(())
     }
 
-    async fn enter(&mut self, folder: Announced, folders: &mut Vec<Announced>) -> io::Result<()> {
+    async fn enter(&mut self, folder: EntryHeader, folders: &mut Vec<EntryHeader>) -> io::Result<()> {
         if !self.is_recursive || folders.len() >= MAX_DEPTH {
-            return Err(broken("a folder without -r, or too deep"));
+            return Err(protocol_error("a folder without -r, or too deep"));
         }
         let made = match self.session.takes_files(&folder.path).await {
             true => Ok(()),
@@ -71,34 +72,34 @@ impl Scp<'_> {
     }
 
     /// Receives one file. Its size is known, so a file that does not fit is refused before its data is sent.
-    async fn take_file(&mut self, Announced { path, mode, size, attributes }: Announced) -> io::Result<()> {
+    async fn receive_file(&mut self, EntryHeader { path, mode, size, attributes }: EntryHeader) -> io::Result<()> {
         let flags = OpenFlags { write: true, create: true, truncate: true, ..OpenFlags::default() };
         let announced = SetStat { size: Some(size), mode: Some(mode), ..SetStat::default() };
         let file = match self.session.open(&path, flags, announced).await {
             Ok(file) => file,
             Err(failure) => return self.answer(&path, Err(failure)).await,
         };
-        let taken = self.take_data(&*file, &path, size).await;
+        let taken = self.receive_data(&*file, &path, size).await;
         if !matches!(taken, Ok(Ok(()))) {
             file.abandon().await;
             return self.answer(&path, taken?).await;
         }
-        let dressed = file.set_stat(attributes).await;
-        self.answer(&path, file.close().await.and(dressed)).await
+        let attributes_set = file.set_stat(attributes).await;
+        self.answer(&path, file.close().await.and(attributes_set)).await
     }
 
     /// Receives a file's data. It continues reading after a failed write, because the client sends all data regardless.
-    async fn take_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), FileError>> {
+    async fn receive_data(&mut self, file: &dyn OpenFile, path: &[u8], size: u64) -> io::Result<Result<(), FileError>> {
         self.answer(path, Ok(())).await?;
         let (mut offset, mut written) = (0, Ok(()));
         while offset < size {
-            let wanted = (size - offset).min(AT_ONCE);
+            let wanted = (size - offset).min(CHUNK_BYTES);
             let mut data = BytesMut::with_capacity(wanted as usize);
             let length = (&mut self.streams.input).take(wanted).read_buf(&mut data).await? as u64;
             match &written {
-                _ if length == 0 => return Err(broken("the data ends early")),
+                _ if length == 0 => return Err(protocol_error("the data ends early")),
                 Ok(()) => written = file.write(offset, data.freeze()).await,
-                Err(failure @ FileError::SessionOver(_)) => return Err(about(path, failure)),
+                Err(failure @ FileError::SessionOver(_)) => return Err(path_error(path, failure)),
                 Err(_) => {}
             }
             offset += length;

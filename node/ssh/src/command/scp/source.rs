@@ -7,23 +7,23 @@ use flotilla_session::{FileError, FileKind, FileStat, Files, OpenFile, OpenFlags
 use flotilla_sftp::checksum::next_chunk;
 use tokio::io::AsyncWriteExt;
 
-use super::{MAX_DEPTH, Scp, about, join};
+use super::{MAX_DEPTH, Scp, join, path_error};
 
-const ENTRIES_AT_ONCE: usize = 128;
+const ENTRIES_PER_BATCH: usize = 128;
 
 impl Scp<'_> {
     pub(super) async fn send_all(&mut self, paths: &[Vec<u8>]) -> io::Result<()> {
         self.is_acknowledged().await?;
         for sent in paths {
-            let path = VPath::parse(sent).map_err(|failure| about(sent, &failure))?;
+            let path = VPath::parse(sent).map_err(|failure| path_error(sent, &failure))?;
             // Clients expect a shell to expand wildcards. We expand them in the last path component.
             let pattern = str::from_utf8(path.name()).ok().filter(|name| name.contains(['*', '?', '[']));
             if let Some(pattern) = pattern
                 && self.session.lstat(sent).await.is_err()
             {
-                let is_meant =
+                let is_match =
                     |name: &[u8]| fits(pattern, name) && (pattern.starts_with('.') || !name.starts_with(b"."));
-                if self.send_entries(&path.parent().absolute(), &is_meant, &[]).await? > 0 {
+                if self.send_entries(&path.parent().absolute(), &is_match, &[]).await? > 0 {
                     continue;
                 }
             }
@@ -47,7 +47,7 @@ impl Scp<'_> {
             Ok(found) => {
                 if self.announce('D', &FileStat { size: 0, ..found }, name).await? {
                     Box::pin(self.send_entries(path, &|_| true, &[above, &[found]].concat())).await?;
-                    self.say(b"E").await?;
+                    self.send_line(b"E").await?;
                 }
                 return Ok(());
             }
@@ -59,22 +59,22 @@ impl Scp<'_> {
     async fn send_entries(
         &mut self,
         folder: &[u8],
-        is_meant: &(dyn Fn(&[u8]) -> bool + Sync),
+        is_match: &(dyn Fn(&[u8]) -> bool + Sync),
         above: &[FileStat],
     ) -> io::Result<usize> {
         let mut listing = match self.session.open_dir(folder).await {
             Ok(listing) => listing,
             Err(failure) => return self.answer(folder, Err(failure)).await.map(|()| 0),
         };
-        let mut meant = 0;
+        let mut matched = 0;
         loop {
-            let entries = listing.next(ENTRIES_AT_ONCE).await.map_err(|failure| about(folder, &failure))?;
+            let entries = listing.next(ENTRIES_PER_BATCH).await.map_err(|failure| path_error(folder, &failure))?;
             if entries.is_empty() {
-                return Ok(meant);
+                return Ok(matched);
             }
             for entry in entries {
-                if is_meant(&entry.name) {
-                    meant += 1;
+                if is_match(&entry.name) {
+                    matched += 1;
                     self.send(&join(folder, &entry.name), &entry.name, above).await?;
                 }
             }
@@ -97,7 +97,7 @@ impl Scp<'_> {
 
     /// Announces and sends an open file. Returns whether the client has confirmed all of it.
     async fn send_data(&mut self, file: &dyn OpenFile, path: &[u8], name: &[u8]) -> io::Result<bool> {
-        let found = file.stat().await.map_err(|failure| about(path, &failure))?;
+        let found = file.stat().await.map_err(|failure| path_error(path, &failure))?;
         if !self.announce('C', &found, name).await? {
             return Ok(false);
         }
@@ -116,13 +116,13 @@ impl Scp<'_> {
 
     async fn announce(&mut self, kind: char, found: &FileStat, name: &[u8]) -> io::Result<bool> {
         let times = format!("T{} 0 {} 0", found.mtime.0.max(0), found.atime.0.max(0));
-        if self.preserves && !self.say(times.as_bytes()).await? {
+        if self.preserves && !self.send_line(times.as_bytes()).await? {
             return Ok(false);
         }
-        self.say(&[format!("{kind}{:04o} {} ", found.mode & 0o777, found.size).as_bytes(), name].concat()).await
+        self.send_line(&[format!("{kind}{:04o} {} ", found.mode & 0o777, found.size).as_bytes(), name].concat()).await
     }
 
-    async fn say(&mut self, line: &[u8]) -> io::Result<bool> {
+    async fn send_line(&mut self, line: &[u8]) -> io::Result<bool> {
         self.streams.output.write_all(&[line, b"\n"].concat()).await?;
         self.is_acknowledged().await
     }

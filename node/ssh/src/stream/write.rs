@@ -6,28 +6,28 @@ use std::task::{Context, Poll};
 
 use tokio::io::AsyncWrite;
 
-use super::Sock;
-use super::read::GOODBYE;
+use super::SshStream;
+use super::read::DISCONNECT_LINGER;
 
-impl AsyncWrite for Sock {
+impl AsyncWrite for SshStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         if this.shut {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let rate = this.wire.rates().1;
+        let rate = this.state.rates().1;
         let Poll::Ready(allowed) = this.down.poll_allowed(cx, rate, bytes.len()) else {
-            this.poll_over(cx)?;
+            this.check_open(cx)?;
             return this.pend(cx);
         };
         loop {
-            this.poll_over(cx)?;
+            this.check_open(cx)?;
             if this.tcp().poll_write_ready(cx)?.is_pending() {
                 return this.pend(cx);
             }
-            match this.wire.socket.try_write(&bytes[..allowed]) {
+            match this.state.socket.try_write(&bytes[..allowed]) {
                 Ok(written) => {
-                    this.wire.note_sent(written);
+                    this.state.note_sent(written);
                     this.down.spend(rate, written);
                     return Poll::Ready(Ok(written));
                 }
@@ -52,13 +52,13 @@ impl AsyncWrite for Sock {
             this.shut = true;
             // Go through the gate, because a cut must look like a reset and not like an orderly close. Any other error
             // means that the client is already gone.
-            let tcp = this.wire.tcp();
+            let tcp = this.state.tcp();
             let _ =
-                this.wire.gate().write(|| socket2::SockRef::from(tcp).shutdown(std::net::Shutdown::Write).map(|()| 0));
-            if this.wire.says_goodbye() {
-                this.goodbye = Some(Box::pin(tokio::time::sleep(GOODBYE)));
+                this.state.gate().write(|| socket2::SockRef::from(tcp).shutdown(std::net::Shutdown::Write).map(|()| 0));
+            if this.state.is_disconnecting() {
+                this.goodbye = Some(Box::pin(tokio::time::sleep(DISCONNECT_LINGER)));
             }
-            this.wire.note_dead();
+            this.state.note_dead();
         }
         Poll::Ready(Ok(()))
     }

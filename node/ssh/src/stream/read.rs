@@ -8,33 +8,33 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::{READ_BUFFER, Sock};
+use super::{READ_BUFFER, SshStream};
 
 /// The largest read with which russh fetches a packet's length.
 const PACKET_LENGTH: usize = 16;
 
 /// The maximum wait for the client to close after our disconnect message. russh alone would read until the client
 /// closes. Without a disconnect message there is no wait.
-pub(super) const GOODBYE: Duration = Duration::from_secs(2);
+pub(super) const DISCONNECT_LINGER: Duration = Duration::from_secs(2);
 
-impl AsyncRead for Sock {
+impl AsyncRead for SshStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.shut {
             return this.poll_read_after_goodbye(cx);
         }
-        this.poll_over(cx)?;
+        this.check_open(cx)?;
         if this.taken == this.buffer.len() {
             ready!(this.poll_fill(cx))?;
         }
-        if into.remaining() <= PACKET_LENGTH && !this.wire.note_packet() {
+        if into.remaining() <= PACKET_LENGTH && !this.state.note_packet() {
             let text = "too many packets without an answer";
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::QuotaExceeded, text)));
         }
         let rest = &this.buffer[this.taken..];
         let part = rest.len().min(into.remaining());
         if !this.has_greeted {
-            this.has_greeted = this.wire.hear(&rest[..part]);
+            this.has_greeted = this.state.record_greeting(&rest[..part]);
         }
         into.put_slice(&rest[..part]);
         this.taken += part;
@@ -42,12 +42,12 @@ impl AsyncRead for Sock {
     }
 }
 
-impl Sock {
+impl SshStream {
     /// Reads once into the empty buffer; leaves it empty at the end of the stream.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.buffer.clear();
         self.taken = 0;
-        let rate = self.wire.rates().0;
+        let rate = self.state.rates().0;
         let Poll::Ready(allowed) = self.up.poll_allowed(cx, rate, READ_BUFFER) else { return self.pend(cx) };
         loop {
             if self.tcp().poll_read_ready(cx)?.is_pending() {
@@ -55,9 +55,9 @@ impl Sock {
                 return self.pend(cx);
             }
             self.buffer.reserve_exact(READ_BUFFER);
-            let wire = std::sync::Arc::clone(&self.wire);
+            let stream = std::sync::Arc::clone(&self.state);
             let mut limited = bytes::BufMut::limit(&mut self.buffer, allowed);
-            match wire.tcp().try_read_buf(&mut limited) {
+            match stream.tcp().try_read_buf(&mut limited) {
                 Ok(read) => return Poll::Ready(self.count(rate, read)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(Err(error)),
@@ -67,10 +67,10 @@ impl Sock {
 
     fn count(&mut self, rate: u64, read: usize) -> io::Result<()> {
         if read > 0 {
-            self.wire.note_received(read);
+            self.state.note_received(read);
             self.up.spend(rate, read);
         }
-        if !self.wire.is_logged_in() {
+        if !self.state.is_logged_in() {
             self.handshake_left = self
                 .handshake_left
                 .checked_sub(read)
@@ -82,7 +82,7 @@ impl Sock {
     /// Discards input after the shutdown. Reports EOF, which lets russh finish, when the client closes or time is up.
     fn poll_read_after_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(goodbye) = self.goodbye.as_mut() else { return Poll::Ready(Ok(())) };
-        if goodbye.as_mut().poll(cx).is_ready() || !self.wire.gate().is_open() {
+        if goodbye.as_mut().poll(cx).is_ready() || !self.state.gate().is_open() {
             return Poll::Ready(Ok(()));
         }
         let mut scrap = [0u8; 4096];

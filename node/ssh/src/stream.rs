@@ -5,7 +5,7 @@
 
 mod greeting;
 mod read;
-mod wire;
+mod state;
 mod write;
 
 use std::future::Future;
@@ -18,13 +18,13 @@ use flotilla_net::throttle::Throttle;
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
-pub(crate) use wire::Wire;
+pub(crate) use state::StreamState;
 
 /// The size of the read buffer, which is freed while the connection is idle.
 const READ_BUFFER: usize = 64 * 1024;
 
-pub(crate) struct Sock {
-    wire: Arc<Wire>,
+pub(crate) struct SshStream {
+    state: Arc<StreamState>,
     /// The login timer. Every read and write polls it until the login is accepted.
     grace: Option<Pin<Box<Sleep>>>,
     buffer: Vec<u8>,
@@ -39,12 +39,12 @@ pub(crate) struct Sock {
     shut: bool,
 }
 
-impl Sock {
+impl SshStream {
     /// Creates the socket. `first` holds the bytes that were read after a PROXY header.
-    pub(crate) fn new(wire: Arc<Wire>, first: Vec<u8>, handshake_bytes: usize) -> Self {
-        let grace = Some(Box::pin(tokio::time::sleep_until(wire.login_deadline())));
-        Sock {
-            wire,
+    pub(crate) fn new(stream: Arc<StreamState>, first: Vec<u8>, handshake_bytes: usize) -> Self {
+        let grace = Some(Box::pin(tokio::time::sleep_until(stream.login_deadline())));
+        SshStream {
+            state: stream,
             grace,
             buffer: first,
             taken: 0,
@@ -58,16 +58,16 @@ impl Sock {
     }
 
     fn tcp(&self) -> &TcpStream {
-        self.wire.tcp()
+        self.state.tcp()
     }
 
     /// Fails if the gate is closed or the login has timed out, whether or not the socket is ready.
-    fn poll_over(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if let Err(reason) = self.wire.gate().check() {
+    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if let Err(reason) = self.state.gate().check() {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, reason.to_string()));
         }
         let Some(grace) = self.grace.as_mut() else { return Ok(()) };
-        if self.wire.is_logged_in() {
+        if self.state.is_logged_in() {
             self.grace = None;
         } else if grace.as_mut().poll(cx).is_ready() {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "login took too long"));
@@ -77,14 +77,14 @@ impl Sock {
 
     /// Returns `Pending`, and has a cut wake this task. A cut since the last check wakes it at once.
     fn pend<T>(&self, cx: &Context<'_>) -> Poll<io::Result<T>> {
-        self.wire.gate().register(cx.waker());
+        self.state.gate().register(cx.waker());
         Poll::Pending
     }
 }
 
-impl Drop for Sock {
+impl Drop for SshStream {
     fn drop(&mut self) {
-        self.wire.note_dead();
+        self.state.note_dead();
     }
 }
 

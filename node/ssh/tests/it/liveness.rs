@@ -74,7 +74,7 @@ async fn a_session_that_asks_for_nothing_ends_with_the_reason_and_one_that_does_
 async fn a_running_session_takes_over_another_idle_time() {
     let world = World::with(|config| hasty(&mut config.limits)).await;
     let _client = client::logged_in(&world).await;
-    world.handle.reload(flotilla_ssh::Reloadable {
+    world.handle.reload(flotilla_ssh::ReloadableConfig {
         trusted_proxies: Vec::new(),
         login_grace: Duration::from_secs(30),
         connections: 10,

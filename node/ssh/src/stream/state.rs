@@ -20,15 +20,15 @@ const KB: u64 = 1000;
 ///
 /// During a key exchange, which the client can prolong, russh retains some KiB for each packet. The limit may be
 /// exceeded once per [`UNANSWERED_TIME`], because some clients send only keepalives that need no answer, for days.
-const MOST_UNANSWERED: usize = 8_192;
+const MAX_UNANSWERED: usize = 8_192;
 const UNANSWERED_TIME: Duration = Duration::from_secs(3_600);
 
-pub(crate) struct Wire {
+pub(crate) struct StreamState {
     pub(crate) socket: Arc<GatedSocket>,
     login_deadline: Instant,
     greeting: Greeting,
     session: SetOnce<Arc<Session>>,
-    says_goodbye: AtomicBool,
+    is_disconnecting: AtomicBool,
     dead: CancellationToken,
     received: AtomicU64,
     sent: AtomicU64,
@@ -37,10 +37,10 @@ pub(crate) struct Wire {
     /// The number of channel data packets received.
     requests: AtomicU64,
     /// The last time that `unanswered` exceeded its limit and was reset.
-    forgiven: Mutex<Option<Instant>>,
+    last_overflow: Mutex<Option<Instant>>,
 }
 
-impl Wire {
+impl StreamState {
     /// Wraps a socket, and installs the connection's abort and probe hooks.
     ///
     /// A cut resets the connection, even if the descriptor has other holders. The client can be probed from now on, so
@@ -48,18 +48,18 @@ impl Wire {
     pub(crate) fn new(tcp: TcpStream, connection: Arc<Connection>, login_deadline: Instant) -> Arc<Self> {
         let socket = GatedSocket::new(tcp, connection);
         socket.use_for_liveness();
-        Arc::new(Wire {
+        Arc::new(StreamState {
             socket,
             login_deadline,
             greeting: Greeting::default(),
             session: SetOnce::new(),
-            says_goodbye: AtomicBool::new(false),
+            is_disconnecting: AtomicBool::new(false),
             dead: CancellationToken::new(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             unanswered: AtomicUsize::new(0),
             requests: AtomicU64::new(0),
-            forgiven: Mutex::default(),
+            last_overflow: Mutex::default(),
         })
     }
 
@@ -74,8 +74,8 @@ impl Wire {
     }
 
     /// Records the client's first bytes. Returns `true` once no more are needed.
-    pub(super) fn hear(&self, bytes: &[u8]) -> bool {
-        let version = self.greeting.hear(bytes);
+    pub(super) fn record_greeting(&self, bytes: &[u8]) -> bool {
+        let version = self.greeting.record(bytes);
         let is_over = version.is_some();
         version.into_iter().for_each(|version| self.socket.connection().set_client_version(version));
         is_over
@@ -122,11 +122,11 @@ impl Wire {
 
     /// Counts an incoming packet. Returns `false` if too many have arrived without an answer.
     pub(super) fn note_packet(&self) -> bool {
-        if self.unanswered.fetch_add(1, Ordering::Relaxed) < MOST_UNANSWERED {
+        if self.unanswered.fetch_add(1, Ordering::Relaxed) < MAX_UNANSWERED {
             return true;
         }
         self.unanswered.store(0, Ordering::Relaxed);
-        let before = self.forgiven.lock().replace(Instant::now());
+        let before = self.last_overflow.lock().replace(Instant::now());
         before.is_none_or(|before| before.elapsed() >= UNANSWERED_TIME)
     }
 
@@ -143,17 +143,17 @@ impl Wire {
     }
 
     /// Returns the bytes received and sent, including SSH's overhead.
-    pub(crate) fn moved(&self) -> (u64, u64) {
+    pub(crate) fn bytes_transferred(&self) -> (u64, u64) {
         (self.received.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed))
     }
 
     /// Records that we send a disconnect message, so that the client gets a moment to read it.
-    pub(crate) fn say_goodbye(&self) {
-        self.says_goodbye.store(true, Ordering::Release);
+    pub(crate) fn note_disconnect(&self) {
+        self.is_disconnecting.store(true, Ordering::Release);
     }
 
-    pub(super) fn says_goodbye(&self) -> bool {
-        self.says_goodbye.load(Ordering::Acquire)
+    pub(super) fn is_disconnecting(&self) -> bool {
+        self.is_disconnecting.load(Ordering::Acquire)
     }
 
     /// Records that nothing more will be sent.

@@ -7,32 +7,32 @@ use flotilla_session::{RefusalCause, RefusalReason};
 use russh::{AlgorithmKind, Error};
 
 use crate::config::Algorithms;
-use crate::connection::Closed;
-use crate::handler::Ended;
+use crate::connection::PreLoginError;
+use crate::handler::HandlerError;
 
 /// The maximum number of characters shown of the client's algorithm list, so that our own list fits too.
-const THEIRS_CHARS: usize = 500;
+const MAX_CLIENT_LIST_CHARS: usize = 500;
 const NO_PROXY: &str = "or this listener needs proxy_protocol = \"off\" (sftp.listen)";
 
-pub(crate) fn why(closed: &Closed, algorithms: Algorithms) -> Option<RefusalReason> {
+pub(crate) fn refusal_reason(closed: &PreLoginError, algorithms: Algorithms) -> Option<RefusalReason> {
     match closed {
-        Closed::Dropped(DropReason::Penalised) => Some(RefusalCause::Banned.because(closed.to_string())),
-        Closed::Dropped(_) => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.startups_*)"))),
-        Closed::Full => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.max_connections)"))),
-        Closed::Untrusted(peer) => {
+        PreLoginError::Dropped(DropReason::Penalised) => Some(RefusalCause::Banned.because(closed.to_string())),
+        PreLoginError::Dropped(_) => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.startups_*)"))),
+        PreLoginError::Full => Some(RefusalCause::TooManyConnections.because(format!("{closed} (sftp.max_connections)"))),
+        PreLoginError::Untrusted(peer) => {
             Some(RefusalCause::ProxyHeader.because(format!("{} is no trusted proxy (sftp.trusted_proxies)", peer.ip())))
         }
-        Closed::Proxy(error) => proxy(error),
-        Closed::ProxyTimeout => {
+        PreLoginError::Proxy(error) => proxy(error),
+        PreLoginError::ProxyTimeout => {
             Some(RefusalCause::ProxyHeader.because(format!("no PROXY header came in time: the balancer must send one, {NO_PROXY}")))
         }
-        Closed::UnexpectedProxy => Some(RefusalCause::ProxyHeader.because(
+        PreLoginError::UnexpectedProxy => Some(RefusalCause::ProxyHeader.because(
             "a PROXY header came, which this listener does not take: it needs proxy_protocol = \"required\" (sftp.listen)",
         )),
-        Closed::Handshake(Ended::Ssh(Error::NoCommonAlgo { kind, ours, theirs })) => {
+        PreLoginError::Handshake(HandlerError::Ssh(Error::NoCommonAlgo { kind, ours, theirs })) => {
             Some(RefusalCause::NoCommonAlgorithm.because(no_common(kind, ours, theirs, algorithms)))
         }
-        Closed::Handshake(_) | Closed::NoIdentification | Closed::Socket(_) => None,
+        PreLoginError::Handshake(_) | PreLoginError::NoIdentification | PreLoginError::Socket(_) => None,
     }
 }
 
@@ -54,7 +54,7 @@ fn no_common(kind: &AlgorithmKind, ours: &[String], theirs: &[String], algorithm
         AlgorithmKind::Mac => "MAC",
     };
     let mut theirs = theirs.join(", ");
-    if let Some((end, _)) = theirs.char_indices().nth(THEIRS_CHARS) {
+    if let Some((end, _)) = theirs.char_indices().nth(MAX_CLIENT_LIST_CHARS) {
         theirs.truncate(end);
         theirs.push('…');
     }
