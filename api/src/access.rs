@@ -7,7 +7,7 @@ use flotilla_model::RecordKind;
 
 /// An operation on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum RecordAction {
     Create,
     Get,
     List,
@@ -19,7 +19,7 @@ pub enum Act {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// An operation on admins, groups, folders, roles or API keys.
-    Record(Act, RecordKind),
+    Record(RecordAction, RecordKind),
     CreateUser,
     GetUser,
     ListUsers,
@@ -65,7 +65,7 @@ pub enum Verb {
     /// Plans, runs or undoes an import.
     Import,
     /// Version, ping and reflection. Any valid token is enough.
-    Look,
+    Inspect,
 }
 
 impl Verb {
@@ -90,7 +90,7 @@ impl Verb {
             Verb::Record(..) | Verb::CreateToken | Verb::ListTokens | Verb::DeleteToken => Some("*"),
             Verb::ReadEvents => Some("view_events"),
             Verb::Dump | Verb::Load | Verb::Import | Verb::ImportHostKeys | Verb::SaveBackup => Some("*"),
-            Verb::Login | Verb::Logout | Verb::Look => None,
+            Verb::Login | Verb::Logout | Verb::Inspect => None,
             Verb::ListHostKeys => Some("view_status"),
             Verb::CreateJoinToken
             | Verb::TransferLeadership
@@ -108,22 +108,24 @@ impl Verb {
             // A move can target any home, and uses the nodes' time and keys.
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
-            Verb::Record(act, RecordKind::Group | RecordKind::Folder) => !matches!(act, Act::Get | Act::List),
+            Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
+                !matches!(act, RecordAction::Get | RecordAction::List)
+            }
             _ => false,
         }
     }
 
     /// Returns whether the verb is available without a quorum, when operators need it most. The caller is then
     /// authenticated against the local state.
-    pub fn answers_without_quorum(self) -> bool {
-        matches!(self, Verb::GetStatus | Verb::Look) || self.reads_records()
+    pub fn works_without_quorum(self) -> bool {
+        matches!(self, Verb::GetStatus | Verb::Inspect) || self.reads_records()
     }
 
     /// Returns whether the verb reads records and allows a stale read (`consistency`).
     pub fn reads_records(self) -> bool {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
-            Verb::Record(act, _) => matches!(act, Act::Get | Act::List),
+            Verb::Record(act, _) => matches!(act, RecordAction::Get | RecordAction::List),
             _ => false,
         }
     }
@@ -174,35 +176,35 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/RestoreMarker", Verb::RestoreMarker),
-    ("/flotilla.admin.v1.Cluster/Ping", Verb::Look),
+    ("/flotilla.admin.v1.Cluster/Ping", Verb::Inspect),
     ("/flotilla.admin.v1.Sessions/WatchSessions", Verb::ListSessions),
     ("/flotilla.admin.v1.Events/ListEvents", Verb::ReadEvents),
     ("/flotilla.admin.v1.Events/WatchEvents", Verb::ReadEvents),
-    ("/flotilla.admin.v1.Admins/CreateAdmin", Verb::Record(Act::Create, RecordKind::Admin)),
-    ("/flotilla.admin.v1.Admins/GetAdmin", Verb::Record(Act::Get, RecordKind::Admin)),
-    ("/flotilla.admin.v1.Admins/ListAdmins", Verb::Record(Act::List, RecordKind::Admin)),
-    ("/flotilla.admin.v1.Admins/UpdateAdmin", Verb::Record(Act::Update, RecordKind::Admin)),
-    ("/flotilla.admin.v1.Admins/DeleteAdmin", Verb::Record(Act::Delete, RecordKind::Admin)),
-    ("/flotilla.admin.v1.Groups/CreateGroup", Verb::Record(Act::Create, RecordKind::Group)),
-    ("/flotilla.admin.v1.Groups/GetGroup", Verb::Record(Act::Get, RecordKind::Group)),
-    ("/flotilla.admin.v1.Groups/ListGroups", Verb::Record(Act::List, RecordKind::Group)),
-    ("/flotilla.admin.v1.Groups/UpdateGroup", Verb::Record(Act::Update, RecordKind::Group)),
-    ("/flotilla.admin.v1.Groups/DeleteGroup", Verb::Record(Act::Delete, RecordKind::Group)),
-    ("/flotilla.admin.v1.Folders/CreateFolder", Verb::Record(Act::Create, RecordKind::Folder)),
-    ("/flotilla.admin.v1.Folders/GetFolder", Verb::Record(Act::Get, RecordKind::Folder)),
-    ("/flotilla.admin.v1.Folders/ListFolders", Verb::Record(Act::List, RecordKind::Folder)),
-    ("/flotilla.admin.v1.Folders/UpdateFolder", Verb::Record(Act::Update, RecordKind::Folder)),
-    ("/flotilla.admin.v1.Folders/DeleteFolder", Verb::Record(Act::Delete, RecordKind::Folder)),
-    ("/flotilla.admin.v1.Roles/CreateRole", Verb::Record(Act::Create, RecordKind::Role)),
-    ("/flotilla.admin.v1.Roles/GetRole", Verb::Record(Act::Get, RecordKind::Role)),
-    ("/flotilla.admin.v1.Roles/ListRoles", Verb::Record(Act::List, RecordKind::Role)),
-    ("/flotilla.admin.v1.Roles/UpdateRole", Verb::Record(Act::Update, RecordKind::Role)),
-    ("/flotilla.admin.v1.Roles/DeleteRole", Verb::Record(Act::Delete, RecordKind::Role)),
-    ("/flotilla.admin.v1.Tokens/CreateApiKey", Verb::Record(Act::Create, RecordKind::ApiKey)),
-    ("/flotilla.admin.v1.Tokens/GetApiKey", Verb::Record(Act::Get, RecordKind::ApiKey)),
-    ("/flotilla.admin.v1.Tokens/ListApiKeys", Verb::Record(Act::List, RecordKind::ApiKey)),
-    ("/flotilla.admin.v1.Tokens/UpdateApiKey", Verb::Record(Act::Update, RecordKind::ApiKey)),
-    ("/flotilla.admin.v1.Tokens/DeleteApiKey", Verb::Record(Act::Delete, RecordKind::ApiKey)),
+    ("/flotilla.admin.v1.Admins/CreateAdmin", Verb::Record(RecordAction::Create, RecordKind::Admin)),
+    ("/flotilla.admin.v1.Admins/GetAdmin", Verb::Record(RecordAction::Get, RecordKind::Admin)),
+    ("/flotilla.admin.v1.Admins/ListAdmins", Verb::Record(RecordAction::List, RecordKind::Admin)),
+    ("/flotilla.admin.v1.Admins/UpdateAdmin", Verb::Record(RecordAction::Update, RecordKind::Admin)),
+    ("/flotilla.admin.v1.Admins/DeleteAdmin", Verb::Record(RecordAction::Delete, RecordKind::Admin)),
+    ("/flotilla.admin.v1.Groups/CreateGroup", Verb::Record(RecordAction::Create, RecordKind::Group)),
+    ("/flotilla.admin.v1.Groups/GetGroup", Verb::Record(RecordAction::Get, RecordKind::Group)),
+    ("/flotilla.admin.v1.Groups/ListGroups", Verb::Record(RecordAction::List, RecordKind::Group)),
+    ("/flotilla.admin.v1.Groups/UpdateGroup", Verb::Record(RecordAction::Update, RecordKind::Group)),
+    ("/flotilla.admin.v1.Groups/DeleteGroup", Verb::Record(RecordAction::Delete, RecordKind::Group)),
+    ("/flotilla.admin.v1.Folders/CreateFolder", Verb::Record(RecordAction::Create, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Folders/GetFolder", Verb::Record(RecordAction::Get, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Folders/ListFolders", Verb::Record(RecordAction::List, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Folders/UpdateFolder", Verb::Record(RecordAction::Update, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Folders/DeleteFolder", Verb::Record(RecordAction::Delete, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Roles/CreateRole", Verb::Record(RecordAction::Create, RecordKind::Role)),
+    ("/flotilla.admin.v1.Roles/GetRole", Verb::Record(RecordAction::Get, RecordKind::Role)),
+    ("/flotilla.admin.v1.Roles/ListRoles", Verb::Record(RecordAction::List, RecordKind::Role)),
+    ("/flotilla.admin.v1.Roles/UpdateRole", Verb::Record(RecordAction::Update, RecordKind::Role)),
+    ("/flotilla.admin.v1.Roles/DeleteRole", Verb::Record(RecordAction::Delete, RecordKind::Role)),
+    ("/flotilla.admin.v1.Tokens/CreateApiKey", Verb::Record(RecordAction::Create, RecordKind::ApiKey)),
+    ("/flotilla.admin.v1.Tokens/GetApiKey", Verb::Record(RecordAction::Get, RecordKind::ApiKey)),
+    ("/flotilla.admin.v1.Tokens/ListApiKeys", Verb::Record(RecordAction::List, RecordKind::ApiKey)),
+    ("/flotilla.admin.v1.Tokens/UpdateApiKey", Verb::Record(RecordAction::Update, RecordKind::ApiKey)),
+    ("/flotilla.admin.v1.Tokens/DeleteApiKey", Verb::Record(RecordAction::Delete, RecordKind::ApiKey)),
     ("/flotilla.admin.v1.Tokens/Login", Verb::Login),
     ("/flotilla.admin.v1.Tokens/Logout", Verb::Logout),
     ("/flotilla.admin.v1.Tokens/CreateToken", Verb::CreateToken),
@@ -224,12 +226,12 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Imports/FindFolders", Verb::Import),
     ("/flotilla.admin.v1.Imports/BeginRun", Verb::Import),
     ("/flotilla.admin.v1.Imports/AdvanceRun", Verb::Import),
-    ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Verb::Look),
-    ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Look),
+    ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Verb::Inspect),
+    ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Inspect),
 ];
 
 /// Returns the verb of a gRPC call, or `None` for an unknown call.
-pub fn call(path: &str) -> Option<Verb> {
+pub fn verb_of_call(path: &str) -> Option<Verb> {
     CALLS.iter().find(|(known, _)| *known == path).map(|(_, verb)| *verb)
 }
 

@@ -9,7 +9,7 @@ use crate::access::Verb;
 use crate::error::ApiError;
 use crate::requests;
 use crate::service::identity::Origin;
-use crate::service::{Caller, Service, asked};
+use crate::service::{Caller, Service, request_context};
 
 /// An adapter's description of one request.
 pub(crate) struct ApiCall<'a> {
@@ -36,10 +36,10 @@ impl Service {
             let caller = self.authorize(request.headers(), &origin, verb).await?;
             request.extensions_mut().insert::<Caller>(caller.clone());
             let response = handler(request).await?;
-            verb.map_or(Ok(()), |verb| self.still(&caller, verb))?;
+            verb.map_or(Ok(()), |verb| self.recheck_caller(&caller, verb))?;
             Ok(response)
         };
-        asked::serve(head, timeout, served).await
+        request_context::serve(head, timeout, served).await
     }
 
     /// Authenticates the caller and checks its permission for `verb`.
@@ -50,9 +50,9 @@ impl Service {
         verb: Option<Verb>,
     ) -> Result<Caller, ApiError> {
         let caller = self.identify(headers, origin, verb).await?;
-        requests::comes_from(&caller.name);
+        requests::record_caller(&caller.name);
         if let Some(verb) = verb {
-            caller.may(verb)?;
+            caller.authorize(verb)?;
         }
         Ok(caller)
     }

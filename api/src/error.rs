@@ -56,7 +56,7 @@ impl Code {
     ];
 
     /// Returns the wire name, the HTTP status, the gRPC code, and whether a retry with the same request id may succeed.
-    pub fn row(self) -> (&'static str, u16, tonic::Code, bool) {
+    pub fn wire_info(self) -> (&'static str, u16, tonic::Code, bool) {
         match self {
             Code::Invalid => ("invalid", 400, tonic::Code::InvalidArgument, false),
             Code::Unauthenticated => ("unauthenticated", 401, tonic::Code::Unauthenticated, false),
@@ -115,7 +115,7 @@ impl ApiError {
         ApiError::new(Code::NotFound, message)
     }
     /// Attaches the log index of the state that caused the error. This node may have applied more since.
-    pub fn judged_by(self, state: &State) -> ApiError {
+    pub fn at_state(self, state: &State) -> ApiError {
         ApiError { log_index: Some(state.applied_index()), ..self }
     }
 }
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn every_code_has_a_wire_name_of_its_own_and_only_unknown_outcomes_are_not_definite() {
         let unknown = [Code::Unknown, Code::RequestExpired];
-        let names: std::collections::BTreeSet<_> = Code::ALL.iter().map(|code| code.row().0).collect();
+        let names: std::collections::BTreeSet<_> = Code::ALL.iter().map(|code| code.wire_info().0).collect();
         assert_eq!(names.len(), Code::ALL.len());
         for code in Code::ALL {
             assert_eq!(ApiError::new(code, "").definite, !unknown.contains(&code), "{code:?}");
@@ -227,10 +227,16 @@ mod tests {
     #[test]
     fn a_forgotten_reply_is_not_definite_a_mismatch_is_and_neither_is_worth_a_repeat() {
         let forgotten = ApiError::from(Refusal::RequestExpired);
-        assert_eq!((forgotten.code, forgotten.definite, forgotten.code.row().3), (Code::RequestExpired, false, false));
+        assert_eq!(
+            (forgotten.code, forgotten.definite, forgotten.code.wire_info().3),
+            (Code::RequestExpired, false, false)
+        );
         let mismatch = ApiError::from(Refusal::RevisionMismatch { expected: 1, actual: 2 });
-        assert_eq!((mismatch.code, mismatch.definite, mismatch.code.row().3), (Code::RevisionMismatch, true, false));
-        assert_eq!(mismatch.code.row().1, 412);
+        assert_eq!(
+            (mismatch.code, mismatch.definite, mismatch.code.wire_info().3),
+            (Code::RevisionMismatch, true, false)
+        );
+        assert_eq!(mismatch.code.wire_info().1, 412);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
-mod aside;
 mod backups;
 mod cluster;
+mod digest;
 mod events;
 mod health;
 mod imports;
@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 
-use self::aside::Aside;
+use self::digest::DigestFilter;
 use crate::access::{self};
 use crate::authorize::ApiCall;
 use crate::error::{ApiError, Code};
@@ -43,15 +43,15 @@ const MAX_MESSAGE: usize = 1 << 20;
 
 /// Implements all gRPC admin services.
 #[derive(Clone)]
-struct Admin {
+struct GrpcAdapter {
     service: Arc<Service>,
     /// Ends open streams at shutdown, because a draining listener waits for them.
-    ending: CancellationToken,
+    shutdown: CancellationToken,
 }
 
 /// Builds the gRPC router. Admin calls and reflection require a token, and health checks do not.
-pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, ending: CancellationToken) -> Router {
-    let admin = || Admin { service: Arc::clone(&service), ending: ending.clone() };
+pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutdown: CancellationToken) -> Router {
+    let admin = || GrpcAdapter { service: Arc::clone(&service), shutdown: shutdown.clone() };
     let limit = MAX_MESSAGE;
     let routes = Routes::default()
         .add_service(v1::users_server::UsersServer::new(admin()).max_decoding_message_size(limit))
@@ -73,9 +73,9 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, endin
         .add_service(reflection_v1alpha());
     let guarded =
         routes.into_axum_router().reset_fallback().layer(axum::middleware::from_fn_with_state(service, authenticate));
-    let guarded = guarded.layer(axum::middleware::map_response(reply::in_our_words));
+    let guarded = guarded.layer(axum::middleware::map_response(reply::map_tonic_errors));
     let health =
-        Routes::new(HealthServer::new(health::Health::new(readiness, ending))).into_axum_router().reset_fallback();
+        Routes::new(HealthServer::new(health::Health::new(readiness, shutdown))).into_axum_router().reset_fallback();
     guarded.merge(health)
 }
 
@@ -101,11 +101,11 @@ fn reflection_v1alpha()
 /// Authenticates and authorizes a call. A call missing from [`access::CALLS`] is always refused.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let path = request.uri().path().to_owned();
-    let verb = access::call(&path);
-    let call = ApiCall { verb, head: &[path.as_bytes()], timeout: patience(request.headers()) };
+    let verb = access::verb_of_call(&path);
+    let call = ApiCall { verb, head: &[path.as_bytes()], timeout: grpc_timeout(request.headers()) };
     let handler = async |mut request: Request| {
         verb.ok_or_else(|| ApiError::new(Code::Unsupported, format!("no such call: {path}")))?;
-        request.extensions_mut().insert::<Aside>(Aside::of(&path));
+        request.extensions_mut().insert::<DigestFilter>(DigestFilter::of(&path));
         Ok(next.run(request).await)
     };
     let response = service.serve(call, request, handler).await;
@@ -113,7 +113,7 @@ async fn authenticate(State(service): State<Arc<Service>>, request: Request, nex
 }
 
 /// Parses the `grpc-timeout` header, which has at most eight digits and a unit.
-fn patience(headers: &HeaderMap) -> Option<Duration> {
+fn grpc_timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number = number.parse::<u32>().ok()?;

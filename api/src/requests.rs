@@ -19,29 +19,29 @@ use tracing::Level;
 /// The `tracing` target reserved for the access log.
 pub const REQUESTS: &str = "flotilla::requests";
 /// The maximum number of characters logged for an unknown path.
-const LONGEST_PATH: usize = 200;
+const MAX_PATH_CHARS: usize = 200;
 /// The path prefix of health probes, which are too frequent to log.
 const HEALTH: &str = "/grpc.health.";
 
 /// The log fields that inner layers fill in.
 #[derive(Default)]
-struct Known {
+struct LogFields {
     caller: Option<String>,
     request_id: Option<String>,
 }
 
 tokio::task_local! {
-    static KNOWN: RefCell<Known>;
+    static LOG_FIELDS: RefCell<LogFields>;
 }
 
 /// Records the caller of the current request.
-pub(crate) fn comes_from(caller: &str) {
-    let _ = KNOWN.try_with(|known| known.borrow_mut().caller = Some(caller.to_owned()));
+pub(crate) fn record_caller(caller: &str) {
+    let _ = LOG_FIELDS.try_with(|known| known.borrow_mut().caller = Some(caller.to_owned()));
 }
 
 /// Records the request id that the current response carries.
-pub(crate) fn answers_as(request_id: &str) {
-    let _ = KNOWN.try_with(|known| known.borrow_mut().request_id = Some(request_id.to_owned()));
+pub(crate) fn record_request_id(request_id: &str) {
+    let _ = LOG_FIELDS.try_with(|known| known.borrow_mut().request_id = Some(request_id.to_owned()));
 }
 
 /// The middleware that logs each request.
@@ -49,22 +49,22 @@ pub(crate) async fn log(request: Request, next: Next) -> Response {
     if !tracing::enabled!(target: REQUESTS, Level::INFO) || request.uri().path().starts_with(HEALTH) {
         return next.run(request).await;
     }
-    let mut line = Line::of(&request);
+    let mut line = AccessLogLine::of(&request);
     let run = async {
         let response = next.run(request).await;
-        (response, KNOWN.with(RefCell::take))
+        (response, LOG_FIELDS.with(RefCell::take))
     };
-    let (response, known) = KNOWN.scope(RefCell::default(), run).await;
+    let (response, known) = LOG_FIELDS.scope(RefCell::default(), run).await;
     let shown = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
     line.request_id = known.request_id.or_else(|| shown("flotilla-request-id"));
     line.caller = known.caller.unwrap_or_default();
     line.status = response.status().as_u16();
-    line.note_call(response.headers());
-    response.map(|body| Body::new(Answer { body, line }))
+    line.record_grpc_status(response.headers());
+    response.map(|body| Body::new(LoggedBody { body, line }))
 }
 
 /// An access log line. It is written on drop, when the response has ended or the caller has disconnected.
-struct Line {
+struct AccessLogLine {
     begun: Instant,
     method: Method,
     route: String,
@@ -79,12 +79,12 @@ struct Line {
     call: Option<tonic::Code>,
 }
 
-impl Line {
-    fn of(request: &Request) -> Line {
+impl AccessLogLine {
+    fn of(request: &Request) -> AccessLogLine {
         let pattern = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-        let asked = || request.uri().path().chars().take(LONGEST_PATH).collect();
+        let asked = || request.uri().path().chars().take(MAX_PATH_CHARS).collect();
         let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
-        Line {
+        AccessLogLine {
             begun: Instant::now(),
             method: request.method().clone(),
             // The pattern of a gRPC route names only the service, so log the path instead.
@@ -97,14 +97,14 @@ impl Line {
         }
     }
 
-    fn note_call(&mut self, fields: &HeaderMap) {
+    fn record_grpc_status(&mut self, fields: &HeaderMap) {
         self.call = fields.get("grpc-status").map(|code| tonic::Code::from_bytes(code.as_bytes())).or(self.call);
     }
 }
 
-impl Drop for Line {
+impl Drop for AccessLogLine {
     fn drop(&mut self) {
-        let Line { begun, method, route, remote_addr, caller, request_id, status, call } = self;
+        let AccessLogLine { begun, method, route, remote_addr, caller, request_id, status, call } = self;
         tracing::info!(
             target: REQUESTS,
             sender = "request",
@@ -121,12 +121,12 @@ impl Drop for Line {
 }
 
 /// A response body that delays its log line until the body is dropped.
-struct Answer {
+struct LoggedBody {
     body: Body,
-    line: Line,
+    line: AccessLogLine,
 }
 
-impl hyper::body::Body for Answer {
+impl hyper::body::Body for LoggedBody {
     type Data = axum::body::Bytes;
     type Error = axum::Error;
 
@@ -138,7 +138,7 @@ impl hyper::body::Body for Answer {
         if let Poll::Ready(Some(Ok(frame))) = &polled
             && let Some(trailers) = frame.trailers_ref()
         {
-            self.line.note_call(trailers);
+            self.line.record_grpc_status(trailers);
         }
         polled
     }

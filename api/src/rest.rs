@@ -5,10 +5,10 @@ mod connections;
 mod document;
 mod dump;
 mod events;
+mod extract;
 pub(crate) mod json;
 mod logins;
 mod moves;
-mod page;
 mod quotas;
 mod records;
 mod reply;
@@ -28,30 +28,30 @@ use bytes::Bytes;
 use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, RecordKind, RoleSpec};
 use tokio_util::sync::CancellationToken;
 
-use crate::access::{Act, Verb};
+use crate::access::{RecordAction, Verb};
 use crate::authorize::ApiCall;
 use crate::error::{ApiError, Code};
 use crate::service::Service;
 use document::{Method, Routes};
-pub(crate) use reply::{Changing, Failed, Once, Reading};
-use shape::Shape;
+pub(crate) use reply::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
+use shape::JsonRecord;
 
 /// Lists all authenticated routes, each with its verb and its OpenAPI summary.
-fn described() -> Routes {
+fn route_table() -> Routes {
     use Method::{Delete, Get, Post, Put};
     use Verb::*;
     let key = |act| Record(act, RecordKind::ApiKey);
     let routes = Routes::new()
-        .route(Get, "/version", Look, "The version of the node that answers", cluster::version)
+        .route(Get, "/version", Inspect, "The version of the node that answers", cluster::version)
         .route(Get, "/status", GetStatus, "Status of the services and of this node", cluster::status)
         .route(Get, "/cluster", GetStatus, "Nodes, leader and log indices; needs no quorum", cluster::cluster)
         .route(Get, "/token", Login, "Exchanges a password for a token valid on all nodes", tokens::token)
         .route(Get, "/logout", Logout, "Revokes the caller's login token", tokens::logout)
-        .route(Get, "/apikeys", key(Act::List), "API keys", tokens::list)
-        .route(Post, "/apikeys", key(Act::Create), "Creates an API key and returns it once", tokens::create)
-        .route(Get, "/apikeys/{id}", key(Act::Get), "An API key", tokens::get)
-        .route(Put, "/apikeys/{id}", key(Act::Update), "Replaces an API key's settings", tokens::replace)
-        .route(Delete, "/apikeys/{id}", key(Act::Delete), "Deletes an API key", tokens::delete)
+        .route(Get, "/apikeys", key(RecordAction::List), "API keys", tokens::list)
+        .route(Post, "/apikeys", key(RecordAction::Create), "Creates an API key and returns it once", tokens::create)
+        .route(Get, "/apikeys/{id}", key(RecordAction::Get), "An API key", tokens::get)
+        .route(Put, "/apikeys/{id}", key(RecordAction::Update), "Replaces an API key's settings", tokens::replace)
+        .route(Delete, "/apikeys/{id}", key(RecordAction::Delete), "Deletes an API key", tokens::delete)
         .route(Get, "/events", ReadEvents, "The history, a page or a stream", events::events)
         .route(Get, "/dumpdata", Dump, "All records with their passwords' hashes", dump::dump)
         .route(Post, "/loaddata", Load, "Validates a whole dump and then loads it", dump::load)
@@ -93,47 +93,47 @@ fn described() -> Routes {
     records::<RoleSpec>(routes)
 }
 
-fn records<S: Shape>(routes: Routes) -> Routes {
+fn records<S: JsonRecord>(routes: Routes) -> Routes {
     let (path, word) = (records::path::<S>(), S::KIND.word());
     let (all, one) = (format!("/{path}"), format!("/{path}/{{{}}}", S::KEY));
     let verb = |act| Verb::Record(act, S::KIND);
     routes
-        .route(Method::Get, &all, verb(Act::List), &format!("Lists {path}"), records::list::<S>)
-        .route(Method::Post, &all, verb(Act::Create), &format!("Creates one {word}"), records::create::<S>)
-        .route(Method::Get, &one, verb(Act::Get), &format!("One {word}"), records::get::<S>)
-        .route(Method::Put, &one, verb(Act::Update), &format!("Replaces one {word}"), records::replace::<S>)
-        .route(Method::Delete, &one, verb(Act::Delete), &format!("Deletes one {word}"), records::delete::<S>)
+        .route(Method::Get, &all, verb(RecordAction::List), &format!("Lists {path}"), records::list::<S>)
+        .route(Method::Post, &all, verb(RecordAction::Create), &format!("Creates one {word}"), records::create::<S>)
+        .route(Method::Get, &one, verb(RecordAction::Get), &format!("One {word}"), records::get::<S>)
+        .route(Method::Put, &one, verb(RecordAction::Update), &format!("Replaces one {word}"), records::replace::<S>)
+        .route(Method::Delete, &one, verb(RecordAction::Delete), &format!("Deletes one {word}"), records::delete::<S>)
 }
 
 /// The method, the path relative to `/api/v2`, and the verb of each route.
-pub static ROUTES: LazyLock<Vec<(&str, String, Verb)>> = LazyLock::new(|| described().verbs);
+pub static ROUTES: LazyLock<Vec<(&str, String, Verb)>> = LazyLock::new(|| route_table().verbs);
 
 /// Generates the OpenAPI 3.1 document of the REST API.
 pub fn openapi() -> serde_json::Value {
-    described().document(BASE, DOCUMENT)
+    route_table().document(BASE, DOCUMENT)
 }
 
 /// The path of the OpenAPI document, relative to [`BASE`]. It needs no authentication.
 const DOCUMENT: &str = "/openapi.json";
 
-static WRITTEN: LazyLock<Bytes> = LazyLock::new(|| openapi().to_string().into());
+static OPENAPI_JSON: LazyLock<Bytes> = LazyLock::new(|| openapi().to_string().into());
 
 async fn document(State(service): State<Arc<Service>>) -> Response {
     let index = service.applied_index().to_string();
     let headers = [(header::CONTENT_TYPE, "application/json".to_owned()), (reply::LOG_INDEX, index)];
-    (headers, WRITTEN.clone()).into_response()
+    (headers, OPENAPI_JSON.clone()).into_response()
 }
 
 /// Builds the REST router.
-pub(crate) fn routes(service: Arc<Service>, ending: CancellationToken) -> Router {
-    let api = described()
+pub(crate) fn routes(service: Arc<Service>, shutdown: CancellationToken) -> Router {
+    let api = route_table()
         .router()
-        .fallback(async || Failed(ApiError::not_found("no such route")))
+        .fallback(async || ErrorResponse(ApiError::not_found("no such route")))
         .method_not_allowed_fallback(async || {
-            Failed(ApiError::new(Code::MethodNotAllowed, "this route does not support that method"))
+            ErrorResponse(ApiError::new(Code::MethodNotAllowed, "this route does not support that method"))
         })
         .layer(axum::middleware::from_fn_with_state(Arc::clone(&service), authenticate))
-        .layer(axum::Extension(ending))
+        .layer(axum::Extension(shutdown))
         .with_state(Arc::clone(&service));
     let open = Router::new().route(&format!("{BASE}{DOCUMENT}"), get(document)).with_state(service);
     Router::new().nest(BASE, api).merge(open)
@@ -146,7 +146,7 @@ async fn authenticate(State(service): State<Arc<Service>>, request: Request, nex
     let (method, target) = (request.method().to_string(), request.uri().to_string());
     let call = ApiCall { verb: verb(&request), head: &[method.as_bytes(), target.as_bytes()], timeout: None };
     let served = service.serve(call, request, async |request| Ok(next.run(request).await)).await;
-    let mut response = served.unwrap_or_else(|error| Failed(error).into_response());
+    let mut response = served.unwrap_or_else(|error| ErrorResponse(error).into_response());
     // A response that did not come from the log reflects this node's applied index.
     let index = service.applied_index().into();
     response.headers_mut().entry("flotilla-log-index").or_insert(index);

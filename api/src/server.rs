@@ -2,8 +2,8 @@
 //! loopback.
 
 mod accept;
+mod limiter;
 mod local;
-mod places;
 mod tls;
 
 use std::net::SocketAddr;
@@ -21,9 +21,9 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use self::accept::{Patience, Site};
-use self::local::LocalSite;
-pub use self::tls::{Material, Tls, TlsError};
+use self::accept::{HttpListener, Timeouts};
+use self::local::LocalListener;
+pub use self::tls::{Tls, TlsError, TlsMaterial};
 use crate::access::Verb;
 use crate::readiness::Readiness;
 use crate::service::Service;
@@ -31,7 +31,7 @@ use crate::service::identity::Origin;
 use crate::{grpc, requests, rest};
 
 /// How long running requests may continue at shutdown. A change waits at most 10 s for a quorum and 1 s for cuts.
-const DRAIN: Duration = Duration::from_secs(12);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The listener settings of an [`ApiServer`].
 pub struct Config {
@@ -47,11 +47,11 @@ pub struct Config {
 
 /// An admin server that is bound to its addresses but not yet running.
 pub struct ApiServer {
-    admin: Site,
-    health: Option<Site>,
-    local: Option<LocalSite>,
+    admin: HttpListener,
+    health: Option<HttpListener>,
+    local: Option<LocalListener>,
     /// Ends open streams at shutdown.
-    ending: CancellationToken,
+    shutdown: CancellationToken,
     service: Arc<Service>,
 }
 
@@ -71,37 +71,38 @@ impl ApiServer {
         metrics: PrometheusHandle,
     ) -> Result<ApiServer, std::io::Error> {
         if config.tls.is_none() {
-            loopback(config.listen)?;
+            require_loopback(config.listen)?;
         }
         let health = Health { readiness: Arc::clone(&readiness), metrics: None };
         let plain = Router::new().route("/livez", get(livez)).route("/readyz", get(readyz)).with_state(health.clone());
         let exported = Health { metrics: Some((metrics, Arc::clone(&service))), ..health };
         let metrics = Router::new().route("/metrics", get(render)).with_state(exported);
-        let ending = CancellationToken::new();
+        let shutdown = CancellationToken::new();
         let logged = axum::middleware::from_fn(requests::log);
-        let calls = grpc::routes(Arc::clone(&service), readiness, ending.clone()).layer(logged.clone());
-        let rest = rest::routes(Arc::clone(&service), ending.clone()).layer(logged);
+        let calls = grpc::routes(Arc::clone(&service), readiness, shutdown.clone()).layer(logged.clone());
+        let rest = rest::routes(Arc::clone(&service), shutdown.clone()).layer(logged);
         let calls = rest.merge(calls);
-        let local = config.local.map(|path| LocalSite::bind(&path, without_last_slash(calls.clone()))).transpose()?;
+        let local =
+            config.local.map(|path| LocalListener::bind(&path, without_last_slash(calls.clone()))).transpose()?;
         let admin = calls.merge(plain.clone()).merge(metrics);
         let (admin, plain) = (without_last_slash(admin), without_last_slash(plain));
         let health = match config.health {
             Some(address) => {
                 let listener = bind("health.listen", address).await?;
-                Some(Site { listener, router: plain, tls: None, patience: Patience::SHORT })
+                Some(HttpListener { listener, router: plain, tls: None, timeouts: Timeouts::SHORT })
             }
             None => None,
         };
         let listener = bind("admin.listen", config.listen).await?;
-        let admin = Site { listener, router: admin, tls: config.tls, patience: Patience::USUAL };
-        Ok(ApiServer { admin, health, local, ending, service })
+        let admin = HttpListener { listener, router: admin, tls: config.tls, timeouts: Timeouts::DEFAULT };
+        Ok(ApiServer { admin, health, local, shutdown, service })
     }
 
     pub fn address(&self) -> std::io::Result<SocketAddr> {
         self.admin.listener.local_addr()
     }
 
-    /// Serves until `stop` is cancelled, then waits up to `DRAIN` for running requests.
+    /// Serves until `stop` is cancelled, then waits up to `DRAIN_TIMEOUT` for running requests.
     pub async fn run(self, stop: CancellationToken) -> std::io::Result<()> {
         let health = async {
             if let Some(health) = self.health {
@@ -116,8 +117,8 @@ impl ApiServer {
         let served = async { tokio::join!(self.admin.serve(stop.clone()), health, local) };
         let cut_off = async {
             stop.cancelled().await;
-            self.ending.cancel();
-            tokio::time::sleep(DRAIN).await;
+            self.shutdown.cancel();
+            tokio::time::sleep(DRAIN_TIMEOUT).await;
         };
         let upkeep = async {
             tokio::join!(self.service.log_changes(), self.service.raise_feature_level());
@@ -136,7 +137,7 @@ impl ApiServer {
 /// Treats `/users/` as `/users` on every route. People, clients and proxies often add the slash.
 fn without_last_slash(routes: Router) -> Router {
     let shorten = async |mut request: Request| {
-        if let Some(uri) = shortened(request.uri()) {
+        if let Some(uri) = trim_trailing_slash(request.uri()) {
             *request.uri_mut() = uri;
         }
         request
@@ -145,7 +146,7 @@ fn without_last_slash(routes: Router) -> Router {
     Router::new().fallback_service(routes).layer(axum::middleware::map_request(shorten))
 }
 
-fn shortened(uri: &Uri) -> Option<Uri> {
+fn trim_trailing_slash(uri: &Uri) -> Option<Uri> {
     let path = uri.path().strip_suffix('/').filter(|path| !path.is_empty())?;
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     let mut parts = uri.clone().into_parts();
@@ -159,7 +160,7 @@ async fn bind(key: &str, address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 /// Checks that a listener without TLS is on loopback, because it carries tokens and passwords.
-fn loopback(address: SocketAddr) -> std::io::Result<()> {
+fn require_loopback(address: SocketAddr) -> std::io::Result<()> {
     if address.ip().is_loopback() {
         return Ok(());
     }
@@ -186,7 +187,7 @@ async fn render(State(health): State<Health>, peer: ConnectInfo<SocketAddr>, req
         && let Err(error) = service
             .authorize(request.headers(), &Origin::of(request.extensions()), Some(Verb::GetStatus))
             .await
-            .map_err(rest::Failed)
+            .map_err(rest::ErrorResponse)
     {
         return error.into_response();
     }

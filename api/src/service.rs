@@ -2,7 +2,6 @@
 //! waits for nodes to confirm cuts.
 
 pub mod api_keys;
-pub(crate) mod asked;
 pub mod backups;
 pub mod checks;
 pub mod cluster;
@@ -21,12 +20,13 @@ mod quorum;
 pub mod quotas;
 pub(crate) mod record_input;
 pub mod records;
+pub(crate) mod request_context;
 pub mod rows;
 pub mod sessions;
 mod storages;
 mod throttle;
 pub mod tokens;
-pub(crate) mod unserved;
+pub(crate) mod unsupported;
 pub mod users;
 pub mod vault;
 
@@ -54,7 +54,7 @@ const STATUS_BARRIER: Duration = Duration::from_secs(1);
 
 /// A change that was applied.
 #[derive(Clone, Debug)]
-pub struct Changed {
+pub struct AppliedChange {
     /// The log index of the change. For a retry, this is the index of the original request.
     pub index: LogIndex,
     /// Whether an earlier request with the same id made the change.
@@ -67,14 +67,20 @@ pub struct Changed {
     pub unconfirmed: Vec<NodeId>,
 }
 
-impl Changed {
+impl AppliedChange {
     /// Creates the outcome of a change that an earlier request with the same id made.
-    pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> Changed {
-        Changed { index, is_repeated: true, request_id, done: CommandOutput::Revision(index), unconfirmed: Vec::new() }
+    pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> AppliedChange {
+        AppliedChange {
+            index,
+            is_repeated: true,
+            request_id,
+            done: CommandOutput::Revision(index),
+            unconfirmed: Vec::new(),
+        }
     }
 
     /// Merges another outcome into this one, keeping the later index and all unconfirmed nodes.
-    pub(crate) fn and(mut self, other: Changed) -> Changed {
+    pub(crate) fn merge(mut self, other: AppliedChange) -> AppliedChange {
         self.index = self.index.max(other.index);
         self.unconfirmed.extend(other.unconfirmed);
         self.unconfirmed.sort_unstable();
@@ -108,7 +114,7 @@ impl Changed {
     }
 
     /// Checks that this request made the change, and not an earlier one with the same id.
-    pub(crate) fn is_first(&self, called: &str) -> Result<(), ApiError> {
+    pub(crate) fn ensure_first(&self, called: &str) -> Result<(), ApiError> {
         if self.made_at().is_some() && !self.is_repeated { Ok(()) } else { Err(self.used_before(called)) }
     }
 
@@ -118,11 +124,11 @@ impl Changed {
             "this request id was used before, and {called} no longer exists as created: check its state, and use a \
              new request id for a new change"
         );
-        self.behind(ApiError::new(Code::Conflict, text))
+        self.error_after(ApiError::new(Code::Conflict, text))
     }
 
     /// Wraps an error that occurred after this change. It is not definite, because the change was applied.
-    pub(crate) fn behind(&self, error: ApiError) -> ApiError {
+    pub(crate) fn error_after(&self, error: ApiError) -> ApiError {
         ApiError { definite: false, request_id: Some(self.request_id), log_index: Some(self.index), ..error }
     }
 }
@@ -135,7 +141,7 @@ pub struct Service {
     /// Limits how many passwords are hashed concurrently.
     hashing: tokio::sync::Semaphore,
     /// Allows one folder check at a time, so that a hung network share blocks only one thread.
-    looking: Arc<tokio::sync::Semaphore>,
+    folder_checks: Arc<tokio::sync::Semaphore>,
     /// Verifies admin passwords.
     verifier: Verifier,
     decoys: Decoys,
@@ -157,7 +163,7 @@ impl Service {
             cluster,
             storages,
             hashing,
-            looking: Arc::new(tokio::sync::Semaphore::new(1)),
+            folder_checks: Arc::new(tokio::sync::Semaphore::new(1)),
             verifier,
             decoys: Decoys::default(),
             throttle: Arc::default(),
@@ -178,7 +184,7 @@ impl Service {
     }
 
     /// Returns the list of addresses that this node has temporarily banned from admin logins.
-    pub fn holds(&self) -> Arc<dyn flotilla_cluster::login_monitor::BanList> {
+    pub fn ban_list(&self) -> Arc<dyn flotilla_cluster::login_monitor::BanList> {
         Arc::clone(&self.throttle) as _
     }
 
@@ -206,17 +212,17 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         command: Command,
-    ) -> Result<Changed, ApiError> {
+    ) -> Result<AppliedChange, ApiError> {
         let request_id = id.unwrap_or_else(new_request_id);
         // Keep commands that are invalid in every state out of the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
-        command.needs_level().map_or(Ok(()), |(level, what)| self.all_know(level, what))?;
+        command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
         let asked_as = match mark {
             Some(mark) => CommandId::Marked { request: request_id, mark },
             None => CommandId::Request(request_id),
         };
-        let (time, actor) = (asked::within(DEADLINE), caller.actor());
+        let (time, actor) = (request_context::cap_timeout(DEADLINE), caller.actor());
         // All callers share one table of replies. The parts of a bulk change use the node's command numbers instead, so
         // that they do not fill it.
         let submitted = match self.cluster.lease().filter(|lease| caller.in_bulk && id.is_none() && !lease.is_dead()) {
@@ -235,7 +241,7 @@ impl Service {
             None => self.cluster.submit(asked_as, &actor, command.clone(), time).await.map_err(ApiError::from),
         };
         let submitted = submitted.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
-        self.answered(request_id, cuts::user_changed(&command), submitted).await
+        self.finish_change(request_id, cuts::user_changed(&command), submitted).await
     }
 
     /// Builds a command from the state after a read barrier, and proposes it. A retry gets the original reply, even if
@@ -245,13 +251,14 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         command: impl FnOnce(&State) -> Result<Command, ApiError>,
-    ) -> Result<Changed, ApiError> {
+    ) -> Result<AppliedChange, ApiError> {
         let state = self.state(false).await?;
         match id.and_then(|id| Some((id, state.answer_of(id)?.clone()))) {
             Some((id, reply)) => {
                 self.refuse_reused(&state, id).await?;
-                let answered = self.answered(id, None, SubmitOutcome { index: state.applied_index(), reply }).await?;
-                Ok(Changed { is_repeated: true, ..answered })
+                let answered =
+                    self.finish_change(id, None, SubmitOutcome { index: state.applied_index(), reply }).await?;
+                Ok(AppliedChange { is_repeated: true, ..answered })
             }
             // The reply was discarded, and the current state does not reveal the outcome.
             None if id.is_some_and(|id| state.has_forgotten(id)) => {
@@ -261,12 +268,12 @@ impl Service {
         }
     }
 
-    async fn answered(
+    async fn finish_change(
         &self,
         request_id: RequestId,
         user: Option<&Username>,
         submitted: SubmitOutcome,
-    ) -> Result<Changed, ApiError> {
+    ) -> Result<AppliedChange, ApiError> {
         let SubmitOutcome { index, reply } = submitted;
         let refused =
             |refusal| ApiError { request_id: Some(request_id), log_index: Some(index), ..ApiError::from(refusal) };
@@ -276,7 +283,7 @@ impl Service {
             CommandOutput::Revision(revision) | CommandOutput::Revoked { revision, .. } => *revision,
             _ => index,
         };
-        Ok(Changed { index: made, is_repeated: made != index, request_id, done, unconfirmed })
+        Ok(AppliedChange { index: made, is_repeated: made != index, request_id, done, unconfirmed })
     }
 
     /// Resolves an absolute home path to a root in one of the storages.
@@ -326,7 +333,7 @@ impl Service {
             Password::ToHash(password) => password,
         };
         checks::password_length(&password, self.min_password_length)?;
-        asked::with_password();
+        request_context::with_password();
         let internal = |text: String| ApiError::new(Code::Internal, text);
         let _turn = self.hashing.acquire().await.map_err(|error| internal(error.to_string()))?;
         let hashed = tokio::task::spawn_blocking(move || flotilla_auth::hash_password(password.as_bytes())).await;
@@ -335,20 +342,20 @@ impl Service {
 }
 
 /// The maximum number of concurrent proposals per request.
-const AT_ONCE: usize = 32;
+const MAX_CONCURRENT_PROPOSALS: usize = 32;
 
 /// Runs `change` on the items concurrently and merges the outcomes. Stops at the first error.
-pub(crate) async fn union<T, F: Future<Output = Result<Option<Changed>, ApiError>>>(
+pub(crate) async fn change_each<T, F: Future<Output = Result<Option<AppliedChange>, ApiError>>>(
     items: Vec<T>,
     change: impl Fn(T) -> F,
-) -> Result<Option<Changed>, ApiError> {
-    let done = futures::stream::iter(items.into_iter().map(change)).buffer_unordered(AT_ONCE);
-    done.try_fold(None, |all, done| std::future::ready(Ok(both(all, done)))).await
+) -> Result<Option<AppliedChange>, ApiError> {
+    let done = futures::stream::iter(items.into_iter().map(change)).buffer_unordered(MAX_CONCURRENT_PROPOSALS);
+    done.try_fold(None, |all, done| std::future::ready(Ok(merge_outcomes(all, done)))).await
 }
 
-pub(crate) fn both(one: Option<Changed>, other: Option<Changed>) -> Option<Changed> {
+pub(crate) fn merge_outcomes(one: Option<AppliedChange>, other: Option<AppliedChange>) -> Option<AppliedChange> {
     match (one, other) {
-        (Some(one), Some(other)) => Some(one.and(other)),
+        (Some(one), Some(other)) => Some(one.merge(other)),
         (one, other) => one.or(other),
     }
 }

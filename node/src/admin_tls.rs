@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use flotilla_api::{Material, Tls};
+use flotilla_api::{Tls, TlsMaterial};
 
 use crate::config::{AdminTlsSection, Config, secret_file};
 use crate::identity::Identity;
 
 /// Reads the certificates and the key for `[admin.tls]`. Returns `None` without that section.
-pub fn load(config: &Config) -> Result<Option<Material>> {
+pub fn load(config: &Config) -> Result<Option<TlsMaterial>> {
     let Some(tls) = &config.admin.tls else { return Ok(None) };
     let (chain_pem, key_pem) = match (&tls.certificate_file, &tls.key_file) {
         (Some(certificate), Some(key)) => {
@@ -23,12 +23,17 @@ pub fn load(config: &Config) -> Result<Option<Material>> {
         }
     };
     let client_ca = tls.client_ca_file.as_deref().map(|file| read("admin.tls.client_ca_file", file)).transpose()?;
-    Ok(Some(Material { chain_pem, key_pem, client_ca_pem: client_ca, require_client: tls.require_client_certificate }))
+    Ok(Some(TlsMaterial {
+        chain_pem,
+        key_pem,
+        client_ca_pem: client_ca,
+        require_client: tls.require_client_certificate,
+    }))
 }
 
 /// Like [`load`], but fails if the operator's certificate is outside its validity period. Use it where the running
 /// configuration can stay in effect. The node's certificate is not checked, because it renews automatically.
-pub fn load_valid(config: &Config) -> Result<Option<Material>> {
+pub fn load_valid(config: &Config) -> Result<Option<TlsMaterial>> {
     let material = load(config)?;
     if let (Some(material), Some(file)) = (&material, own_file(config)) {
         material.check_validity().with_context(|| format!("admin.tls.certificate_file = {}", file.display()))?;

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
-use flotilla_api::{BroughtKeys, HostKeyView, Marker, Vault, VaultError};
+use flotilla_api::{HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
@@ -190,7 +190,7 @@ impl NodeDesk {
         Ok((secret.revision, parse_host_keys(&plain)?))
     }
 
-    fn make_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>)> {
+    fn make_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>)> {
         let (revision, present) = self.opened_host_keys()?;
         let made = match brought {
             None => flotilla_ssh::generate_host_keys()?,
@@ -260,13 +260,13 @@ impl Vault for NodeDesk {
         key.and_then(|key| self.keyring.seal(cluster_id, name, &key)).map_err(internal)
     }
 
-    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, VaultError> {
+    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<PasswordMarker, VaultError> {
         let key = self.keyring.open(&self.identity.member.cluster_id, name, sealed_key);
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key.map_err(internal)?);
         Ok(Box::new(move |text| *hmac::sign(&key, text).as_ref().first_chunk().expect("a tag has 32 bytes")))
     }
 
-    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+    fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
         self.make_host_keys(brought).map_err(|error| match brought {
             Some(_) => VaultError::InvalidKeys(format!("{error:#}")),
             None => internal(error),

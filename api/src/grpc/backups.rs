@@ -10,17 +10,17 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller, request_id};
 use crate::error::ApiError;
 use crate::service::wall_ms;
 
 /// The number of parts buffered for a slow reader. Each has at most 1 MiB.
-const AHEAD: usize = 4;
+const BUFFERED_PARTS: usize = 4;
 
 #[tonic::async_trait]
-impl Backups for Admin {
+impl Backups for GrpcAdapter {
     type SaveBackupStream = ReceiverStream<Result<v1::SaveBackupResponse, Status>>;
 
     async fn save_backup(
@@ -28,7 +28,7 @@ impl Backups for Admin {
         request: Request<v1::SaveBackupRequest>,
     ) -> Result<Response<Self::SaveBackupStream>, Status> {
         let state = self.service.backup(&caller(&request)?).await?;
-        let (parts, stream) = mpsc::channel(AHEAD);
+        let (parts, stream) = mpsc::channel(BUFFERED_PARTS);
         let index = state.applied_index();
         // Encoding is CPU-bound. It stops when the reader disconnects.
         tokio::task::spawn_blocking(move || {
@@ -53,7 +53,7 @@ impl Backups for Admin {
         let caller = caller(&request)?;
         let id = request_id(&request.into_inner().request_id)?;
         let id = id.ok_or_else(|| ApiError::field("request_id", "the load's request id is required"))?;
-        Ok(self.told(Arc::clone(&self.service).watch_load(caller, id)?))
+        Ok(self.progress_response(Arc::clone(&self.service).watch_load(caller, id)?))
     }
 }
 

@@ -7,7 +7,7 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::cluster_server::Cluster;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller};
 use crate::error::ApiError;
@@ -15,7 +15,7 @@ use crate::service::cluster::NodeView;
 use crate::service::progress::Goal;
 
 #[tonic::async_trait]
-impl Cluster for Admin {
+impl Cluster for GrpcAdapter {
     async fn get_status(&self, request: Request<v1::GetStatusRequest>) -> Result<Response<v1::ClusterStatus>, Status> {
         let view = self.service.cluster_view(&caller(&request)?).await?;
         let message = v1::ClusterStatus {
@@ -44,7 +44,7 @@ impl Cluster for Admin {
             Ok(v1::NodeGoal::Gone) => Goal::Gone,
             Err(_) => return Err(ApiError::field("goal", format_args!("{goal} is unknown")).into()),
         };
-        Ok(self.told(Arc::clone(&self.service).watch_node(caller, NodeId(node), goal)?))
+        Ok(self.progress_response(Arc::clone(&self.service).watch_node(caller, NodeId(node), goal)?))
     }
 
     async fn restore_marker(

@@ -8,12 +8,12 @@ use flotilla_proto::admin::v1::events_server::Events;
 use futures::{Stream, StreamExt};
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, page_size};
-use crate::service::events::{EventView, Search, Since};
+use crate::service::events::{EventCursor, EventFilter, EventView};
 
 #[tonic::async_trait]
-impl Events for Admin {
+impl Events for GrpcAdapter {
     async fn list_events(
         &self,
         request: Request<v1::ListEventsRequest>,
@@ -21,10 +21,10 @@ impl Events for Admin {
         let caller = caller(&request)?;
         let v1::ListEventsRequest { since, resume_token, page_size: size, search: asked } = request.into_inner();
         let otherwise = match since {
-            0 => Since::Beginning,
-            number => Since::Number(number),
+            0 => EventCursor::Beginning,
+            number => EventCursor::Number(number),
         };
-        let since = Since::of(&resume_token, Some(since), otherwise)?;
+        let since = EventCursor::of(&resume_token, Some(since), otherwise)?;
         let page = self.service.events(&caller, since, &search(asked), page_size(size)?).await?;
         let message = v1::ListEventsResponse {
             events: page.events.into_iter().map(event).collect(),
@@ -44,16 +44,16 @@ impl Events for Admin {
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
         let caller = caller(&request)?;
         let v1::WatchEventsRequest { since, resume_token, search: asked } = request.into_inner();
-        let since = Since::of(&resume_token, since, since.map_or(Since::Now, Since::Number))?;
+        let since = EventCursor::of(&resume_token, since, since.map_or(EventCursor::Now, EventCursor::Number))?;
         let events = Arc::clone(&self.service).watch_events(caller, since, search(asked)).await?;
-        let events = events.map(|told| told.map(event).map_err(Status::from));
-        Ok(Response::new(Box::pin(events.take_until(self.ending.clone().cancelled_owned()))))
+        let events = events.map(|item| item.map(event).map_err(Status::from));
+        Ok(Response::new(Box::pin(events.take_until(self.shutdown.clone().cancelled_owned()))))
     }
 }
 
-fn search(asked: Option<v1::EventSearch>) -> Search {
+fn search(asked: Option<v1::EventSearch>) -> EventFilter {
     let v1::EventSearch { username, path, from_time, until_time } = asked.unwrap_or_default();
-    Search { username, path, from_time, until_time }
+    EventFilter { username, path, from_time, until_time }
 }
 
 fn event(event: EventView) -> v1::Event {

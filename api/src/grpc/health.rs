@@ -14,32 +14,32 @@ use crate::access;
 use crate::readiness::Readiness;
 
 /// How often a watch stream polls the readiness.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Health {
     readiness: Arc<dyn Readiness>,
     /// Ends watch streams at shutdown, because a draining listener waits for them.
-    ending: CancellationToken,
+    shutdown: CancellationToken,
 }
 
 impl Health {
-    pub(super) fn new(readiness: Arc<dyn Readiness>, ending: CancellationToken) -> Self {
-        Health { readiness, ending }
+    pub(super) fn new(readiness: Arc<dyn Readiness>, shutdown: CancellationToken) -> Self {
+        Health { readiness, shutdown }
     }
 }
 
 #[tonic::async_trait]
 impl health_server::Health for Health {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
-        known(&request.into_inner().service)?;
+        check_service(&request.into_inner().service)?;
         Ok(Response::new(answer(status(&*self.readiness))))
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        known(&request.into_inner().service)?;
-        let ticks = tokio_stream::wrappers::IntervalStream::new(tokio::time::interval(LOOK));
+        check_service(&request.into_inner().service)?;
+        let ticks = tokio_stream::wrappers::IntervalStream::new(tokio::time::interval(POLL_INTERVAL));
         let readiness = Arc::clone(&self.readiness);
         let mut last = None;
         let changes = ticks.filter_map(move |_| {
@@ -47,7 +47,7 @@ impl health_server::Health for Health {
             let changed = last.replace(now) != Some(now);
             std::future::ready(changed.then(|| Ok(answer(now))))
         });
-        Ok(Response::new(Box::pin(changes.take_until(self.ending.clone().cancelled_owned()))))
+        Ok(Response::new(Box::pin(changes.take_until(self.shutdown.clone().cancelled_owned()))))
     }
 }
 
@@ -60,7 +60,7 @@ fn answer(status: ServingStatus) -> HealthCheckResponse {
 }
 
 /// Checks that `service` is served by this listener. An empty name means the whole node.
-fn known(service: &str) -> Result<(), Status> {
+fn check_service(service: &str) -> Result<(), Status> {
     let of_call = |path: &str| path.trim_start_matches('/').split('/').next() == Some(service);
     if service.is_empty() || access::CALLS.iter().any(|(path, _)| of_call(path)) {
         return Ok(());

@@ -9,30 +9,30 @@ use flotilla_proto::admin::v1::imports_server::Imports;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_token};
 use crate::error::ApiError;
 use crate::rest::json::user_of_json;
-use crate::service::imports::{Advanced, PlanBase, Verdict, stale, verdict};
+use crate::service::imports::{PlanBase, StepsOutcome, Verdict, stale, verdict};
 use crate::service::logins::numbers;
-use crate::service::vault::Marker;
+use crate::service::vault::PasswordMarker;
 
 /// The list's name in page tokens.
 const LIST: &str = "imported";
-const MOST_ROWS: usize = 1_000;
+const MAX_ROWS: usize = 1_000;
 /// The number of [`Origin`] records scanned per page.
 const PAGE: usize = 5_000;
 /// The number of undo steps that one call proposes.
-const SLICES: usize = 5;
+const UNDO_STEPS_PER_CALL: usize = 5;
 
 #[tonic::async_trait]
-impl Imports for Admin {
+impl Imports for GrpcAdapter {
     async fn list_sources(
         &self,
         request: Request<v1::ListSourcesRequest>,
     ) -> Result<Response<v1::ListSourcesResponse>, Status> {
         let state = self.service.import_state(&caller(&request)?)?;
-        let sources = state.sources().map(|source| shown(&state, source)).collect();
+        let sources = state.sources().map(|source| source_message(&state, source)).collect();
         Ok(answer(state.applied_index(), v1::ListSourcesResponse { sources }))
     }
 
@@ -63,7 +63,7 @@ impl Imports for Admin {
         };
         let mut verdicts = Vec::new();
         for row in bounded("rows", request.rows)? {
-            verdicts.push(self.judged(&state, &base.source, &marker, row).await.unwrap_or_else(refused));
+            verdicts.push(self.evaluate_row(&state, &base.source, &marker, row).await.unwrap_or_else(refused));
             tokio::task::consume_budget().await;
         }
         Ok(answer(state.applied_index(), v1::JudgeRowsResponse { verdicts }))
@@ -112,7 +112,7 @@ impl Imports for Admin {
         let (source, plan) =
             (base.source.clone(), plan.try_into().map_err(|_| ApiError::field("plan", "not 32 bytes"))?);
         self.service.begin_run(&caller, base, plan, to_create).await?;
-        Ok(self.run(&source, Advanced::default()))
+        Ok(self.run(&source, StepsOutcome::default()))
     }
 
     async fn advance_run(&self, request: Request<v1::AdvanceRunRequest>) -> Result<Response<v1::RunResponse>, Status> {
@@ -122,9 +122,9 @@ impl Imports for Admin {
         let (source, step) = (source(&request.source)?, request.step());
         let steps = self.steps(&source, step, bounded("rows", request.rows)?).await?;
         let advanced = match step {
-            Step::Check => Advanced {
+            Step::Check => StepsOutcome {
                 misfits: steps.iter().filter_map(|step| stale(&state, step)).collect(),
-                ..Advanced::default()
+                ..StepsOutcome::default()
             },
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
         };
@@ -132,19 +132,19 @@ impl Imports for Admin {
     }
 }
 
-impl Admin {
-    async fn judged(
+impl GrpcAdapter {
+    async fn evaluate_row(
         &self,
         state: &State,
         source: &Name,
-        marker: &Marker,
+        marker: &PasswordMarker,
         row: v1::judge_rows_request::Row,
     ) -> Result<v1::RowVerdict, ApiError> {
         let (username, input) = user_of_json(&row.user_json)?;
         // Include the name, so that two users with the same password get different marks.
         let mark = (!row.password_digest.is_empty())
             .then(|| marker(&[&row.password_digest, username.as_str().as_bytes()].concat()));
-        let user = self.service.imported(username, input, mark).await?;
+        let user = self.service.imported_user(username, input, mark).await?;
         let of = |kind: Kind| v1::RowVerdict {
             kind: kind.into(),
             password_mark: mark.map(Vec::from).unwrap_or_default(),
@@ -165,30 +165,30 @@ impl Admin {
         Ok(match step {
             Step::Unspecified => return Err(ApiError::field("step", "missing")),
             Step::Stage => {
-                self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned(row))).await?)
+                self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
             }
             Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
-            Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; SLICES],
+            Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
         })
     }
 
     async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
         Ok(match row.user_json.as_str() {
             "" => RunStep::Disable { username: name::username(&row.username)?, revision: row.revision },
-            _ => RunStep::Change { user: Box::new(self.planned(row).await?), revision: row.revision },
+            _ => RunStep::Change { user: Box::new(self.planned_user(row).await?), revision: row.revision },
         })
     }
 
-    async fn planned(&self, row: &v1::PlannedRow) -> Result<ImportedUser, ApiError> {
+    async fn planned_user(&self, row: &v1::PlannedRow) -> Result<ImportedUser, ApiError> {
         let (username, input) = user_of_json(&row.user_json)?;
-        self.service.imported(username, input, row.password_mark[..].try_into().ok()).await
+        self.service.imported_user(username, input, row.password_mark[..].try_into().ok()).await
     }
 
-    fn run(&self, source: &Name, advanced: Advanced) -> Response<v1::RunResponse> {
+    fn run(&self, source: &Name, advanced: StepsOutcome) -> Response<v1::RunResponse> {
         let state = self.service.local_state();
-        let source = state.source(source).map(|source| shown(&state, source));
+        let source = state.source(source).map(|source| source_message(&state, source));
         let (unconfirmed_nodes, log_index) = (numbers(&advanced.unconfirmed), state.applied_index());
         answer(log_index, v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes, log_index })
     }
@@ -205,10 +205,10 @@ fn plan_base(base: Option<v1::PlanBase>) -> Result<PlanBase, ApiError> {
 }
 
 fn bounded<T>(field: &str, items: Vec<T>) -> Result<Vec<T>, ApiError> {
-    if items.len() > MOST_ROWS { Err(ApiError::field(field, format_args!("more than {MOST_ROWS}"))) } else { Ok(items) }
+    if items.len() > MAX_ROWS { Err(ApiError::field(field, format_args!("more than {MAX_ROWS}"))) } else { Ok(items) }
 }
 
-fn shown(state: &State, source: &Source) -> v1::ImportSource {
+fn source_message(state: &State, source: &Source) -> v1::ImportSource {
     use v1::import_source::Phase as Shown;
     let phase = match source.phase {
         Phase::Staging => Shown::Staging,

@@ -4,12 +4,12 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::logins_server::Logins;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, page_size, request_id, result};
-use crate::service::logins::{Wanted, numbers};
+use crate::service::logins::{LoginFilter, numbers};
 
 #[tonic::async_trait]
-impl Logins for Admin {
+impl Logins for GrpcAdapter {
     async fn list_refused_logins(
         &self,
         request: Request<v1::ListRefusedLoginsRequest>,
@@ -17,9 +17,9 @@ impl Logins for Admin {
         let caller = caller(&request)?;
         let v1::ListRefusedLoginsRequest { username, address, since, page_size: size } = request.into_inner();
         let size = page_size(size)?;
-        let told = self.service.refused_logins(&caller, &Wanted { username, address, since }).await?;
-        let total = told.rows.len() as u64;
-        let logins = told.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
+        let report = self.service.refused_logins(&caller, &LoginFilter { username, address, since }).await?;
+        let total = report.rows.len() as u64;
+        let logins = report.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
             refused_at: login.at,
             times: login.times,
             node: node.0,
@@ -33,7 +33,7 @@ impl Logins for Admin {
         let message = v1::ListRefusedLoginsResponse {
             logins: logins.collect(),
             total,
-            unanswered_nodes: numbers(&told.unanswered),
+            unanswered_nodes: numbers(&report.unanswered),
         };
         Ok(answer(self.service.applied_index(), message))
     }
@@ -42,8 +42,8 @@ impl Logins for Admin {
         &self,
         request: Request<v1::ListHeldAddressesRequest>,
     ) -> Result<Response<v1::ListHeldAddressesResponse>, Status> {
-        let told = self.service.held_addresses(&caller(&request)?).await?;
-        let addresses = told.rows.into_iter().map(|(node, held)| v1::HeldAddress {
+        let report = self.service.banned_addresses(&caller(&request)?).await?;
+        let addresses = report.rows.into_iter().map(|(node, held)| v1::HeldAddress {
             address: held.source,
             node: node.0,
             door: held.door,
@@ -52,7 +52,7 @@ impl Logins for Admin {
         });
         let message = v1::ListHeldAddressesResponse {
             addresses: addresses.collect(),
-            unanswered_nodes: numbers(&told.unanswered),
+            unanswered_nodes: numbers(&report.unanswered),
         };
         Ok(answer(self.service.applied_index(), message))
     }

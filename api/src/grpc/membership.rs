@@ -5,13 +5,13 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::membership_server::Membership;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
-use crate::service::Changed;
-use crate::service::vault::{BroughtKeys, HostKeyView};
+use crate::service::AppliedChange;
+use crate::service::vault::{HostKeyView, ImportedHostKeys};
 
 #[tonic::async_trait]
-impl Membership for Admin {
+impl Membership for GrpcAdapter {
     async fn create_join_token(
         &self,
         request: Request<v1::CreateJoinTokenRequest>,
@@ -83,12 +83,13 @@ impl Membership for Admin {
     ) -> Result<Response<v1::RotateHostKeysResponse>, Status> {
         let caller = caller(&request)?;
         let v1::ImportHostKeysRequest { private_keys, only, allow_rsa, request_id: id } = request.into_inner();
-        let brought = BroughtKeys { private_keys: private_keys.into_iter().map(Into::into).collect(), only, allow_rsa };
-        Ok(replaced(self.service.replace_host_keys(&caller, request_id(&id)?, Some(brought)).await?))
+        let imported =
+            ImportedHostKeys { private_keys: private_keys.into_iter().map(Into::into).collect(), only, allow_rsa };
+        Ok(replaced(self.service.replace_host_keys(&caller, request_id(&id)?, Some(imported)).await?))
     }
 }
 
-fn replaced((changed, keys): (Changed, Vec<HostKeyView>)) -> Response<v1::RotateHostKeysResponse> {
+fn replaced((changed, keys): (AppliedChange, Vec<HostKeyView>)) -> Response<v1::RotateHostKeysResponse> {
     let host_keys = keys.into_iter().map(host_key).collect();
     answer(changed.index, v1::RotateHostKeysResponse { result: Some(result(&changed)), host_keys })
 }

@@ -6,27 +6,27 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::moves_server::Moves;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller, request_id, result};
 use super::users::filesystem;
-use crate::service::Changed;
-use crate::service::moves::{MoveInput, Steering};
+use crate::service::AppliedChange;
+use crate::service::moves::{MoveAction, MoveInput};
 
 type Answer = Result<Response<v1::MoveChange>, Status>;
 
-fn done(changed: &Changed) -> Answer {
+fn done(changed: &AppliedChange) -> Answer {
     Ok(answer(changed.index, v1::MoveChange { result: Some(result(changed)) }))
 }
 
 #[tonic::async_trait]
-impl Moves for Admin {
+impl Moves for GrpcAdapter {
     async fn start_move(&self, request: Request<v1::StartMoveRequest>) -> Answer {
-        let (caller, asked) = (caller(&request)?, request.into_inner());
-        let v1::StartMoveRequest { username, home_dir, bandwidth, grace_seconds, keep_files, .. } = asked;
-        let filesystem = filesystem(&asked.filesystem)?;
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let v1::StartMoveRequest { username, home_dir, bandwidth, grace_seconds, keep_files, .. } = message;
+        let filesystem = filesystem(&message.filesystem)?;
         let input = MoveInput { username, home_dir, filesystem, bandwidth, grace_seconds, keep_files };
-        done(&self.service.start_move(&caller, request_id(&asked.request_id)?, input).await?)
+        done(&self.service.start_move(&caller, request_id(&message.request_id)?, input).await?)
     }
 
     async fn get_move(&self, request: Request<v1::GetMoveRequest>) -> Result<Response<v1::GetMoveResponse>, Status> {
@@ -38,7 +38,9 @@ impl Moves for Admin {
     type WatchMoveStream = ProgressStream;
 
     async fn watch_move(&self, request: Request<v1::GetMoveRequest>) -> Result<Response<ProgressStream>, Status> {
-        Ok(self.told(Arc::clone(&self.service).watch_move(caller(&request)?, &request.get_ref().username).await?))
+        Ok(self.progress_response(
+            Arc::clone(&self.service).watch_move(caller(&request)?, &request.get_ref().username).await?,
+        ))
     }
 
     async fn list_moves(
@@ -51,19 +53,24 @@ impl Moves for Admin {
     }
 
     async fn pause_move(&self, request: Request<v1::PauseMoveRequest>) -> Answer {
-        let (caller, asked) = (caller(&request)?, request.into_inner());
-        done(&self.service.steer_move(&caller, request_id(&asked.request_id)?, &asked.username, Steering::Pause).await?)
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        done(
+            &self
+                .service
+                .control_move(&caller, request_id(&message.request_id)?, &message.username, MoveAction::Pause)
+                .await?,
+        )
     }
 
     async fn resume_move(&self, request: Request<v1::ResumeMoveRequest>) -> Answer {
-        let (caller, asked) = (caller(&request)?, request.into_inner());
-        let resume = Steering::Resume { bandwidth: asked.bandwidth };
-        done(&self.service.steer_move(&caller, request_id(&asked.request_id)?, &asked.username, resume).await?)
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let resume = MoveAction::Resume { bandwidth: message.bandwidth };
+        done(&self.service.control_move(&caller, request_id(&message.request_id)?, &message.username, resume).await?)
     }
 
     async fn cancel_move(&self, request: Request<v1::CancelMoveRequest>) -> Answer {
-        let (caller, asked) = (caller(&request)?, request.into_inner());
-        let cancel = Steering::Cancel { keep_files: asked.keep_files };
-        done(&self.service.steer_move(&caller, request_id(&asked.request_id)?, &asked.username, cancel).await?)
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let cancel = MoveAction::Cancel { keep_files: message.keep_files };
+        done(&self.service.control_move(&caller, request_id(&message.request_id)?, &message.username, cancel).await?)
     }
 }

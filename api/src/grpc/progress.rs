@@ -7,20 +7,20 @@ use flotilla_proto::admin::v1;
 use futures::{Stream, StreamExt};
 use tonic::{Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use crate::error::ApiError;
 use crate::service::progress::Progress;
 
 pub(super) type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::Progress, Status>> + Send>>;
 
-impl Admin {
+impl GrpcAdapter {
     /// Streams progress until the operation ends or the listener shuts down.
-    pub(super) fn told(
+    pub(super) fn progress_response(
         &self,
         progress: impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + 'static,
     ) -> Response<ProgressStream> {
-        let told = progress.map(|told| told.map(message).map_err(Status::from));
-        Response::new(Box::pin(told.take_until(self.ending.clone().cancelled_owned())))
+        let update = progress.map(|update| update.map(message).map_err(Status::from));
+        Response::new(Box::pin(update.take_until(self.shutdown.clone().cancelled_owned())))
     }
 }
 

@@ -6,14 +6,14 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
 use crate::service::Caller;
 use crate::service::record_input::{
     AdminInput, GroupInput, MountInput, cannot_change, folder_spec, group_spec, role_spec, set_admin_field,
 };
-use crate::service::records::named_by;
+use crate::service::records::visible_referrers;
 
 /// Truncates `rows` to one page and returns it with the next page's token, which is empty on the last page.
 fn cut<S: Spec>(
@@ -44,7 +44,7 @@ macro_rules! records {
         delete: $delete:ident $delete_request:ident $delete_response:ident, change: $change:ident
     ) => {
         #[tonic::async_trait]
-        impl $service for Admin {
+        impl $service for GrpcAdapter {
             async fn $create(&self, request: Request<v1::$create_request>) -> Result<Response<v1::$change>, Status> {
                 let caller = caller(&request)?;
                 let request = request.into_inner();
@@ -143,19 +143,19 @@ fn shown_admin(_caller: &Caller, _state: &State, row: &Record<AdminSpec>) -> v1:
 }
 
 fn shown_group(caller: &Caller, state: &State, row: &Record<GroupSpec>) -> v1::Group {
-    convert::group(row, named_by(caller, state, RecordKind::Group, &row.name).users)
+    convert::group(row, visible_referrers(caller, state, RecordKind::Group, &row.name).users)
 }
 
 fn shown_folder(caller: &Caller, state: &State, row: &Record<FolderSpec>) -> v1::Folder {
-    convert::folder(row, named_by(caller, state, RecordKind::Folder, &row.name).groups)
+    convert::folder(row, visible_referrers(caller, state, RecordKind::Folder, &row.name).groups)
 }
 
 fn shown_role(caller: &Caller, state: &State, row: &Record<RoleSpec>) -> v1::Role {
-    let by = named_by(caller, state, RecordKind::Role, &row.name);
+    let by = visible_referrers(caller, state, RecordKind::Role, &row.name);
     convert::role(row, by.admins, by.users)
 }
 
-impl Admin {
+impl GrpcAdapter {
     async fn admin_spec(&self, input: AdminInput) -> Result<AdminSpec, ApiError> {
         self.service.admin_spec(input).await
     }

@@ -8,22 +8,22 @@ use flotilla_proto::admin::v1;
 use tonic::{Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-use super::aside::Aside;
+use super::digest::DigestFilter;
 use crate::error::{ApiError, Code};
 use crate::requests;
 use crate::service::checks::PasswordKind;
-use crate::service::{Caller, Changed, asked};
+use crate::service::{AppliedChange, Caller, request_context};
 
 const DOMAIN: &str = "flotilla";
 
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Status {
-        let (name, _, code, retryable) = error.code.row();
+        let (name, _, code, retryable) = error.code.wire_info();
         let mut facts = HashMap::from([
             ("definite".to_owned(), error.definite.to_string()),
             ("retryable".to_owned(), retryable.to_string()),
         ]);
-        facts.extend(error.request_id.map(|id| ("request_id".to_owned(), shown_id(id))));
+        facts.extend(error.request_id.map(|id| ("request_id".to_owned(), format_request_id(id))));
         facts.extend(error.log_index.map(|index| ("log_index".to_owned(), index.to_string())));
         facts.extend(error.compacted_through.map(|through| ("compacted_through".to_owned(), through.to_string())));
         let mut details = ErrorDetails::with_error_info(name.to_uppercase(), DOMAIN, facts);
@@ -39,7 +39,7 @@ impl From<ApiError> for Status {
 }
 
 /// Rewrites tonic's own errors for oversized or malformed messages with this API's codes and details.
-pub(super) async fn in_our_words(response: http::Response<axum::body::Body>) -> http::Response<axum::body::Body> {
+pub(super) async fn map_tonic_errors(response: http::Response<axum::body::Body>) -> http::Response<axum::body::Body> {
     let refused = Status::from_header_map(response.headers()).filter(|status| status.details().is_empty());
     let error = match refused.as_ref().map(Status::code) {
         Some(tonic::Code::OutOfRange) => {
@@ -81,8 +81,8 @@ pub(super) fn page_after<T, E>(
 ///
 /// Authentication runs before every call, so a missing caller is an internal error.
 pub(super) fn caller<T: prost::Message>(request: &Request<T>) -> Result<Caller, ApiError> {
-    let aside = request.extensions().get::<Aside>().cloned().unwrap_or_default();
-    asked::with_message(aside.rest(&request.get_ref().encode_to_vec()));
+    let digest_filter = request.extensions().get::<DigestFilter>().cloned().unwrap_or_default();
+    request_context::with_message(digest_filter.digest_input(&request.get_ref().encode_to_vec()));
     let found = request.extensions().get::<Caller>().cloned();
     found.ok_or_else(|| ApiError::new(Code::Internal, "the call was not authenticated"))
 }
@@ -133,18 +133,18 @@ pub(super) fn page_size(asked: u32) -> Result<usize, ApiError> {
     }
 }
 
-pub(super) fn result(changed: &Changed) -> v1::ChangeResult {
+pub(super) fn result(changed: &AppliedChange) -> v1::ChangeResult {
     v1::ChangeResult {
         log_index: changed.index,
-        request_id: shown_id(changed.request_id),
-        warnings: asked::warnings(),
+        request_id: format_request_id(changed.request_id),
+        warnings: request_context::warnings(),
         unconfirmed_nodes: changed.unconfirmed.iter().map(|node| node.0).collect(),
     }
 }
 
-fn shown_id(id: RequestId) -> String {
+fn format_request_id(id: RequestId) -> String {
     let shown = uuid::Uuid::from_u128(id.0).to_string();
-    requests::answers_as(&shown);
+    requests::record_request_id(&shown);
     shown
 }
 

@@ -10,16 +10,16 @@ use flotilla_proto::convert;
 use futures::{Stream, StreamExt};
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
-use crate::service::sessions::SessionsChanged;
+use crate::service::sessions::SessionUpdate;
 
 /// The list's name in page tokens.
 const LIST: &str = "sessions";
 
 #[tonic::async_trait]
-impl Sessions for Admin {
+impl Sessions for GrpcAdapter {
     async fn list_sessions(
         &self,
         request: Request<v1::ListSessionsRequest>,
@@ -53,8 +53,8 @@ impl Sessions for Admin {
         let caller = caller(&request)?;
         let username = request.into_inner().username;
         let changes = Arc::clone(&self.service).watch_sessions(caller, username).await?;
-        let changes = changes.map(|told| told.map(changed).map_err(Status::from));
-        Ok(Response::new(Box::pin(changes.take_until(self.ending.clone().cancelled_owned()))))
+        let changes = changes.map(|update| update.map(changed).map_err(Status::from));
+        Ok(Response::new(Box::pin(changes.take_until(self.shutdown.clone().cancelled_owned()))))
     }
 
     async fn kill_session(
@@ -69,11 +69,11 @@ impl Sessions for Admin {
     }
 }
 
-fn changed(told: SessionsChanged) -> v1::WatchSessionsResponse {
+fn changed(update: SessionUpdate) -> v1::WatchSessionsResponse {
     v1::WatchSessionsResponse {
-        log_index: told.log_index,
-        sessions: told.sessions.iter().map(|(session, cut)| convert::session(session, *cut)).collect(),
-        ended: told.ended.iter().map(SessionId::to_string).collect(),
-        complete: told.complete,
+        log_index: update.log_index,
+        sessions: update.sessions.iter().map(|(session, cut)| convert::session(session, *cut)).collect(),
+        ended: update.ended.iter().map(SessionId::to_string).collect(),
+        complete: update.complete,
     }
 }

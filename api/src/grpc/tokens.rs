@@ -7,19 +7,19 @@ use flotilla_proto::admin::v1::tokens_server::Tokens;
 use flotilla_proto::convert;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
-use crate::service::Changed;
+use crate::service::AppliedChange;
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView, view};
 use crate::service::record_input::cannot_change;
-use crate::service::rows::Rows;
+use crate::service::rows::PageRequest;
 
 /// The list's name in page tokens.
 const LIST: &str = "api_keys";
 
 #[tonic::async_trait]
-impl Tokens for Admin {
+impl Tokens for GrpcAdapter {
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
         let caller = caller(&request)?;
         let v1::LoginRequest { hash, request_id: id } = request.into_inner();
@@ -47,7 +47,7 @@ impl Tokens for Admin {
         let changed = self.service.create_api_key(&caller, request, id.clone(), &hash, input(key)).await?;
         let other = |row: &flotilla_model::Token| row.hash[..] != hash[..];
         if self.service.local_state().api_key(&id).is_none_or(|row| other(row)) {
-            changed.is_first(&format!("API key {id}"))?;
+            changed.ensure_first(&format!("API key {id}"))?;
         }
         Ok(self.key_changed(&id, &changed))
     }
@@ -60,7 +60,7 @@ impl Tokens for Admin {
         let v1::GetApiKeyRequest { id, consistency } = request.into_inner();
         let (state, view) = self.service.api_key(&caller, &id, is_stale(consistency)?).await?;
         let log_index = state.applied_index();
-        Ok(answer(log_index, v1::GetApiKeyResponse { api_key: Some(shown(view)), log_index }))
+        Ok(answer(log_index, v1::GetApiKeyResponse { api_key: Some(key_message(view)), log_index }))
     }
 
     async fn list_api_keys(
@@ -71,10 +71,10 @@ impl Tokens for Admin {
         let page = request.into_inner().page.unwrap_or_default();
         let size = page_size(page.size)?;
         let after = page_after(LIST, &page.token, name::record_name)?.map(|id| id.to_string()).unwrap_or_default();
-        let rows = Rows { after, limit: size + 1, ..Rows::default() };
+        let rows = PageRequest { after, limit: size + 1, ..PageRequest::default() };
         let (state, keys) = self.service.api_keys(&caller, rows, is_stale(page.consistency)?).await?;
         let more = keys.len() > size;
-        let api_keys: Vec<_> = keys.into_iter().take(size).map(shown).collect();
+        let api_keys: Vec<_> = keys.into_iter().take(size).map(key_message).collect();
         let last = api_keys.last().filter(|_| more);
         let next_page_token = last.map(|key| page_token(&state, LIST, &key.id)).unwrap_or_default();
         let log_index = state.applied_index();
@@ -91,7 +91,7 @@ impl Tokens for Admin {
         let key = api_key.ok_or_else(|| ApiError::field("api_key", "missing"))?;
         let id = name::record_name(&key.id).map_err(ApiError::from)?;
         let mask = update_mask.unwrap_or_default().paths;
-        let edit = |before| masked(before, key, &mask);
+        let edit = |before| apply_mask(before, key, &mask);
         let changed = self.service.edit_api_key(&caller, request_id(&request)?, &id, expected_revision, edit).await?;
         Ok(self.key_changed(&id, &changed))
     }
@@ -141,11 +141,11 @@ impl Tokens for Admin {
     }
 }
 
-impl Admin {
+impl GrpcAdapter {
     /// Builds the response to a change with the current API key, which is absent if it was deleted since.
-    fn key_changed(&self, id: &Name, changed: &Changed) -> Response<v1::ApiKeyChange> {
+    fn key_changed(&self, id: &Name, changed: &AppliedChange) -> Response<v1::ApiKeyChange> {
         let state = self.service.local_state();
-        let api_key = state.api_key(id).and_then(|row| view(row)).map(shown);
+        let api_key = state.api_key(id).and_then(|row| view(row)).map(key_message);
         answer(changed.index, v1::ApiKeyChange { api_key, result: Some(result(changed)) })
     }
 }
@@ -154,7 +154,7 @@ fn input(key: v1::ApiKey) -> ApiKeyInput {
     ApiKeyInput { label: key.name, description: key.description, admin: key.admin, expires_at: key.expires_at }
 }
 
-fn masked(before: ApiKeyInput, key: v1::ApiKey, mask: &[String]) -> Result<ApiKeyInput, ApiError> {
+fn apply_mask(before: ApiKeyInput, key: v1::ApiKey, mask: &[String]) -> Result<ApiKeyInput, ApiError> {
     if mask.is_empty() {
         return Err(ApiError::field("update_mask", "names no field"));
     }
@@ -171,7 +171,7 @@ fn masked(before: ApiKeyInput, key: v1::ApiKey, mask: &[String]) -> Result<ApiKe
     Ok(input)
 }
 
-fn shown(view: ApiKeyView) -> v1::ApiKey {
+fn key_message(view: ApiKeyView) -> v1::ApiKey {
     v1::ApiKey {
         id: view.id,
         name: view.input.label,

@@ -7,19 +7,19 @@ use flotilla_proto::admin::v1::users_server::Users;
 use flotilla_proto::convert;
 use tonic::{Request, Response, Status};
 
-use super::Admin;
+use super::GrpcAdapter;
 use super::reply::{
     answer, caller, is_stale, page_after, page_size, page_token, password_kind, request_id, result, status,
 };
 use crate::error::ApiError;
 use crate::service::input::UserInput;
-use crate::service::{Caller, Changed};
+use crate::service::{AppliedChange, Caller};
 
 /// The list's name in page tokens.
 const LIST: &str = "users";
 
 #[tonic::async_trait]
-impl Users for Admin {
+impl Users for GrpcAdapter {
     async fn create_user(&self, request: Request<v1::CreateUserRequest>) -> Result<Response<v1::UserChange>, Status> {
         let caller = caller(&request)?;
         let v1::CreateUserRequest { user, password, request_id: id } = request.into_inner();
@@ -29,7 +29,7 @@ impl Users for Admin {
         let spec = self.service.spec(&username, input(user, password)?).await?;
         let created = self.service.create_user(&caller, id, username, spec).await?;
         let (index, result) = (created.changed.index, Some(result(&created.changed)));
-        let user = Some(self.shown(&created.state, &created.user));
+        let user = Some(self.user_message(&created.state, &created.user));
         Ok(answer(index, v1::UserChange { user, result }))
     }
 
@@ -38,7 +38,7 @@ impl Users for Admin {
         let v1::GetUserRequest { username, consistency } = request.into_inner();
         let (state, user) = self.service.user(&caller, &username, is_stale(consistency)?).await?;
         let log_index = state.applied_index();
-        Ok(answer(log_index, v1::GetUserResponse { user: Some(self.shown(&state, &user)), log_index }))
+        Ok(answer(log_index, v1::GetUserResponse { user: Some(self.user_message(&state, &user)), log_index }))
     }
 
     async fn list_users(
@@ -57,7 +57,7 @@ impl Users for Admin {
         let log_index = state.applied_index();
         let page = v1::ListUsersResponse {
             next_page_token: last.map(|user| page_token(&state, LIST, &user.username)).unwrap_or_default(),
-            users: users.iter().map(|user| self.shown(&state, user)).collect(),
+            users: users.iter().map(|user| self.user_message(&state, user)).collect(),
             log_index,
         };
         Ok(answer(log_index, page))
@@ -73,7 +73,7 @@ impl Users for Admin {
         let patch = self.service.patch(&username, &mask, input(user, request.password)?).await?;
         let expected = request.expected_revision;
         let changed = self.service.update_user(&caller, id, username.clone(), expected, patch).await?;
-        Ok(self.changed(&caller, &username, &changed))
+        Ok(self.user_changed(&caller, &username, &changed))
     }
 
     async fn delete_user(
@@ -89,8 +89,8 @@ impl Users for Admin {
     }
 }
 
-impl Admin {
-    fn shown(&self, state: &State, user: &User) -> v1::User {
+impl GrpcAdapter {
+    fn user_message(&self, state: &State, user: &User) -> v1::User {
         let account = state.account(user.account).map(std::sync::Arc::as_ref);
         let filesystem = self.service.filesystem_shown(state, &user.username).map(|shown| shown.to_string());
         v1::User {
@@ -100,9 +100,9 @@ impl Admin {
     }
 
     /// Builds the response to a change with the current user, which is absent if it was deleted since.
-    fn changed(&self, caller: &Caller, username: &Username, changed: &Changed) -> Response<v1::UserChange> {
+    fn user_changed(&self, caller: &Caller, username: &Username, changed: &AppliedChange) -> Response<v1::UserChange> {
         let state = self.service.local_state();
-        let user = state.user(username).filter(|user| caller.sees(user)).map(|user| self.shown(&state, user));
+        let user = state.user(username).filter(|user| caller.sees(user)).map(|user| self.user_message(&state, user));
         answer(changed.index, v1::UserChange { user, result: Some(result(changed)) })
     }
 }

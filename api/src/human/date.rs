@@ -3,7 +3,7 @@
 use flotilla_proto::Timestamp;
 
 /// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
-const LEAST_MS: u64 = 100_000_000_000;
+const MIN_TIMESTAMP_MS: u64 = 100_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 
 /// Parses `2027-01-31` (the end of that day), `2027-01-31 18:00` (UTC) or `2027-01-31T18:00:00+01:00` into milliseconds
@@ -14,7 +14,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
         return Ok(0);
     }
     if let Ok(ms) = text.parse::<u64>()
-        && ms >= LEAST_MS
+        && ms >= MIN_TIMESTAMP_MS
     {
         return Ok(ms);
     }
@@ -45,7 +45,7 @@ fn with_seconds(time: &str) -> String {
 }
 
 /// Formats a timestamp in UTC, to the second.
-pub fn shown(ms: u64) -> String {
+pub fn display(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
     let text = Timestamp { seconds, nanos: 0 }.to_string();
     text.replacen('T', " ", 1).replacen('Z', " UTC", 1)
@@ -53,7 +53,7 @@ pub fn shown(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse, shown};
+    use super::{display, parse};
 
     #[test]
     fn dates_are_read_as_people_write_them() {
@@ -70,8 +70,8 @@ mod tests {
         for text in same {
             assert_eq!(parse(text), Ok(noon), "{text}");
         }
-        assert_eq!(shown(noon), "2027-01-30 12:00:00 UTC");
-        assert_eq!(shown(parse("2027-01-30").expect("a day")), "2027-01-30 23:59:59 UTC");
+        assert_eq!(display(noon), "2027-01-30 12:00:00 UTC");
+        assert_eq!(display(parse("2027-01-30").expect("a day")), "2027-01-30 23:59:59 UTC");
         assert_eq!((parse("never"), parse("0")), (Ok(0), Ok(0)));
     }
 
@@ -90,8 +90,8 @@ mod tests {
         ]
         .map(str::to_owned);
         for text in other {
-            let said = parse(&text).expect_err("no date");
-            assert!(said.contains("write 2027-01-31"), "{text}: {said}");
+            let message = parse(&text).expect_err("no date");
+            assert!(message.contains("write 2027-01-31"), "{text}: {message}");
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn parse_rate(text: &str) -> Result<u64, String> {
 }
 
 /// Formats a size in the largest binary unit that fits, with one decimal place unless it is whole.
-pub fn shown(bytes: u64) -> String {
+pub fn display(bytes: u64) -> String {
     let power = bytes.checked_ilog2().unwrap_or(0) / 10;
     let Some(unit) = (power as usize).checked_sub(1).map(|unit| UNITS[unit.min(UNITS.len() - 1)]) else {
         return format!("{bytes} B");
@@ -59,7 +59,7 @@ fn factor(unit: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse, parse_rate, shown};
+    use super::{display, parse, parse_rate};
 
     #[test]
     fn sizes_have_binary_and_decimal_units() {
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn sizes_are_shown_with_their_unit() {
-        let told = [0, 1023, 1 << 20, 10_000_000, 3 << 30, 5 << 40, 1 << 60].map(shown);
-        assert_eq!(told, ["0 B", "1023 B", "1 MiB", "9.5 MiB", "3 GiB", "5 TiB", "1048576 TiB"]);
+        let formatted = [0, 1023, 1 << 20, 10_000_000, 3 << 30, 5 << 40, 1 << 60].map(display);
+        assert_eq!(formatted, ["0 B", "1023 B", "1 MiB", "9.5 MiB", "3 GiB", "5 TiB", "1048576 TiB"]);
     }
 }

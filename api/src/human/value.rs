@@ -22,31 +22,33 @@ pub fn cell(name: &str, value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) if text.is_empty() => "-".to_owned(),
-        Value::String(text) => seen(text),
+        Value::String(text) => sanitize(text),
         Value::Array(items) if items.is_empty() => "-".to_owned(),
         Value::Array(items) => items.iter().map(|item| cell("", item)).collect::<Vec<_>>().join(", "),
-        Value::Number(number) => number.as_u64().map_or_else(|| number.to_string(), |number| of_number(name, number)),
-        Value::Bool(_) | Value::Object(_) => seen(&value.to_string()),
+        Value::Number(number) => {
+            number.as_u64().map_or_else(|| number.to_string(), |number| format_number(name, number))
+        }
+        Value::Bool(_) | Value::Object(_) => sanitize(&value.to_string()),
     }
 }
 
-fn of_number(name: &str, number: u64) -> String {
+fn format_number(name: &str, number: u64) -> String {
     match name {
         "status" => if number == 1 { "enabled" } else { "disabled" }.to_owned(),
         "expiration_date" | "expires_at" if number == 0 => "never".to_owned(),
         _ if LIMITS.contains(&name) && number == 0 => "unlimited".to_owned(),
         _ if name.ends_with("bandwidth") => format!("{number} KB/s"),
-        _ if name.ends_with("_size") => size::shown(number),
+        _ if name.ends_with("_size") => size::display(number),
         _ if name.ends_with("_at") || name.ends_with("_date") => match number {
             0 => "-".to_owned(),
-            ms => date::shown(ms),
+            ms => date::display(ms),
         },
         _ => number.to_string(),
     }
 }
 
 /// Replaces characters that are invisible, move the cursor or change the text direction.
-pub fn seen(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     text.chars().map(|c| if is_hidden(c) { '\u{fffd}' } else { c }).collect()
 }
 
@@ -58,7 +60,7 @@ mod tests {
 
     #[test]
     fn people_read_words_dates_and_units() {
-        let told = [
+        let cases = [
             ("status", json!(1), "enabled"),
             ("expiration_date", json!(0), "never"),
             ("expiration_date", json!(1_801_310_400_000u64), "2027-01-30 12:00:00 UTC"),
@@ -71,7 +73,7 @@ mod tests {
             ("allowed_ip", json!(["10.0.0.0/8", "192.0.2.1"]), "10.0.0.0/8, 192.0.2.1"),
             ("description", json!("a\u{1b}[2Jb"), "a\u{fffd}[2Jb"),
         ];
-        for (name, value, expected) in told {
+        for (name, value, expected) in cases {
             assert_eq!(cell(name, &value), expected, "{name}");
         }
     }

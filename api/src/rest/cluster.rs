@@ -7,8 +7,8 @@ use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Failed;
-use super::reply::Answer;
+use super::ErrorResponse;
+use super::reply::JsonResponse;
 use crate::service::cluster::NodeView;
 use crate::service::{Caller, Service};
 
@@ -50,7 +50,7 @@ struct NodeShown {
 pub(super) async fn cluster(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<Answer<ClusterShown>, Failed> {
+) -> Result<JsonResponse<ClusterShown>, ErrorResponse> {
     let view = service.cluster_view(&caller).await?;
     let body = ClusterShown {
         cluster_id: view.cluster_id,
@@ -63,7 +63,7 @@ pub(super) async fn cluster(
         nodes: view.nodes.iter().map(node).collect(),
         notes: view.notes,
     };
-    Ok(Answer::at(view.applied_index, body))
+    Ok(JsonResponse::at(view.applied_index, body))
 }
 
 fn node(node: &NodeView) -> NodeShown {
@@ -117,7 +117,7 @@ struct OwnNode {
 pub(super) async fn status(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<Answer<StatusShown>, Failed> {
+) -> Result<JsonResponse<StatusShown>, ErrorResponse> {
     let view = service.cluster_view(&caller).await?;
     let off = || Active { is_active: false };
     let error = if view.has_quorum { String::new() } else { view.notes.join("; ") };
@@ -132,7 +132,7 @@ pub(super) async fn status(
         data_provider: Provider { is_active: view.has_quorum, driver: "raft", error },
         node: OwnNode { id: view.node.0, caught_up: view.caught_up, last_event: view.last_event },
     };
-    Ok(Answer::at(view.applied_index, body))
+    Ok(JsonResponse::at(view.applied_index, body))
 }
 
 /// The version of the responding node.
@@ -149,7 +149,7 @@ pub(super) struct VersionShown {
 pub(super) async fn version(
     State(service): State<Arc<Service>>,
     Extension(_caller): Extension<Caller>,
-) -> Result<Answer<VersionShown>, Failed> {
+) -> Result<JsonResponse<VersionShown>, ErrorResponse> {
     let index = service.state(true).await?.applied_index();
     let body = VersionShown {
         version: env!("CARGO_PKG_VERSION"),
@@ -157,5 +157,5 @@ pub(super) async fn version(
         commit_hash: option_env!("FLOTILLA_COMMIT").unwrap_or_default(),
         features: [],
     };
-    Ok(Answer::at(index, body))
+    Ok(JsonResponse::at(index, body))
 }

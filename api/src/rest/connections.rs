@@ -9,10 +9,10 @@ use flotilla_model::SessionId;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::reply::{Answer, Message, done};
-use super::{Failed, Once, Reading};
+use super::reply::{JsonResponse, Message, done};
+use super::{ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::connections::Doing;
+use crate::service::connections::SessionActivity;
 use crate::service::{Caller, Service, wall_ms};
 
 /// A session.
@@ -73,13 +73,13 @@ impl TransferShown {
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    reading: Reading,
-) -> Result<Answer<Vec<ConnectionShown>>, Failed> {
-    let (state, sessions) = service.list_sessions(&caller, reading.stale).await?;
-    let doings = service.doings(&sessions).await;
+    read_options: ReadOptions,
+) -> Result<JsonResponse<Vec<ConnectionShown>>, ErrorResponse> {
+    let (state, sessions) = service.list_sessions(&caller, read_options.stale).await?;
+    let activities = service.session_activity(&sessions).await;
     let now = wall_ms();
     let shown = |session: &Arc<flotilla_model::Session>| {
-        let Doing { transfers, last_request } = &doings[&session.id];
+        let SessionActivity { transfers, last_request } = &activities[&session.id];
         ConnectionShown {
             username: session.username.to_string(),
             connection_id: session.id.to_string(),
@@ -96,16 +96,16 @@ pub(super) async fn list(
             transfers_unknown: transfers.is_none(),
         }
     };
-    Ok(Answer::at(state.applied_index(), sessions.iter().map(shown).collect()))
+    Ok(JsonResponse::at(state.applied_index(), sessions.iter().map(shown).collect()))
 }
 
 pub(super) async fn kill(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(id): Path<String>,
-) -> Result<Answer<Message>, Failed> {
+) -> Result<JsonResponse<Message>, ErrorResponse> {
     let session: SessionId = id.parse().map_err(ApiError::from)?;
-    let changed = service.kill_session(&caller, once.request_id, session).await?;
+    let changed = service.kill_session(&caller, id_header.request_id, session).await?;
     Ok(done(&changed, "Connection closed"))
 }

@@ -2,7 +2,7 @@
 //! derived from its handler's types.
 
 mod operation;
-mod plain;
+mod simplify;
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-pub(crate) use self::operation::{Described, Documented, Operation};
-use super::page::{Known, understood};
+pub(crate) use self::operation::{DocumentedHandler, Operation, OperationPart};
+use super::extract::{RouteParameters, reject_unknown_parameters};
 use super::reply::ErrorBody;
 use crate::access;
 use crate::error::Code;
@@ -29,8 +29,8 @@ pub(crate) struct Routes {
     pub verbs: Vec<(&'static str, String, access::Verb)>,
     paths: Map<String, Value>,
     /// The request schemas. They are separate from the response schemas, because one type's two schemas may differ.
-    taken: SchemaGenerator,
-    given: SchemaGenerator,
+    request_schemas: SchemaGenerator,
+    response_schemas: SchemaGenerator,
 }
 
 /// The HTTP method of a route.
@@ -70,11 +70,11 @@ fn settings() -> SchemaSettings {
             settings.definitions_path = SCHEMAS.into();
             settings.meta_schema = None;
         })
-        .with_transform(RecursiveTransform(plain::plain))
+        .with_transform(RecursiveTransform(simplify::simplify_schema))
 }
 
-fn settings_of_taken() -> SchemaSettings {
-    settings().for_deserialize().with_transform(RecursiveTransform(plain::never_null))
+fn request_settings() -> SchemaSettings {
+    settings().for_deserialize().with_transform(RecursiveTransform(simplify::remove_null_type))
 }
 
 impl Routes {
@@ -83,8 +83,8 @@ impl Routes {
             router: Router::new(),
             verbs: Vec::new(),
             paths: Map::new(),
-            taken: settings_of_taken().into_generator(),
-            given: settings().for_serialize().into_generator(),
+            request_schemas: request_settings().into_generator(),
+            response_schemas: settings().for_serialize().into_generator(),
         }
     }
 
@@ -98,15 +98,16 @@ impl Routes {
         handler: H,
     ) -> Routes
     where
-        H: Handler<A, Arc<Service>> + Documented<D>,
+        H: Handler<A, Arc<Service>> + DocumentedHandler<D>,
         A: 'static,
     {
-        let mut operation = Operation::new(method, &mut self.taken, &mut self.given);
-        <H as Documented<D>>::describe(&mut operation);
+        let mut operation = Operation::new(method, &mut self.request_schemas, &mut self.response_schemas);
+        <H as DocumentedHandler<D>>::describe(&mut operation);
         let body = operation.finish(path, summary, Some(permission(verb)));
         self.verbs.push((method.name(), path.to_owned(), verb));
-        let known = Arc::new(Known { parameters: parameters(&body), without_effect: without_effect(path) });
-        let judged = from_fn(move |request: Request, next: Next| understood(Arc::clone(&known), request, next));
+        let known = Arc::new(RouteParameters { parameters: parameters(&body), ignored: ignored_parameter(path) });
+        let judged =
+            from_fn(move |request: Request, next: Next| reject_unknown_parameters(Arc::clone(&known), request, next));
         self.add(method, path, body);
         Routes { router: self.router.route(path, on(method.filter(), handler).route_layer(judged)), ..self }
     }
@@ -122,13 +123,13 @@ impl Routes {
 
     /// Builds the OpenAPI document. `own` is the document's own public path, relative to `base`.
     pub(crate) fn document(mut self, base: &str, own: &str) -> Value {
-        let mut operation = Operation::new(Method::Get, &mut self.taken, &mut self.given);
+        let mut operation = Operation::new(Method::Get, &mut self.request_schemas, &mut self.response_schemas);
         operation.answer::<Map<String, Value>>(200, "application/json");
         let mut body = operation.finish(own, "This document", None);
         body["security"] = json!([]);
         self.add(Method::Get, own, body);
-        let error = self.given.subschema_for::<ErrorBody>();
-        let schemas = merged(self.taken.take_definitions(true), self.given.take_definitions(true));
+        let error = self.response_schemas.subschema_for::<ErrorBody>();
+        let schemas = merged(self.request_schemas.take_definitions(true), self.response_schemas.take_definitions(true));
         json!({
             "openapi": "3.1.1",
             "info": {
@@ -178,7 +179,7 @@ fn parameters(operation: &Value) -> Vec<String> {
 }
 
 /// Returns the query parameter that a route accepts and ignores, because SFTPGo's clients may send it.
-fn without_effect(path: &str) -> Option<&'static str> {
+fn ignored_parameter(path: &str) -> Option<&'static str> {
     Some(match path {
         "/users" | "/users/{username}" | "/groups" | "/groups/{name}" | "/folders" | "/folders/{name}" => {
             "confidential_data"
@@ -208,25 +209,25 @@ fn permission(verb: access::Verb) -> String {
 /// Describes the error codes, which are the same for all routes.
 fn errors() -> String {
     let row = |code: &Code| {
-        let (name, status, _, retryable) = code.row();
+        let (name, status, _, retryable) = code.wire_info();
         format!("{status} {name}{}", if retryable { " (a retry may succeed)" } else { "" })
     };
     format!("An error: {}.", Code::ALL.iter().map(row).collect::<Vec<_>>().join(", "))
 }
 
 /// Merges the request and response schemas. Panics if two different schemas have the same name.
-fn merged(mut taken: Map<String, Value>, given: Map<String, Value>) -> Map<String, Value> {
-    for (name, schema) in given {
-        if let Some(other) = taken.insert(name.clone(), schema.clone()) {
+fn merged(mut request_schemas: Map<String, Value>, response_schemas: Map<String, Value>) -> Map<String, Value> {
+    for (name, schema) in response_schemas {
+        if let Some(other) = request_schemas.insert(name.clone(), schema.clone()) {
             assert_eq!(other, schema, "two schemas are called {name}");
         }
     }
-    taken
+    request_schemas
 }
 
 /// Returns each field of `T` with its inlined schema and whether it is required.
 pub(crate) fn fields<T: JsonSchema>() -> Vec<(String, Value, bool)> {
-    let settings = settings_of_taken().with(|settings| settings.inline_subschemas = true);
+    let settings = request_settings().with(|settings| settings.inline_subschemas = true);
     let schema = settings.into_generator().into_root_schema_for::<T>().to_value();
     let required = |name: &str| schema["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
     let properties = schema["properties"].as_object().cloned().unwrap_or_default();

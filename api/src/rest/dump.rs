@@ -16,11 +16,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::load::load;
-use super::Failed;
-use super::document::{Described, Operation};
+use super::ErrorResponse;
+use super::document::{Operation, OperationPart};
+use super::extract::QueryParams;
 use super::json::{Nothing, UserShown};
-use super::page::Asked;
-use super::shape::Shape;
+use super::shape::JsonRecord;
 use super::users::shown as user_shown;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -29,7 +29,7 @@ use crate::service::{Caller, Service};
 /// The version of SFTPGo's dump format that is written. Older versions can be loaded too.
 const VERSION: u64 = 17;
 /// The number of users per chunk of a streamed dump.
-const PIECE: usize = 256;
+const USERS_PER_CHUNK: usize = 256;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
@@ -56,10 +56,10 @@ struct DumpShown {
 /// The sections that follow the users.
 #[derive(Serialize, JsonSchema)]
 struct Rest {
-    groups: Vec<<GroupSpec as Shape>::Shown>,
-    folders: Vec<<FolderSpec as Shape>::Shown>,
-    admins: Vec<WithHash<<AdminSpec as Shape>::Shown>>,
-    roles: Vec<<RoleSpec as Shape>::Shown>,
+    groups: Vec<<GroupSpec as JsonRecord>::Shown>,
+    folders: Vec<<FolderSpec as JsonRecord>::Shown>,
+    admins: Vec<WithHash<<AdminSpec as JsonRecord>::Shown>>,
+    roles: Vec<<RoleSpec as JsonRecord>::Shown>,
     /// Always empty. See `left_out`.
     api_keys: [Nothing; 0],
     shares: [Nothing; 0],
@@ -87,15 +87,15 @@ struct WithHash<T> {
 }
 
 /// A streamed dump.
-pub(super) struct Dumped(Response);
+pub(super) struct DumpResponse(Response);
 
-impl IntoResponse for Dumped {
+impl IntoResponse for DumpResponse {
     fn into_response(self) -> Response {
         self.0
     }
 }
 
-impl Described for Dumped {
+impl OperationPart for DumpResponse {
     fn describe(operation: &mut Operation<'_>) {
         operation.answer::<DumpShown>(200, "application/json");
     }
@@ -105,9 +105,9 @@ impl Described for Dumped {
 pub(super) async fn dump(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    Asked(query): Asked<DumpQuery>,
-) -> Result<Dumped, Failed> {
-    caller.may(Verb::Dump)?;
+    QueryParams(query): QueryParams<DumpQuery>,
+) -> Result<DumpResponse, ErrorResponse> {
+    caller.authorize(Verb::Dump)?;
     if query.output_data != "1" && query.output_data != "true" {
         let text = match query.output_file.as_str() {
             "" => "output-data: must be 1, which returns the dump as the response body",
@@ -119,10 +119,10 @@ pub(super) async fn dump(
     let index = state.applied_index();
     let wanted = |scope: &str| query.scopes.is_empty() || query.scopes.split(',').any(|asked| asked == scope);
     let rest = Rest {
-        groups: kept::<GroupSpec>(wanted("groups"), &caller, &state),
-        folders: kept::<FolderSpec>(wanted("folders"), &caller, &state),
+        groups: dump_records::<GroupSpec>(wanted("groups"), &caller, &state),
+        folders: dump_records::<FolderSpec>(wanted("folders"), &caller, &state),
         admins: admins(wanted("admins"), &caller, &state),
-        roles: kept::<RoleSpec>(wanted("roles"), &caller, &state),
+        roles: dump_records::<RoleSpec>(wanted("roles"), &caller, &state),
         api_keys: [],
         shares: [],
         event_actions: [],
@@ -148,7 +148,7 @@ pub(super) async fn dump(
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert("flotilla-log-index", HeaderValue::from(index));
-    Ok(Dumped(response))
+    Ok(DumpResponse(response))
 }
 
 fn text(body: &impl Serialize) -> Result<String, ApiError> {
@@ -185,7 +185,7 @@ fn users(
     after: Option<&Username>,
     first: bool,
 ) -> (String, Option<Username>) {
-    let rows: Vec<&Arc<User>> = state.users_after(after).take(PIECE).collect();
+    let rows: Vec<&Arc<User>> = state.users_after(after).take(USERS_PER_CHUNK).collect();
     let mut text = String::new();
     for (at, row) in rows.iter().enumerate() {
         if !(first && at == 0) {
@@ -197,16 +197,20 @@ fn users(
         };
         text.push_str(&serde_json::to_string(&body).expect("strings, numbers and maps of strings are JSON"));
     }
-    let last = rows.last().filter(|_| rows.len() == PIECE).map(|row| row.username.clone());
+    let last = rows.last().filter(|_| rows.len() == USERS_PER_CHUNK).map(|row| row.username.clone());
     (text, last)
 }
 
-fn kept<S: Shape>(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<S::Shown> {
+fn dump_records<S: JsonRecord>(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<S::Shown> {
     let rows = state.records_after::<S>(None).filter(|_| wanted);
     rows.map(|row| S::show(caller, state, row)).collect()
 }
 
-fn admins(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<WithHash<<AdminSpec as Shape>::Shown>> {
+fn admins(
+    wanted: bool,
+    caller: &Caller,
+    state: &flotilla_model::State,
+) -> Vec<WithHash<<AdminSpec as JsonRecord>::Shown>> {
     let rows = state.records_after::<AdminSpec>(None).filter(|_| wanted);
     let shown = |row: &Arc<Record<AdminSpec>>| WithHash {
         record: AdminSpec::show(caller, state, row),

@@ -14,16 +14,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::Failed;
-use super::document::{Described, Operation};
-use super::page::Asked;
-use super::reply::{Answer, error_body};
+use super::ErrorResponse;
+use super::document::{Operation, OperationPart};
+use super::extract::QueryParams;
+use super::reply::{JsonResponse, error_body};
 use crate::error::ApiError;
-use crate::service::events::{EventView, Search, Since};
+use crate::service::events::{EventCursor, EventFilter, EventView};
 use crate::service::{Caller, Service};
 
 /// The maximum page size.
-const MAX: usize = 1000;
+const MAX_PAGE_SIZE: usize = 1000;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -92,23 +92,23 @@ struct ChangeShown {
 }
 
 /// A page, or a stream if the client accepts `text/event-stream`.
-pub(super) enum Told {
-    Page(Box<Answer<PageShown>>),
+pub(super) enum EventsResponse {
+    Page(Box<JsonResponse<PageShown>>),
     Stream(Box<Response>),
 }
 
-impl IntoResponse for Told {
+impl IntoResponse for EventsResponse {
     fn into_response(self) -> Response {
         match self {
-            Told::Page(page) => page.into_response(),
-            Told::Stream(stream) => *stream,
+            EventsResponse::Page(page) => page.into_response(),
+            EventsResponse::Stream(stream) => *stream,
         }
     }
 }
 
-impl Described for Told {
+impl OperationPart for EventsResponse {
     fn describe(operation: &mut Operation<'_>) {
-        <Answer<PageShown>>::describe(operation);
+        <JsonResponse<PageShown>>::describe(operation);
         operation.answer::<String>(200, "text/event-stream");
         let about = "Resumes a stream after the event with this id.";
         operation.header("Last-Event-ID", about, serde_json::json!({"type": "string"}));
@@ -118,12 +118,12 @@ impl Described for Told {
 pub(super) async fn events(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    Extension(ending): Extension<CancellationToken>,
-    Asked(query): Asked<Query>,
+    Extension(shutdown): Extension<CancellationToken>,
+    QueryParams(query): QueryParams<Query>,
     headers: HeaderMap,
-) -> Result<Told, Failed> {
+) -> Result<EventsResponse, ErrorResponse> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let search = Search {
+    let search = EventFilter {
         username: query.username.unwrap_or_default(),
         path: query.path.unwrap_or_default(),
         from_time: query.from_time.unwrap_or_default(),
@@ -131,56 +131,56 @@ pub(super) async fn events(
     };
     if text("accept").is_some_and(|accept| accept.contains("text/event-stream")) {
         let token = text("last-event-id").map(str::to_owned).or(query.resume_token);
-        return stream(service, caller, ending, point(query.since, token, Since::Now)?, search).await;
+        return stream(service, caller, shutdown, starting_point(query.since, token, EventCursor::Now)?, search).await;
     }
-    let since = point(query.since, query.resume_token, Since::Beginning)?;
-    let page = service.events(&caller, since, &search, query.limit.unwrap_or(100).min(MAX)).await?;
+    let since = starting_point(query.since, query.resume_token, EventCursor::Beginning)?;
+    let page = service.events(&caller, since, &search, query.limit.unwrap_or(100).min(MAX_PAGE_SIZE)).await?;
     let body = PageShown {
-        events: page.events.iter().map(shown).collect(),
+        events: page.events.iter().map(event_body).collect(),
         resume_token: page.resume_token,
         compacted_through: page.compacted_through,
         last: page.last,
     };
-    Ok(Told::Page(Box::new(Answer::at(page.log_index, body))))
+    Ok(EventsResponse::Page(Box::new(JsonResponse::at(page.log_index, body))))
 }
 
 async fn stream(
     service: Arc<Service>,
     caller: Caller,
-    ending: CancellationToken,
-    since: Since,
-    search: Search,
-) -> Result<Told, Failed> {
+    shutdown: CancellationToken,
+    since: EventCursor,
+    search: EventFilter,
+) -> Result<EventsResponse, ErrorResponse> {
     let events = service.watch_events(caller, since, search).await?;
-    let told = events.map(|event| {
+    let frames = events.map(|event| {
         let event = match event {
             Ok(event) => sse::Event::default()
                 .id(event.resume_token.clone())
                 .event(event.kind.clone())
-                .data(text(&shown(&event))),
+                .data(text(&event_body(&event))),
             // Report the error, so that the client does not reconnect with the same token.
             Err(error) => sse::Event::default().event("error").data(text(&error_body(&error))),
         };
         Ok::<_, Infallible>(event)
     });
-    let told = told.take_until(ending.cancelled_owned());
-    Ok(Told::Stream(Box::new(Sse::new(told).keep_alive(KeepAlive::default()).into_response())))
+    let frames = frames.take_until(shutdown.cancelled_owned());
+    Ok(EventsResponse::Stream(Box::new(Sse::new(frames).keep_alive(KeepAlive::default()).into_response())))
 }
 
 fn text(body: &impl Serialize) -> String {
     serde_json::to_string(body).expect("strings, numbers and maps of strings are JSON")
 }
 
-fn point(since: Option<u64>, token: Option<String>, otherwise: Since) -> Result<Since, ApiError> {
+fn starting_point(since: Option<u64>, token: Option<String>, otherwise: EventCursor) -> Result<EventCursor, ApiError> {
     let otherwise = match since {
-        Some(0) => Since::Beginning,
-        Some(number) => Since::Number(number),
+        Some(0) => EventCursor::Beginning,
+        Some(number) => EventCursor::Number(number),
         None => otherwise,
     };
-    Since::of(token.as_deref().unwrap_or_default(), since, otherwise)
+    EventCursor::of(token.as_deref().unwrap_or_default(), since, otherwise)
 }
 
-fn shown(event: &EventView) -> EventShown {
+fn event_body(event: &EventView) -> EventShown {
     let change = |change: &flotilla_model::FieldChange| ChangeShown {
         field: change.field.clone(),
         before: change.before.clone(),

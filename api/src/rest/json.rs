@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::page::{self, Received};
+use super::extract::{self, FromJsonBody};
 use crate::error::ApiError;
 use crate::service::checks::PasswordKind;
 use crate::service::input::UserInput;
@@ -68,7 +68,7 @@ pub(crate) struct UserBody {
 
 fn user_fields(schema: &mut schemars::Schema) {
     known::of_users(schema);
-    known::needed(schema, &["username", "permissions"]);
+    known::set_required(schema, &["username", "permissions"]);
 }
 
 /// A user's membership in a group.
@@ -112,15 +112,15 @@ impl JsonSchema for PermissionName {
     }
 }
 
-impl Received for UserBody {
-    fn receive(body: Value) -> Result<UserBody, ApiError> {
-        page::typed(known::strip(body)?)
+impl FromJsonBody for UserBody {
+    fn from_json(body: Value) -> Result<UserBody, ApiError> {
+        extract::deserialize_body(known::strip(body)?)
     }
 }
 
 /// Parses a user in the format of `POST /users`.
 pub(crate) fn user_of_json(text: &str) -> Result<(Username, UserInput), ApiError> {
-    let body = UserBody::receive(serde_json::from_str(text).map_err(|error| ApiError::field("user_json", error))?)?;
+    let body = UserBody::from_json(serde_json::from_str(text).map_err(|error| ApiError::field("user_json", error))?)?;
     Ok((flotilla_auth::name::username(&body.username)?, body.into()))
 }
 

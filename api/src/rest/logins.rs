@@ -7,14 +7,14 @@ use axum::extract::{Path, State};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::page::Asked;
-use super::reply::{Answer, Message, done};
-use super::{Failed, Once};
+use super::extract::QueryParams;
+use super::reply::{JsonResponse, Message, done};
+use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::logins::{Wanted, numbers};
+use crate::service::logins::{LoginFilter, numbers};
 use crate::service::{Caller, Service};
 
-const MOST: usize = 1_000;
+const MAX_LIMIT: usize = 1_000;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(default)]
@@ -70,15 +70,15 @@ struct RefusedLogin {
 pub(super) async fn refused(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    Asked(query): Asked<RefusedQuery>,
-) -> Result<Answer<RefusedShown>, Failed> {
+    QueryParams(query): QueryParams<RefusedQuery>,
+) -> Result<JsonResponse<RefusedShown>, ErrorResponse> {
     let RefusedQuery { username, address, since, limit } = query;
-    if !(1..=MOST).contains(&limit) {
-        return Err(ApiError::field("limit", format_args!("{limit} is not between 1 and {MOST}")).into());
+    if !(1..=MAX_LIMIT).contains(&limit) {
+        return Err(ApiError::field("limit", format_args!("{limit} is not between 1 and {MAX_LIMIT}")).into());
     }
-    let told = service.refused_logins(&caller, &Wanted { username, address, since }).await?;
-    let total = told.rows.len();
-    let logins = told.rows.into_iter().take(limit).map(|(node, login)| RefusedLogin {
+    let report = service.refused_logins(&caller, &LoginFilter { username, address, since }).await?;
+    let total = report.rows.len();
+    let logins = report.rows.into_iter().take(limit).map(|(node, login)| RefusedLogin {
         refused_at: login.at,
         times: login.times,
         node: node.0,
@@ -89,8 +89,8 @@ pub(super) async fn refused(
         cause: login.cause,
         reason: login.reason,
     });
-    let shown = RefusedShown { logins: logins.collect(), total, unanswered_nodes: numbers(&told.unanswered) };
-    Ok(Answer::at(service.applied_index(), shown))
+    let shown = RefusedShown { logins: logins.collect(), total, unanswered_nodes: numbers(&report.unanswered) };
+    Ok(JsonResponse::at(service.applied_index(), shown))
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -119,25 +119,25 @@ struct HeldAddress {
 pub(super) async fn held(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<Answer<HeldShown>, Failed> {
-    let told = service.held_addresses(&caller).await?;
-    let addresses = told.rows.into_iter().map(|(node, held)| HeldAddress {
+) -> Result<JsonResponse<HeldShown>, ErrorResponse> {
+    let report = service.banned_addresses(&caller).await?;
+    let addresses = report.rows.into_iter().map(|(node, held)| HeldAddress {
         address: held.source,
         node: node.0,
         door: held.door,
         ends_at: held.until,
         reason: held.reason,
     });
-    let shown = HeldShown { addresses: addresses.collect(), unanswered_nodes: numbers(&told.unanswered) };
-    Ok(Answer::at(service.applied_index(), shown))
+    let shown = HeldShown { addresses: addresses.collect(), unanswered_nodes: numbers(&report.unanswered) };
+    Ok(JsonResponse::at(service.applied_index(), shown))
 }
 
 pub(super) async fn release(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(address): Path<String>,
-) -> Result<Answer<Message>, Failed> {
-    let changed = service.release_address(&caller, once.request_id, &address).await?;
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let changed = service.release_address(&caller, id_header.request_id, &address).await?;
     Ok(done(&changed, "Address released"))
 }

@@ -9,11 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::page::{Asked, Received, Sent, typed};
-use super::reply::{Answer, Message, done};
-use super::{Failed, Once};
+use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::reply::{JsonResponse, Message, done};
+use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::moves::{MoveInput, Steering};
+use crate::service::moves::{MoveAction, MoveInput};
 use crate::service::{Caller, Service};
 
 /// A new move. Give the new home as either `home_dir` or `filesystem`, as for a user. It must be empty.
@@ -36,9 +36,9 @@ pub(super) struct MoveBody {
     keep_files: bool,
 }
 
-impl Received for MoveBody {
-    fn receive(body: Value) -> Result<Self, ApiError> {
-        typed(body)
+impl FromJsonBody for MoveBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
     }
 }
 
@@ -98,38 +98,38 @@ impl From<v1::Move> for MoveShown {
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<Answer<Vec<MoveShown>>, Failed> {
+) -> Result<JsonResponse<Vec<MoveShown>>, ErrorResponse> {
     let (state, moves) = service.moves(&caller).await?;
-    Ok(Answer::at(state.applied_index(), moves.into_iter().map(MoveShown::from).collect()))
+    Ok(JsonResponse::at(state.applied_index(), moves.into_iter().map(MoveShown::from).collect()))
 }
 
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
-) -> Result<Answer<MoveShown>, Failed> {
+) -> Result<JsonResponse<MoveShown>, ErrorResponse> {
     let (state, shown) = service.move_of(&caller, &username).await?;
-    Ok(Answer::at(state.applied_index(), shown.into()))
+    Ok(JsonResponse::at(state.applied_index(), shown.into()))
 }
 
 pub(super) async fn start(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-    Sent(body): Sent<MoveBody>,
-) -> Result<Answer<Message, 202>, Failed> {
+    id_header: RequestIdHeader,
+    JsonBody(body): JsonBody<MoveBody>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
     let MoveBody { username, home_dir, filesystem, bandwidth, grace_seconds, keep_files } = body;
     let input = MoveInput { username, home_dir, filesystem: filesystem.into(), bandwidth, grace_seconds, keep_files };
-    Ok(done(&service.start_move(&caller, once.request_id, input).await?, "Move started"))
+    Ok(done(&service.start_move(&caller, id_header.request_id, input).await?, "Move started"))
 }
 
 pub(super) async fn pause(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(username): Path<String>,
-) -> Result<Answer<Message, 202>, Failed> {
-    Ok(done(&service.steer_move(&caller, once.request_id, &username, Steering::Pause).await?, "Move paused"))
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
+    Ok(done(&service.control_move(&caller, id_header.request_id, &username, MoveAction::Pause).await?, "Move paused"))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -141,12 +141,12 @@ pub(super) struct Pace {
 pub(super) async fn resume(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(username): Path<String>,
-    Asked(Pace { bandwidth }): Asked<Pace>,
-) -> Result<Answer<Message, 202>, Failed> {
+    QueryParams(Pace { bandwidth }): QueryParams<Pace>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
     Ok(done(
-        &service.steer_move(&caller, once.request_id, &username, Steering::Resume { bandwidth }).await?,
+        &service.control_move(&caller, id_header.request_id, &username, MoveAction::Resume { bandwidth }).await?,
         "Move resumed",
     ))
 }
@@ -161,12 +161,12 @@ pub(super) struct Keeping {
 pub(super) async fn cancel(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(username): Path<String>,
-    Asked(Keeping { keep_files }): Asked<Keeping>,
-) -> Result<Answer<Message, 202>, Failed> {
+    QueryParams(Keeping { keep_files }): QueryParams<Keeping>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
     Ok(done(
-        &service.steer_move(&caller, once.request_id, &username, Steering::Cancel { keep_files }).await?,
+        &service.control_move(&caller, id_header.request_id, &username, MoveAction::Cancel { keep_files }).await?,
         "Move cancelled",
     ))
 }

@@ -8,25 +8,25 @@ use flotilla_model::User;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::page::Asked;
-use super::reply::{Answer, Message, done};
-use super::{Failed, Once};
+use super::extract::QueryParams;
+use super::reply::{JsonResponse, Message, done};
+use super::{ErrorResponse, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::service::{Caller, Service};
 
 pub(super) async fn scan(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
+    id_header: RequestIdHeader,
     Path(username): Path<String>,
-    Asked(how): Asked<How>,
-) -> Result<Answer<Message, 202>, Failed> {
+    QueryParams(how): QueryParams<How>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
     let force = match how.force.as_deref() {
         None | Some("0" | "false") => false,
         Some("1" | "true") => true,
         Some(_) => return Err(ApiError::field("force", "0 or 1 is expected").into()),
     };
-    let changed = service.want_scan(&caller, once.request_id, &username, force).await?;
+    let changed = service.request_scan(&caller, id_header.request_id, &username, force).await?;
     Ok(done(&changed, "Scan started"))
 }
 
@@ -38,7 +38,7 @@ pub(super) struct How {
 }
 
 /// Refuses to set the usage, which SFTPGo allows. The nodes count it, and a wrong value would defeat the quota.
-pub(super) async fn usage(Extension(_caller): Extension<Caller>) -> Result<Answer<Message>, Failed> {
+pub(super) async fn usage(Extension(_caller): Extension<Caller>) -> Result<JsonResponse<Message>, ErrorResponse> {
     let text = "usage is counted by the cluster and cannot be set: ask for a scan instead";
     Err(ApiError::new(Code::Unsupported, text).into())
 }
@@ -59,15 +59,15 @@ pub(super) struct ScanShown {
 pub(super) async fn scans(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<Answer<Vec<ScanShown>>, Failed> {
+) -> Result<JsonResponse<Vec<ScanShown>>, ErrorResponse> {
     let (state, users) = service.scans(&caller).await?;
     let row = |user: &Arc<User>| {
-        let quota = service.shown_quota(&state, user);
+        let quota = service.quota_message(&state, user);
         let (state, start_time) = match quota.scanning {
             true => ("running", quota.scan_started_at),
             false => ("waiting", quota.scan_wanted_at),
         };
         ScanShown { username: quota.username, start_time, state, waits_for: quota.scan_waits_for }
     };
-    Ok(Answer::at(state.applied_index(), users.iter().map(row).collect()))
+    Ok(JsonResponse::at(state.applied_index(), users.iter().map(row).collect()))
 }

@@ -12,27 +12,28 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::document::{Described, Method, Operation};
-use super::page::Asked;
+use super::document::{Method, Operation, OperationPart};
+use super::extract::QueryParams;
 use crate::error::{ApiError, Code};
-use crate::service::{Changed, asked};
+use crate::service::{AppliedChange, request_context};
 
 /// A JSON response with the log index at which it is valid.
-pub(crate) struct Answer<T, const STATUS: u16 = 200> {
+pub(crate) struct JsonResponse<T, const STATUS: u16 = 200> {
     body: T,
     headers: HeaderMap,
 }
 
-impl<T, const STATUS: u16> Answer<T, STATUS> {
+impl<T, const STATUS: u16> JsonResponse<T, STATUS> {
     pub(crate) fn at(index: LogIndex, body: T) -> Self {
         let headers = HeaderMap::from_iter([(LOG_INDEX, HeaderValue::from(index))]);
-        Answer { body, headers }
+        JsonResponse { body, headers }
     }
 
     /// Builds the response to a change, with its log index, request id and warnings.
-    pub(crate) fn of(changed: &Changed, body: T) -> Self {
-        let mut answer = Answer::at(changed.index, body).header(REQUEST_ID, &shown_id(changed.request_id));
-        for warning in asked::warnings().iter().filter_map(|text| HeaderValue::from_str(text).ok()) {
+    pub(crate) fn of(changed: &AppliedChange, body: T) -> Self {
+        let mut answer =
+            JsonResponse::at(changed.index, body).header(REQUEST_ID, &format_request_id(changed.request_id));
+        for warning in request_context::warnings().iter().filter_map(|text| HeaderValue::from_str(text).ok()) {
             answer.headers.append("flotilla-warning", warning);
         }
         answer
@@ -54,14 +55,14 @@ impl<T, const STATUS: u16> Answer<T, STATUS> {
 pub(super) const LOG_INDEX: HeaderName = HeaderName::from_static("flotilla-log-index");
 const REQUEST_ID: &str = "flotilla-request-id";
 
-impl<T: Serialize, const STATUS: u16> IntoResponse for Answer<T, STATUS> {
+impl<T: Serialize, const STATUS: u16> IntoResponse for JsonResponse<T, STATUS> {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(STATUS).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         (status, self.headers, Json(self.body)).into_response()
     }
 }
 
-impl<T: JsonSchema, const STATUS: u16> Described for Answer<T, STATUS> {
+impl<T: JsonSchema, const STATUS: u16> OperationPart for JsonResponse<T, STATUS> {
     fn describe(operation: &mut Operation<'_>) {
         operation.answer::<T>(STATUS, "application/json");
     }
@@ -89,37 +90,40 @@ impl Message {
             message: message.into(),
             unconfirmed_nodes: Vec::new(),
             without_effect: Vec::new(),
-            warnings: asked::warnings(),
+            warnings: request_context::warnings(),
         }
     }
 }
 
 /// Builds the response to a load, which lists the settings without effect.
-pub(crate) fn loaded(changed: &Changed, message: &str, without_effect: Vec<String>) -> Answer<Message> {
+pub(crate) fn loaded(changed: &AppliedChange, message: &str, without_effect: Vec<String>) -> JsonResponse<Message> {
     let mut answer = done(changed, message);
     answer.body.without_effect = without_effect;
     answer
 }
 
 /// Builds the response to a change that returns no record.
-pub(crate) fn done<const STATUS: u16>(changed: &Changed, message: impl Into<String>) -> Answer<Message, STATUS> {
+pub(crate) fn done<const STATUS: u16>(
+    changed: &AppliedChange,
+    message: impl Into<String>,
+) -> JsonResponse<Message, STATUS> {
     let unconfirmed_nodes = changed.unconfirmed.iter().map(|node| node.0).collect();
-    Answer::of(changed, Message { unconfirmed_nodes, ..Message::new(message) })
+    JsonResponse::of(changed, Message { unconfirmed_nodes, ..Message::new(message) })
 }
 
 /// An [`ApiError`] as an HTTP response.
-pub(crate) struct Failed(pub ApiError);
+pub(crate) struct ErrorResponse(pub ApiError);
 
-impl From<ApiError> for Failed {
+impl From<ApiError> for ErrorResponse {
     fn from(error: ApiError) -> Self {
-        Failed(error)
+        ErrorResponse(error)
     }
 }
 
-impl IntoResponse for Failed {
+impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         let error = self.0;
-        let (_, status, ..) = error.code.row();
+        let (_, status, ..) = error.code.wire_info();
         let body = error_body(&error);
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, Json(body)).into_response();
@@ -130,7 +134,7 @@ impl IntoResponse for Failed {
             let schemes = HeaderValue::from_static("Bearer, Basic realm=\"flotilla\"");
             response.headers_mut().insert("www-authenticate", schemes);
         }
-        if let Some(id) = error.request_id.and_then(|id| HeaderValue::from_str(&shown_id(id)).ok()) {
+        if let Some(id) = error.request_id.and_then(|id| HeaderValue::from_str(&format_request_id(id)).ok()) {
             response.headers_mut().insert(REQUEST_ID, id);
         }
         if let Some(index) = error.log_index {
@@ -146,7 +150,7 @@ impl IntoResponse for Failed {
 pub(crate) struct ErrorBody {
     message: String,
     error: String,
-    #[schemars(extend("enum" = Code::ALL.map(|code| code.row().0)))]
+    #[schemars(extend("enum" = Code::ALL.map(|code| code.wire_info().0)))]
     code: &'static str,
     /// Whether it is certain that the request had no effect and will have none.
     definite: bool,
@@ -166,14 +170,14 @@ pub(crate) struct ErrorBody {
 }
 
 pub(crate) fn error_body(error: &ApiError) -> ErrorBody {
-    let (code, status, _, retryable) = error.code.row();
+    let (code, status, _, retryable) = error.code.wire_info();
     ErrorBody {
         message: error.message.clone(),
         error: if status == 404 { "Not Found".to_owned() } else { error.message.clone() },
         code,
         definite: error.definite,
         retryable,
-        request_id: error.request_id.map(shown_id),
+        request_id: error.request_id.map(format_request_id),
         log_index: error.log_index,
         field: error.field.clone(),
         compacted_through: error.compacted_through.map(NonZeroU64::get),
@@ -181,29 +185,29 @@ pub(crate) fn error_body(error: &ApiError) -> ErrorBody {
 }
 
 /// Extracts the `consistency` parameter of a read.
-pub(crate) struct Reading {
+pub(crate) struct ReadOptions {
     pub stale: bool,
 }
 
 /// Extracts the request id of a change whose target has no revision.
-pub(crate) struct Once {
+pub(crate) struct RequestIdHeader {
     pub request_id: Option<RequestId>,
 }
 
 /// Extracts the request id and the `If-Match` revision of a change to a record.
-pub(crate) struct Changing {
+pub(crate) struct ChangeHeaders {
     pub request_id: Option<RequestId>,
     pub expected_revision: Option<LogIndex>,
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Reading {
-    type Rejection = Failed;
+impl<S: Send + Sync> FromRequestParts<S> for ReadOptions {
+    type Rejection = ErrorResponse;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failed> {
-        let Asked(ReadQuery { consistency }) = Asked::from_request_parts(parts, state).await?;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ErrorResponse> {
+        let QueryParams(ReadQuery { consistency }) = QueryParams::from_request_parts(parts, state).await?;
         match consistency.as_deref() {
-            None | Some("linearizable") => Ok(Reading { stale: false }),
-            Some("stale") => Ok(Reading { stale: true }),
+            None | Some("linearizable") => Ok(ReadOptions { stale: false }),
+            Some("stale") => Ok(ReadOptions { stale: true }),
             Some(other) => {
                 Err(ApiError::field("consistency", format_args!("{other:?} is neither linearizable nor stale")).into())
             }
@@ -211,24 +215,26 @@ impl<S: Send + Sync> FromRequestParts<S> for Reading {
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Once {
-    type Rejection = Failed;
+impl<S: Sync> FromRequestParts<S> for RequestIdHeader {
+    type Rejection = ErrorResponse;
 
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Failed> {
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ErrorResponse> {
         // Refuse a precondition that cannot be checked, rather than ignore it.
         if expected_revision(&parts.headers)?.is_some() {
-            return Err(Failed(ApiError::invalid("If-Match: the target of this call has no revision: leave it out")));
+            return Err(ErrorResponse(ApiError::invalid(
+                "If-Match: the target of this call has no revision: leave it out",
+            )));
         }
-        Ok(Once { request_id: request_id(&parts.headers)? })
+        Ok(RequestIdHeader { request_id: request_id(&parts.headers)? })
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Changing {
-    type Rejection = Failed;
+impl<S: Sync> FromRequestParts<S> for ChangeHeaders {
+    type Rejection = ErrorResponse;
 
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Failed> {
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ErrorResponse> {
         let (request_id, expected_revision) = (request_id(&parts.headers)?, expected_revision(&parts.headers)?);
-        Ok(Changing { request_id, expected_revision })
+        Ok(ChangeHeaders { request_id, expected_revision })
     }
 }
 
@@ -239,13 +245,13 @@ struct ReadQuery {
     consistency: Option<String>,
 }
 
-impl Described for Reading {
+impl OperationPart for ReadOptions {
     fn describe(operation: &mut Operation<'_>) {
         operation.query::<ReadQuery>();
     }
 }
 
-impl Described for Once {
+impl OperationPart for RequestIdHeader {
     fn describe(operation: &mut Operation<'_>) {
         let uuid = json!({"type": "string", "format": "uuid"});
         operation.header(
@@ -257,23 +263,23 @@ impl Described for Once {
         );
         let text = json!({"type": "string"});
         operation.header("Idempotency-Key", "An alias of Flotilla-Request-Id. Ignored unless it is a UUIDv7.", text);
-        operation.gives("Flotilla-Request-Id");
+        operation.response_header("Flotilla-Request-Id");
     }
 }
 
-impl Described for Changing {
+impl OperationPart for ChangeHeaders {
     fn describe(operation: &mut Operation<'_>) {
-        Once::describe(operation);
+        RequestIdHeader::describe(operation);
         let text = json!({"type": "string"});
         operation.header("If-Match", "The record's ETag. The call fails if the revision differs (412).", text);
         if operation.method == Method::Put {
-            operation.gives("ETag");
+            operation.response_header("ETag");
         }
     }
 }
 
 /// Reads `Flotilla-Request-Id`, or else `Idempotency-Key`. The latter is ignored unless it is a UUIDv7.
-fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failed> {
+fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, ErrorResponse> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let version_7 = |text: &str| uuid::Uuid::try_parse(text).ok().filter(|id| id.get_version_num() == 7);
     if let Some(own) = text(REQUEST_ID) {
@@ -283,17 +289,19 @@ fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failed> {
     Ok(text("idempotency-key").and_then(version_7).map(|id| RequestId(id.as_u128())))
 }
 
-fn expected_revision(headers: &HeaderMap) -> Result<Option<LogIndex>, Failed> {
+fn expected_revision(headers: &HeaderMap) -> Result<Option<LogIndex>, ErrorResponse> {
     let Some(value) = headers.get("if-match") else { return Ok(None) };
     let text = value.to_str().unwrap_or_default().trim();
     if text == "*" {
         return Ok(None);
     }
     let number = text.trim_start_matches("W/").trim_matches('"').parse();
-    number.map(Some).map_err(|_| Failed(ApiError::new(Code::Invalid, format!("If-Match: {text:?} is not a revision"))))
+    number
+        .map(Some)
+        .map_err(|_| ErrorResponse(ApiError::new(Code::Invalid, format!("If-Match: {text:?} is not a revision"))))
 }
 
-fn shown_id(id: RequestId) -> String {
+fn format_request_id(id: RequestId) -> String {
     uuid::Uuid::from_u128(id.0).to_string()
 }
 

@@ -8,20 +8,20 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::extract::{FromJsonBody, deserialize_body};
 use super::json::{Filesystem, known};
-use super::page::{Received, typed};
 use crate::error::ApiError;
 use crate::service::record_input::{folder_spec, role_spec};
-use crate::service::records::{Administered, named_by};
-use crate::service::{Caller, Changed, Service};
+use crate::service::records::{RecordPolicy, visible_referrers};
+use crate::service::{AppliedChange, Caller, Service};
 
 /// The JSON representation of a kind of record.
-pub(super) trait Shape: Administered {
+pub(super) trait JsonRecord: RecordPolicy {
     /// The field that holds the record's name.
     const KEY: &'static str;
 
     /// The request body.
-    type Body: Received + JsonSchema + Send;
+    type Body: FromJsonBody + JsonSchema + Send;
     /// The response body.
     type Shown: Serialize + JsonSchema + Send;
 
@@ -30,32 +30,32 @@ pub(super) trait Shape: Administered {
     fn show(caller: &Caller, state: &State, row: &Record<Self>) -> Self::Shown;
 
     /// Runs the extra checks that apply only to records in a dump.
-    fn judge_row(_body: &Self::Body) -> Result<(), ApiError> {
+    fn validate_dump_row(_body: &Self::Body) -> Result<(), ApiError> {
         Ok(())
     }
     /// Returns whether the body omits a field whose stored value a replacement must keep.
-    fn is_silent(_body: &Self::Body) -> bool {
+    fn omits_fields(_body: &Self::Body) -> bool {
         false
     }
     /// Copies the omitted fields from the stored record.
-    fn keep(&mut self, _stored: &Self) {}
+    fn fill_omitted(&mut self, _stored: &Self) {}
 }
 
-/// Replaces a record. If `was_silent` is set, the omitted fields are copied from the current record.
-pub(super) async fn replace<S: Shape>(
+/// Replaces a record. If `has_omissions` is set, the omitted fields are copied from the current record.
+pub(super) async fn replace<S: JsonRecord>(
     service: &Service,
     caller: &Caller,
     id: Option<RequestId>,
     name: Name,
     expected: Option<LogIndex>,
-    (spec, was_silent): (S, bool),
-) -> Result<Changed, ApiError> {
-    if !was_silent {
+    (spec, has_omissions): (S, bool),
+) -> Result<AppliedChange, ApiError> {
+    if !has_omissions {
         return service.replace_record(caller, id, name, expected, spec).await;
     }
     let edit = |stored: &mut S| {
         let mut spec = spec.clone();
-        spec.keep(stored);
+        spec.fill_omitted(stored);
         *stored = spec;
         Ok(())
     };
@@ -63,11 +63,12 @@ pub(super) async fn replace<S: Shape>(
 }
 
 /// The output-only fields. They are accepted and dropped, so that a client can send back a record that it read.
-const MADE: [&str; 9] =
+const OUTPUT_ONLY: [&str; 9] =
     ["id", "created_at", "updated_at", "last_login", "revision", "has_password", "users", "admins", "used_quota"];
 
 /// The additional output-only fields of folders.
-const MADE_OF_FOLDERS: [&str; 5] = ["filesystem", "groups", "used_quota_size", "used_quota_files", "last_quota_update"];
+const FOLDER_OUTPUT_ONLY: [&str; 5] =
+    ["filesystem", "groups", "used_quota_size", "used_quota_files", "last_quota_update"];
 
 /// The fields common to all records.
 #[derive(Clone, Serialize, JsonSchema)]
@@ -98,19 +99,19 @@ pub(super) struct FolderBody {
 }
 
 fn folder_fields(schema: &mut Schema) {
-    known::taken(schema, &[&MADE[..], &MADE_OF_FOLDERS[..]].concat(), &[]);
-    known::needed(schema, &["name"]);
+    known::add_ignored_fields(schema, &[&OUTPUT_ONLY[..], &FOLDER_OUTPUT_ONLY[..]].concat(), &[]);
+    known::set_required(schema, &["name"]);
 }
 
-impl Received for FolderBody {
-    fn receive(mut body: Value) -> Result<Self, ApiError> {
+impl FromJsonBody for FolderBody {
+    fn from_json(mut body: Value) -> Result<Self, ApiError> {
         known::local_only(body.get("filesystem"), "filesystem.provider")?;
         if let Value::Object(fields) = &mut body {
-            for made in MADE_OF_FOLDERS {
+            for made in FOLDER_OUTPUT_ONLY {
                 fields.remove(made);
             }
         }
-        typed(known::strip_of(body, &MADE, &[], &[])?)
+        deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &[], &[])?)
     }
 }
 
@@ -133,7 +134,7 @@ pub(super) struct FolderShown {
     filesystem: Filesystem,
 }
 
-impl Shape for FolderSpec {
+impl JsonRecord for FolderSpec {
     const KEY: &'static str = "name";
 
     type Body = FolderBody;
@@ -152,7 +153,7 @@ impl Shape for FolderSpec {
             used_quota_size: 0,
             used_quota_files: 0,
             last_quota_update: 0,
-            groups: named_by(caller, state, RecordKind::Folder, &row.name).groups,
+            groups: visible_referrers(caller, state, RecordKind::Folder, &row.name).groups,
             filesystem: Filesystem::default(),
         }
     }
@@ -167,13 +168,13 @@ pub(super) struct RoleBody {
 }
 
 fn role_fields(schema: &mut Schema) {
-    known::taken(schema, &MADE, &[]);
-    known::needed(schema, &["name"]);
+    known::add_ignored_fields(schema, &OUTPUT_ONLY, &[]);
+    known::set_required(schema, &["name"]);
 }
 
-impl Received for RoleBody {
-    fn receive(body: Value) -> Result<Self, ApiError> {
-        typed(known::strip_of(body, &MADE, &[], &[])?)
+impl FromJsonBody for RoleBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &[], &[])?)
     }
 }
 
@@ -194,7 +195,7 @@ pub(super) struct RoleShown {
     users: Vec<String>,
 }
 
-impl Shape for RoleSpec {
+impl JsonRecord for RoleSpec {
     const KEY: &'static str = "name";
 
     type Body = RoleBody;
@@ -205,7 +206,7 @@ impl Shape for RoleSpec {
     }
 
     fn show(caller: &Caller, state: &State, row: &Record<Self>) -> RoleShown {
-        let by = named_by(caller, state, RecordKind::Role, &row.name);
+        let by = visible_referrers(caller, state, RecordKind::Role, &row.name);
         RoleShown {
             base: Base::of(row),
             name: row.name.to_string(),

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::document::{Described, Operation};
+use super::document::{Operation, OperationPart};
+use super::extract::{FromJsonBody, JsonBody, Page, deserialize_body};
 use super::json::known;
-use super::page::{Page, Received, Sent, typed};
-use super::reply::{Answer, Message, done};
-use super::{Changing, Failed, Once, Reading};
+use super::reply::{JsonResponse, Message, done};
+use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView};
 use crate::service::{Caller, Service};
@@ -36,39 +36,39 @@ pub(super) struct TokenMade {
 }
 
 /// The response of the only route that accepts a password.
-pub(super) struct LoggedIn(Answer<TokenMade>);
+pub(super) struct TokenResponse(JsonResponse<TokenMade>);
 
-impl axum::response::IntoResponse for LoggedIn {
+impl axum::response::IntoResponse for TokenResponse {
     fn into_response(self) -> axum::response::Response {
         self.0.into_response()
     }
 }
 
-impl Described for LoggedIn {
+impl OperationPart for TokenResponse {
     fn describe(operation: &mut Operation<'_>) {
         operation.by_password();
-        <Answer<TokenMade>>::describe(operation);
+        <JsonResponse<TokenMade>>::describe(operation);
     }
 }
 
 pub(super) async fn token(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-) -> Result<LoggedIn, Failed> {
+    id_header: RequestIdHeader,
+) -> Result<TokenResponse, ErrorResponse> {
     let access_token = secret();
     let hash = Sha256::digest(access_token.as_bytes());
-    let (changed, expires_at) = service.log_in(&caller, once.request_id, &hash).await?;
+    let (changed, expires_at) = service.log_in(&caller, id_header.request_id, &hash).await?;
     let made = TokenMade { access_token, expires_at: rfc3339(expires_at) };
-    Ok(LoggedIn(Answer::of(&changed, made).header("cache-control", "no-store")))
+    Ok(TokenResponse(JsonResponse::of(&changed, made).header("cache-control", "no-store")))
 }
 
 pub(super) async fn logout(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-) -> Result<Answer<Message>, Failed> {
-    let changed = service.log_out(&caller, once.request_id).await?;
+    id_header: RequestIdHeader,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let changed = service.log_out(&caller, id_header.request_id).await?;
     Ok(done(&changed, "Your token has been invalidated"))
 }
 
@@ -77,8 +77,8 @@ fn rfc3339(ms: u64) -> String {
     prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: 0 }.to_string()
 }
 
-const MADE: [&str; 6] = ["id", "key", "created_at", "updated_at", "last_use_at", "revision"];
-const UNSERVED: [&str; 1] = ["user"];
+const OUTPUT_ONLY: [&str; 6] = ["id", "key", "created_at", "updated_at", "last_use_at", "revision"];
+const UNSUPPORTED: [&str; 1] = ["user"];
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -102,12 +102,12 @@ impl Default for KeyBody {
 }
 
 fn fields(schema: &mut Schema) {
-    known::taken(schema, &MADE, &UNSERVED);
+    known::add_ignored_fields(schema, &OUTPUT_ONLY, &UNSUPPORTED);
 }
 
-impl Received for KeyBody {
-    fn receive(body: Value) -> Result<Self, ApiError> {
-        let body: KeyBody = typed(known::strip_of(body, &MADE, &UNSERVED, &[])?)?;
+impl FromJsonBody for KeyBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        let body: KeyBody = deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &UNSUPPORTED, &[])?)?;
         if body.scope != 1 {
             return Err(ApiError::field("scope", "only 1 (admin) is served in this version"));
         }
@@ -172,31 +172,31 @@ pub(super) struct KeyMade {
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    reading: Reading,
+    read_options: ReadOptions,
     page: Page,
-) -> Result<Answer<Vec<KeyShown>>, Failed> {
-    let (state, keys) = service.api_keys(&caller, page.parts(), reading.stale).await?;
-    Ok(Answer::at(state.applied_index(), keys.iter().map(KeyShown::of).collect()))
+) -> Result<JsonResponse<Vec<KeyShown>>, ErrorResponse> {
+    let (state, keys) = service.api_keys(&caller, page.parts(), read_options.stale).await?;
+    Ok(JsonResponse::at(state.applied_index(), keys.iter().map(KeyShown::of).collect()))
 }
 
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    reading: Reading,
+    read_options: ReadOptions,
     Path(id): Path<String>,
-) -> Result<Answer<KeyShown>, Failed> {
-    let (state, key) = service.api_key(&caller, &id, reading.stale).await?;
-    Ok(Answer::at(state.applied_index(), KeyShown::of(&key)).revision(key.revision))
+) -> Result<JsonResponse<KeyShown>, ErrorResponse> {
+    let (state, key) = service.api_key(&caller, &id, read_options.stale).await?;
+    Ok(JsonResponse::at(state.applied_index(), KeyShown::of(&key)).revision(key.revision))
 }
 
 /// Creates an API key. Its id is derived from the request id, so that a retry finds the same key.
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-    Sent(body): Sent<KeyBody>,
-) -> Result<Answer<KeyMade, 201>, Failed> {
-    let request = once.request_id.unwrap_or_else(new_request_id);
+    id_header: RequestIdHeader,
+    JsonBody(body): JsonBody<KeyBody>,
+) -> Result<JsonResponse<KeyMade, 201>, ErrorResponse> {
+    let request = id_header.request_id.unwrap_or_else(new_request_id);
     let id = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(request.0.to_be_bytes());
     let id = name::record_name(&format!("k{id}")).map_err(ApiError::from)?;
     let key = secret();
@@ -204,33 +204,35 @@ pub(super) async fn create(
     let changed = service.create_api_key(&caller, Some(request), id.clone(), &hash, body.into()).await?;
     if service.local_state().token_by_hash(&hash).is_none() {
         let text = format!("API key {id} was made by this request before: it is not shown again");
-        return Err(changed.behind(ApiError::new(Code::AlreadyExists, text)).into());
+        return Err(changed.error_after(ApiError::new(Code::AlreadyExists, text)).into());
     }
-    let message = format!("API key created. This is the only time it is shown.{}", service.power_of(&id));
-    let answer = Answer::of(&changed, KeyMade { message, key: format!("{id}.{key}") });
+    let message = format!("API key created. This is the only time it is shown.{}", service.full_access_warning(&id));
+    let answer = JsonResponse::of(&changed, KeyMade { message, key: format!("{id}.{key}") });
     Ok(answer.header("location", &format!("/api/v2/apikeys/{id}")).header("x-object-id", id.as_str()))
 }
 
 pub(super) async fn replace(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    changing: Changing,
+    change_headers: ChangeHeaders,
     Path(id): Path<String>,
-    Sent(body): Sent<KeyBody>,
-) -> Result<Answer<Message>, Failed> {
+    JsonBody(body): JsonBody<KeyBody>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
     let id = name::record_name(&id).map_err(ApiError::from)?;
-    let changed =
-        service.update_api_key(&caller, changing.request_id, id, changing.expected_revision, body.into()).await?;
+    let changed = service
+        .update_api_key(&caller, change_headers.request_id, id, change_headers.expected_revision, body.into())
+        .await?;
     Ok(done(&changed, "API key updated").revision(changed.index))
 }
 
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    changing: Changing,
+    change_headers: ChangeHeaders,
     Path(id): Path<String>,
-) -> Result<Answer<Message>, Failed> {
+) -> Result<JsonResponse<Message>, ErrorResponse> {
     let id = name::record_name(&id).map_err(ApiError::from)?;
-    let changed = service.delete_api_key(&caller, changing.request_id, &id, changing.expected_revision).await?;
+    let changed =
+        service.delete_api_key(&caller, change_headers.request_id, &id, change_headers.expected_revision).await?;
     Ok(done(&changed, "API key deleted"))
 }

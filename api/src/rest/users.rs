@@ -9,12 +9,12 @@ use flotilla_model::User;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::extract::{JsonBody, Page, QueryParams};
 use super::json::{UserBody, UserShown};
-use super::page::{Asked, Page, Sent};
-use super::reply::{Answer, Message, done};
-use super::{Changing, Failed, Once, Reading};
+use super::reply::{JsonResponse, Message, done};
+use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::users::{Created, Unsaid, Wanted};
+use crate::service::users::{CreatedUser, OmittedFields, UserFilter};
 use crate::service::{Caller, Service};
 
 /// Builds a user's response body, including its quota usage.
@@ -34,39 +34,39 @@ pub(super) struct Filter {
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    reading: Reading,
+    read_options: ReadOptions,
     page: Page,
-    Asked(filter): Asked<Filter>,
-) -> Result<Answer<Vec<UserShown>>, Failed> {
+    QueryParams(filter): QueryParams<Filter>,
+) -> Result<JsonResponse<Vec<UserShown>>, ErrorResponse> {
     // Refuse an empty filter. It is more likely an unset variable than a request for all users.
     let role = filter.role.map(|role| name::record_name(&role).map_err(|error| ApiError::field("role", error.reason)));
     let username = filter.username.map(|name| name::username(&name)).transpose().map_err(ApiError::from)?;
-    let wanted = Wanted { role: role.transpose()?, username };
-    let (state, users) = service.list_users(&caller, page.parts(), wanted, reading.stale).await?;
-    Ok(Answer::at(state.applied_index(), users.iter().map(|user| shown(&service, &state, user)).collect()))
+    let wanted = UserFilter { role: role.transpose()?, username };
+    let (state, users) = service.list_users(&caller, page.parts(), wanted, read_options.stale).await?;
+    Ok(JsonResponse::at(state.applied_index(), users.iter().map(|user| shown(&service, &state, user)).collect()))
 }
 
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    reading: Reading,
+    read_options: ReadOptions,
     Path(username): Path<String>,
-) -> Result<Answer<UserShown>, Failed> {
-    let (state, user) = service.user(&caller, &username, reading.stale).await?;
-    Ok(Answer::at(state.applied_index(), shown(&service, &state, &user)).revision(user.revision))
+) -> Result<JsonResponse<UserShown>, ErrorResponse> {
+    let (state, user) = service.user(&caller, &username, read_options.stale).await?;
+    Ok(JsonResponse::at(state.applied_index(), shown(&service, &state, &user)).revision(user.revision))
 }
 
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-    Sent(body): Sent<UserBody>,
-) -> Result<Answer<UserShown, 201>, Failed> {
+    id_header: RequestIdHeader,
+    JsonBody(body): JsonBody<UserBody>,
+) -> Result<JsonResponse<UserShown, 201>, ErrorResponse> {
     let username = name::username(&body.username).map_err(ApiError::from)?;
     let spec = service.spec(&username, body.into()).await?;
-    let created = service.create_user(&caller, once.request_id, username.clone(), spec).await?;
-    let Created { changed, state, user } = created;
-    let answer = Answer::of(&changed, shown(&service, &state, &user)).revision(user.revision);
+    let created = service.create_user(&caller, id_header.request_id, username.clone(), spec).await?;
+    let CreatedUser { changed, state, user } = created;
+    let answer = JsonResponse::of(&changed, shown(&service, &state, &user)).revision(user.revision);
     Ok(answer.header("location", &super::reply::location("users", username.as_str())))
 }
 
@@ -80,28 +80,28 @@ pub(super) struct ReplaceQuery {
 pub(super) async fn replace(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    changing: Changing,
-    Asked(query): Asked<ReplaceQuery>,
+    change_headers: ChangeHeaders,
+    QueryParams(query): QueryParams<ReplaceQuery>,
     Path(username): Path<String>,
-    Sent(body): Sent<UserBody>,
-) -> Result<Answer<Message>, Failed> {
+    JsonBody(body): JsonBody<UserBody>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
     let username = name::username(&username).map_err(ApiError::from)?;
     if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
         return Err(ApiError::field("username", "a user cannot be renamed").into());
     }
     let status = body.status.is_none();
     let spec = service.spec(&username, body.into()).await?;
-    let unsaid = Unsaid { status, password: spec.record.password_hash.is_none() };
-    let (id, expected) = (changing.request_id, changing.expected_revision);
-    let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, unsaid).await?;
+    let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() };
+    let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
+    let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, omitted).await?;
     let revision = changed.index;
     if query.disconnect == 1 {
         let ended = service.disconnect_users(&caller, [&username]).await.map_err(|error| {
             let message = format!("user {username} is changed, but its sessions may go on: {}", error.message);
-            changed.behind(ApiError { message, ..error })
+            changed.error_after(ApiError { message, ..error })
         })?;
         if let Some(ended) = ended {
-            changed = changed.and(ended);
+            changed = changed.merge(ended);
         }
     }
     Ok(done(&changed, "User updated").revision(revision))
@@ -110,10 +110,11 @@ pub(super) async fn replace(
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    changing: Changing,
+    change_headers: ChangeHeaders,
     Path(username): Path<String>,
-) -> Result<Answer<Message>, Failed> {
+) -> Result<JsonResponse<Message>, ErrorResponse> {
     let username = name::username(&username).map_err(ApiError::from)?;
-    let changed = service.delete_user(&caller, changing.request_id, username, changing.expected_revision).await?;
+    let changed =
+        service.delete_user(&caller, change_headers.request_id, username, change_headers.expected_revision).await?;
     Ok(done(&changed, "User deleted"))
 }

@@ -20,61 +20,62 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-use super::places::{Place, Places, UnderWay};
+use super::limiter::{ConnectionLimiter, ConnectionPermit, InFlightGuard};
 use super::tls::{self, Tls};
 use crate::peer::CertificateName;
 
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]
-pub(super) struct Patience {
+pub(super) struct Timeouts {
     /// The timeout for the TLS handshake, and again for the first bytes.
     first_bytes: Duration,
     /// The timeout for a request's headers. It is also the idle timeout of an HTTP/1 connection.
     head: Duration,
 }
 
-impl Patience {
+impl Timeouts {
     /// The timeouts for remote users and programs.
-    pub(super) const USUAL: Patience = Patience { first_bytes: Duration::from_secs(10), head: Duration::from_secs(30) };
+    pub(super) const DEFAULT: Timeouts =
+        Timeouts { first_bytes: Duration::from_secs(10), head: Duration::from_secs(30) };
     /// The timeouts for nearby load balancers and probes, which send a single request.
-    pub(super) const SHORT: Patience = Patience { first_bytes: Duration::from_secs(2), head: Duration::from_secs(5) };
+    pub(super) const SHORT: Timeouts = Timeouts { first_bytes: Duration::from_secs(2), head: Duration::from_secs(5) };
 }
 
 const HEADER_COUNT: usize = 100;
 const HEADER_BYTES: usize = 32 * 1024;
 /// HTTP/2 limits per connection: concurrent streams, keepalive pings, and resets before it is closed.
-const STREAMS: u32 = 100;
+const MAX_STREAMS: u32 = 100;
 const PING_EVERY: Duration = Duration::from_secs(30);
 const PING_WITHIN: Duration = Duration::from_secs(20);
-const RESETS: usize = 100;
+const MAX_RESETS: usize = 100;
 /// The delay after a failed accept, such as when descriptors or memory run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
 
 /// A bound listener and its router.
-pub(super) struct Site {
+pub(super) struct HttpListener {
     pub listener: TcpListener,
     pub router: Router,
     pub tls: Option<Arc<Tls>>,
-    pub patience: Patience,
+    pub timeouts: Timeouts,
 }
 
-impl Site {
+impl HttpListener {
     /// Accepts connections until `stop` is cancelled, then waits for running requests.
     pub(super) async fn serve(self, stop: CancellationToken) {
-        let places = Arc::new(Places::default());
+        let limiter = Arc::new(ConnectionLimiter::default());
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => break,
-                accepted = next(&self.listener, &places) => accepted,
+                accepted = next(&self.listener, &limiter) => accepted,
             };
-            let Some((tcp, peer, place)) = accepted else { continue };
-            let (router, tls, patience) = (self.router.clone(), self.tls.clone(), self.patience);
+            let Some((tcp, peer, permit)) = accepted else { continue };
+            let (router, tls, timeouts) = (self.router.clone(), self.tls.clone(), self.timeouts);
             let stop = stop.clone();
             tokio::spawn(async move {
-                let place = Arc::new(place);
+                let permit = Arc::new(permit);
                 let ended = tokio::select! {
-                    ended = converse(tcp, peer, router, tls, patience, &place, &stop) => ended,
-                    () = place.gives_way() => Err("it had no request and gave way to another one".to_owned()),
+                    ended = handle_connection(tcp, peer, router, tls, timeouts, &permit, &stop) => ended,
+                    () = permit.evicted() => Err("it had no request and gave way to another one".to_owned()),
                 };
                 if let Err(error) = ended {
                     tracing::debug!(sender = "http", remote_addr = %peer, error, "connection ended");
@@ -82,14 +83,17 @@ impl Site {
             });
         }
         drop(self.listener);
-        places.emptied().await;
+        limiter.wait_empty().await;
     }
 }
 
-async fn next(listener: &TcpListener, places: &Arc<Places>) -> Option<(TcpStream, SocketAddr, Place)> {
+async fn next(
+    listener: &TcpListener,
+    limiter: &Arc<ConnectionLimiter>,
+) -> Option<(TcpStream, SocketAddr, ConnectionPermit)> {
     match listener.accept().await {
-        Ok((tcp, peer)) => match places.take(peer.ip()).await {
-            Some(place) => Some((tcp, peer, place)),
+        Ok((tcp, peer)) => match limiter.take(peer.ip()).await {
+            Some(permit) => Some((tcp, peer, permit)),
             None => {
                 tracing::debug!(sender = "http", remote_addr = %peer, "too many requests from there are under way");
                 None
@@ -103,23 +107,23 @@ async fn next(listener: &TcpListener, places: &Arc<Places>) -> Option<(TcpStream
     }
 }
 
-async fn converse(
+async fn handle_connection(
     tcp: TcpStream,
     peer: SocketAddr,
     router: Router,
     tls: Option<Arc<Tls>>,
-    patience: Patience,
-    place: &Arc<Place>,
+    timeouts: Timeouts,
+    permit: &Arc<ConnectionPermit>,
     stop: &CancellationToken,
 ) -> Result<(), String> {
     let _ = tcp.set_nodelay(true);
     match tls {
-        None => speak(tcp, answering(router, peer, None, place), patience, stop).await,
+        None => serve_http(tcp, connection_service(router, peer, None, permit), timeouts, stop).await,
         Some(tls) => {
-            let shaken = tokio::time::timeout(patience.first_bytes, tls.acceptor().accept(tcp)).await;
+            let shaken = tokio::time::timeout(timeouts.first_bytes, tls.acceptor().accept(tcp)).await;
             let stream = shaken.map_err(|_| "TLS handshake took too long")?.map_err(|e| format!("TLS: {e}"))?;
             let name = tls::name_of(stream.get_ref().1.peer_certificates());
-            speak(stream, answering(router, peer, name, place), patience, stop).await
+            serve_http(stream, connection_service(router, peer, name, permit), timeouts, stop).await
         }
     }
 }
@@ -140,36 +144,36 @@ macro_rules! finish {
 }
 
 /// Serves HTTP/1 or HTTP/2, depending on the first bytes. HTTP/2 starts with `PRI`, which is not an HTTP/1 method.
-async fn speak(
+async fn serve_http(
     mut io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    answering: Answering,
-    patience: Patience,
+    conn_service: ConnectionService,
+    timeouts: Timeouts,
     stop: &CancellationToken,
 ) -> Result<(), String> {
     let mut first = [0; 3];
     tokio::select! {
         // No request has arrived, so closing loses nothing.
         () = stop.cancelled() => return Ok(()),
-        read = tokio::time::timeout(patience.first_bytes, io.read_exact(&mut first)) => {
+        read = tokio::time::timeout(timeouts.first_bytes, io.read_exact(&mut first)) => {
             read.map_err(|_| "no request in time")?.map_err(|e| e.to_string())?;
         }
     }
     let (reader, writer) = tokio::io::split(io);
     let io = TokioIo::new(tokio::io::join(Cursor::new(first).chain(reader), writer));
-    let service = service_fn(move |request| answer(answering.clone(), request));
+    let service = service_fn(move |request| answer(conn_service.clone(), request));
     let served = if &first == b"PRI" {
         let mut http = http2::Builder::new(TokioExecutor::new());
         http.timer(TokioTimer::new())
-            .max_concurrent_streams(STREAMS)
+            .max_concurrent_streams(MAX_STREAMS)
             .max_header_list_size(HEADER_BYTES as u32)
-            .max_pending_accept_reset_streams(RESETS)
+            .max_pending_accept_reset_streams(MAX_RESETS)
             .keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_WITHIN);
         finish!(http.serve_connection(io, service), stop)
     } else {
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
-            .header_read_timeout(patience.head)
+            .header_read_timeout(timeouts.head)
             .max_headers(HEADER_COUNT)
             .max_buf_size(HEADER_BYTES);
         finish!(http.serve_connection(io, service), stop)
@@ -179,37 +183,42 @@ async fn speak(
 
 /// The router and the permit of one connection.
 #[derive(Clone)]
-struct Answering {
+struct ConnectionService {
     router: Router,
-    place: Arc<Place>,
+    permit: Arc<ConnectionPermit>,
 }
 
-fn answering(router: Router, peer: SocketAddr, name: Option<CertificateName>, place: &Arc<Place>) -> Answering {
+fn connection_service(
+    router: Router,
+    peer: SocketAddr,
+    name: Option<CertificateName>,
+    permit: &Arc<ConnectionPermit>,
+) -> ConnectionService {
     let router = router.layer(axum::Extension(ConnectInfo(peer)));
     let router = match name {
         Some(name) => router.layer(axum::Extension(name)),
         None => router,
     };
-    Answering { router, place: Arc::clone(place) }
+    ConnectionService { router, permit: Arc::clone(permit) }
 }
 
 async fn answer(
-    answering: Answering,
+    conn_service: ConnectionService,
     request: http::Request<Incoming>,
-) -> Result<http::Response<Answered>, Infallible> {
+) -> Result<http::Response<GuardedBody>, Infallible> {
     // The connection was evicted and is about to close. Do not start the request.
-    let Some(under_way) = answering.place.begin() else { return std::future::pending().await };
-    let response = answering.router.oneshot(request).await?;
-    Ok(response.map(|body| Answered { body, _under_way: under_way }))
+    let Some(in_flight) = conn_service.permit.begin() else { return std::future::pending().await };
+    let response = conn_service.router.oneshot(request).await?;
+    Ok(response.map(|body| GuardedBody { body, _in_flight: in_flight }))
 }
 
 /// A response body that keeps its request in flight until it is dropped, which matters for long streams.
-struct Answered {
+struct GuardedBody {
     body: Body,
-    _under_way: UnderWay,
+    _in_flight: InFlightGuard,
 }
 
-impl hyper::body::Body for Answered {
+impl hyper::body::Body for GuardedBody {
     type Data = axum::body::Bytes;
     type Error = axum::Error;
 

@@ -19,21 +19,21 @@ use tokio_util::sync::CancellationToken;
 use crate::peer::LocalUser;
 
 /// The maximum number of concurrent connections.
-const CONNECTIONS: usize = 16;
+const MAX_CONNECTIONS: usize = 16;
 /// The timeout for an HTTP/1 request's headers. It is also the idle timeout.
-const HEAD: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(200);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The bound local socket. Only its owner can open it, and it is removed at shutdown.
-pub(super) struct LocalSite {
+pub(super) struct LocalListener {
     listener: UnixListener,
     path: PathBuf,
     router: Router,
 }
 
-impl LocalSite {
+impl LocalListener {
     /// Binds the socket, replacing a stale one. The data folder's lock ensures that no other process uses it.
-    pub(super) fn bind(path: &Path, router: Router) -> std::io::Result<LocalSite> {
+    pub(super) fn bind(path: &Path, router: Router) -> std::io::Result<LocalListener> {
         let named = |error: std::io::Error| {
             std::io::Error::new(error.kind(), format!("local socket {}: {error}", path.display()))
         };
@@ -44,24 +44,24 @@ impl LocalSite {
         let listener = UnixListener::bind(path).map_err(named)?;
         // A client may connect before the mode is set, but its uid is still checked.
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).map_err(named)?;
-        Ok(LocalSite { listener, path: path.to_owned(), router })
+        Ok(LocalListener { listener, path: path.to_owned(), router })
     }
 
     /// Serves gRPC and REST. HTTP/1 works too, for `curl --unix-socket`.
     pub(super) async fn serve(self, stop: CancellationToken) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS));
+        let limiter = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => break,
-                accepted = next(&self.listener, &places) => accepted,
+                accepted = next(&self.listener, &limiter) => accepted,
             };
-            let Some((stream, user, place)) = accepted else { continue };
+            let Some((stream, user, permit)) = accepted else { continue };
             let router = self.router.clone().layer(axum::Extension(user));
             let stop = stop.clone();
             tokio::spawn(async move {
-                let _place = place;
+                let _place = permit;
                 let mut http = auto::Builder::new(TokioExecutor::new());
-                http.http1().timer(TokioTimer::new()).header_read_timeout(HEAD);
+                http.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
                 http.http2().timer(TokioTimer::new()).max_concurrent_streams(16);
                 let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
                 let mut served = std::pin::pin!(served);
@@ -79,20 +79,20 @@ impl LocalSite {
         }
         let _ = std::fs::remove_file(&self.path);
         // Each connection holds a permit, so this waits for all to close.
-        let _ = places.acquire_many(CONNECTIONS as u32).await;
+        let _ = limiter.acquire_many(MAX_CONNECTIONS as u32).await;
     }
 }
 
-type Place = tokio::sync::OwnedSemaphorePermit;
+type Permit = tokio::sync::OwnedSemaphorePermit;
 
 /// Accepts a connection. Returns `None` on an error, or if the peer is neither root nor the node's own user.
-async fn next(listener: &UnixListener, places: &Arc<Semaphore>) -> Option<(UnixStream, LocalUser, Place)> {
-    let place = Arc::clone(places).acquire_owned().await.ok()?;
+async fn next(listener: &UnixListener, limiter: &Arc<Semaphore>) -> Option<(UnixStream, LocalUser, Permit)> {
+    let permit = Arc::clone(limiter).acquire_owned().await.ok()?;
     let stream = match listener.accept().await {
         Ok((stream, _)) => stream,
         Err(error) => {
             tracing::warn!(sender = "http", %error, "local connections cannot be accepted");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             return None;
         }
     };
@@ -102,5 +102,5 @@ async fn next(listener: &UnixListener, places: &Arc<Semaphore>) -> Option<(UnixS
         tracing::warn!(sender = "http", user, "a connection to the local socket was refused");
         return None;
     }
-    Some((stream, LocalUser(user), place))
+    Some((stream, LocalUser(user), permit))
 }

@@ -31,7 +31,7 @@ pub enum TlsError {
 }
 
 /// The listener's certificates, key and trusted client CAs, as PEM.
-pub struct Material {
+pub struct TlsMaterial {
     /// The listener's certificate, followed by any intermediates.
     pub chain_pem: String,
     pub key_pem: String,
@@ -40,7 +40,7 @@ pub struct Material {
     pub require_client: bool,
 }
 
-impl Material {
+impl TlsMaterial {
     /// Checks that the leaf certificate is currently valid. Intermediates are not checked, because clients may not need
     /// all of them.
     pub fn check_validity(&self) -> Result<(), TlsError> {
@@ -63,12 +63,12 @@ pub struct Tls {
 }
 
 impl Tls {
-    pub fn new(material: &Material) -> Result<Arc<Tls>, TlsError> {
+    pub fn new(material: &TlsMaterial) -> Result<Arc<Tls>, TlsError> {
         Ok(Arc::new(Tls { config: ArcSwap::new(server_config(material)?) }))
     }
 
     /// Replaces the configuration for new connections. On an error, the old one stays in use.
-    pub fn replace(&self, material: &Material) -> Result<(), TlsError> {
+    pub fn replace(&self, material: &TlsMaterial) -> Result<(), TlsError> {
         self.config.store(server_config(material)?);
         Ok(())
     }
@@ -78,7 +78,7 @@ impl Tls {
     }
 }
 
-fn server_config(material: &Material) -> Result<Arc<ServerConfig>, TlsError> {
+fn server_config(material: &TlsMaterial) -> Result<Arc<ServerConfig>, TlsError> {
     let chain = certificates("certificate", &material.chain_pem)?;
     let leaf = chain.first().ok_or(TlsError::Empty("certificate"))?;
     let expires = validity(leaf)?.not_after.timestamp();
@@ -97,7 +97,7 @@ fn server_config(material: &Material) -> Result<Arc<ServerConfig>, TlsError> {
     Ok(Arc::new(config))
 }
 
-fn client_verifier(material: &Material) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
+fn client_verifier(material: &TlsMaterial) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
     let Some(pem) = &material.client_ca_pem else { return Ok(None) };
     let mut roots = RootCertStore::empty();
     for certificate in certificates("client CA", pem)? {

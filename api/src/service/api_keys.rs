@@ -9,9 +9,9 @@ use flotilla_model::{AdminSpec, Command, LogIndex, Name, RecordKind, RequestId, 
 
 use super::checks::optional_name;
 use super::records::missing;
-use super::rows::Rows;
-use super::{Caller, Changed, Service, checks};
-use crate::access::{Act, Verb};
+use super::rows::PageRequest;
+use super::{AppliedChange, Caller, Service, checks};
+use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
 
 /// The fields of an API key that a caller sets.
@@ -58,10 +58,10 @@ impl Service {
     pub async fn api_keys(
         &self,
         caller: &Caller,
-        rows: Rows,
+        rows: PageRequest,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<ApiKeyView>), ApiError> {
-        caller.may(Verb::Record(Act::List, KIND))?;
+        caller.authorize(Verb::Record(RecordAction::List, KIND))?;
         let state = self.state(stale).await?;
         let after = optional_name("after", &rows.after)?.map(|id| id.to_string());
         let behind = |after: Option<&String>| {
@@ -74,10 +74,10 @@ impl Service {
     }
 
     pub async fn api_key(&self, caller: &Caller, id: &str, stale: bool) -> Result<(Arc<State>, ApiKeyView), ApiError> {
-        caller.may(Verb::Record(Act::Get, KIND))?;
+        caller.authorize(Verb::Record(RecordAction::Get, KIND))?;
         let id = name::record_name(id)?;
         let state = self.state(stale).await?;
-        let found = shown(&state, &id)?;
+        let found = find_key(&state, &id)?;
         Ok((state, found))
     }
 
@@ -88,20 +88,20 @@ impl Service {
         id: Name,
         hash: &[u8],
         input: ApiKeyInput,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Create, KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Create, KIND))?;
         label(&input.label)?;
         let hash = Some(checks::hash(hash)?);
         // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
         let put = |_: &State| {
-            checks::ends_later(input.expires_at)?;
+            checks::future_expiry(input.expires_at)?;
             command(id, WriteCondition::Absent, hash, input)
         };
         self.change_on(caller, request, put).await
     }
 
     /// Returns a warning sentence if the key has full access, or else an empty string.
-    pub(crate) fn power_of(&self, id: &Name) -> String {
+    pub(crate) fn full_access_warning(&self, id: &Name) -> String {
         let state = self.local_state();
         let admin = state.api_key(id).and_then(|row| state.record::<AdminSpec>(row.admin()?));
         let admin = admin.filter(|admin| admin.spec.permissions.iter().any(|held| held == "*"));
@@ -115,8 +115,8 @@ impl Service {
         id: Name,
         expected: Option<LogIndex>,
         input: ApiKeyInput,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Update, KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Update, KIND))?;
         label(&input.label)?;
         let command = command(id, WriteCondition::of(expected), None, input)?;
         self.change(caller, request, command).await
@@ -130,10 +130,10 @@ impl Service {
         id: &Name,
         expected: Option<LogIndex>,
         edit: impl FnOnce(ApiKeyInput) -> Result<ApiKeyInput, ApiError>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Update, KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Update, KIND))?;
         let put = |state: &State| {
-            let there = shown(state, id)?;
+            let there = find_key(state, id)?;
             let before = there.input.label.clone();
             let input = edit(there.input)?;
             // Do not validate an unchanged label, so that other fields can still be edited.
@@ -151,8 +151,8 @@ impl Service {
         request: Option<RequestId>,
         id: &Name,
         expected_revision: Option<LogIndex>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Delete, KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Delete, KIND))?;
         let command = DeleteToken { name: Token::api_key_name(id), expected_revision };
         self.change(caller, request, Command::DeleteToken(command)).await
     }
@@ -168,8 +168,8 @@ fn label(text: &str) -> Result<(), ApiError> {
     }
 }
 
-fn shown(state: &State, id: &Name) -> Result<ApiKeyView, ApiError> {
-    state.api_key(id).and_then(|row| view(row)).ok_or_else(|| missing(KIND, id).judged_by(state))
+fn find_key(state: &State, id: &Name) -> Result<ApiKeyView, ApiError> {
+    state.api_key(id).and_then(|row| view(row)).ok_or_else(|| missing(KIND, id).at_state(state))
 }
 
 fn command(

@@ -11,7 +11,7 @@ use crate::error::ApiError;
 impl Service {
     /// Returns an immutable state that includes every change acknowledged before the call.
     pub async fn backup(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
-        caller.may(Verb::SaveBackup)?;
+        caller.authorize(Verb::SaveBackup)?;
         let state = self.state(false).await?;
         tracing::info!(
             sender = "backup",

@@ -38,7 +38,7 @@ pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
 }
 
 /// Validates the status in an update whose mask names it.
-pub(crate) fn said_status(number: Option<u32>) -> Result<Status, ApiError> {
+pub(crate) fn required_status(number: Option<u32>) -> Result<Status, ApiError> {
     status(number.ok_or_else(|| ApiError::field("status", "must be either disabled or enabled"))?)
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn optional_name(field: &str, text: &str) -> Result<Option<Name>, Api
 }
 
 /// Checks that a new token or key has not already expired. A common cause is seconds in place of milliseconds.
-pub(crate) fn ends_later(expires_at: u64) -> Result<(), ApiError> {
+pub(crate) fn future_expiry(expires_at: u64) -> Result<(), ApiError> {
     if expires_at == 0 || expires_at > wall_ms() {
         return Ok(());
     }

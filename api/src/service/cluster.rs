@@ -48,7 +48,7 @@ pub struct NodeView {
 impl Service {
     /// Returns the cluster's status. It works without a quorum, when operators need it most.
     pub async fn cluster_view(&self, caller: &Caller) -> Result<ClusterView, ApiError> {
-        caller.may(Verb::GetStatus)?;
+        caller.authorize(Verb::GetStatus)?;
         let storage_problems = self.storage_problems().await;
         let status = self.cluster.status();
         let state = self.cluster.state();
@@ -80,7 +80,7 @@ const STALE_MS: u64 = 1_000;
 
 /// Returns whether a leader is known and the read barrier of the caller's authentication succeeded.
 fn has_quorum(caller: &Caller, status: &flotilla_cluster::Status) -> bool {
-    !caller.unproven && status.leader.is_some()
+    !caller.without_quorum && status.leader.is_some()
 }
 
 fn notes(caller: &Caller, status: &flotilla_cluster::Status, state: &State) -> Vec<String> {
@@ -97,7 +97,7 @@ fn notes(caller: &Caller, status: &flotilla_cluster::Status, state: &State) -> V
     if let Some(age) = status.quorum_ack_age_ms.filter(|age| asks_others && *age > STALE_MS) {
         notes.push(format!("the leader has not heard from a quorum for {age} ms; this status may be old"));
     }
-    if notes.is_empty() && caller.unproven {
+    if notes.is_empty() && caller.without_quorum {
         notes.push("no quorum answers this node; this status may be old".to_owned());
     }
     // List unreachable nodes only when there is trouble. With a quorum, the log records which nodes are down.

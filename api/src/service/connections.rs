@@ -9,16 +9,16 @@ use flotilla_model::command::KillSession;
 use flotilla_model::{Command, NodeId, Refusal, RequestId, Session, SessionId, State, Username};
 use futures::future::{join, join_all};
 
-use super::{Caller, Changed, Service, union};
+use super::{AppliedChange, Caller, Service, change_each};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
 /// How long a session list waits for nodes to report activity.
-const DOINGS: Duration = Duration::from_secs(1);
+const ACTIVITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A session's activity, as reported by its node.
 #[derive(Debug, Default)]
-pub(crate) struct Doing {
+pub(crate) struct SessionActivity {
     /// The transfers in progress, or `None` if the node did not respond in time.
     pub transfers: Option<Vec<ActiveTransfer>>,
     /// The time of the client's last request, in ms since 1970. `None` if the node did not respond in time or its
@@ -33,37 +33,46 @@ impl Service {
         caller: &Caller,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<Session>>), ApiError> {
-        caller.may(Verb::ListSessions)?;
+        caller.authorize(Verb::ListSessions)?;
         let state = self.state(stale).await?;
         let sessions = state.live_sessions().filter(|session| caller.sees_session(&state, session)).cloned().collect();
         Ok((state, sessions))
     }
 
     /// Fetches each session's transfers and last request time from its node.
-    pub(crate) async fn doings(&self, sessions: &[Arc<Session>]) -> BTreeMap<SessionId, Doing> {
+    pub(crate) async fn session_activity(&self, sessions: &[Arc<Session>]) -> BTreeMap<SessionId, SessionActivity> {
         let nodes: BTreeSet<NodeId> = sessions.iter().map(|session| session.id.node).collect();
         let ask = async |node: NodeId| {
-            (node, join(self.cluster.transfers(node, DOINGS), self.cluster.last_requests(node, DOINGS)).await)
+            (
+                node,
+                join(
+                    self.cluster.transfers(node, ACTIVITY_TIMEOUT),
+                    self.cluster.last_requests(node, ACTIVITY_TIMEOUT),
+                )
+                .await,
+            )
         };
-        let told: BTreeMap<_, _> = join_all(nodes.into_iter().map(ask)).await.into_iter().collect();
-        let doing = |session: &Arc<Session>| {
-            let transfers = told[&session.id.node].0.as_ref().map(|_| Vec::new());
-            (session.id, Doing { transfers, last_request: None })
+        let reports: BTreeMap<_, _> = join_all(nodes.into_iter().map(ask)).await.into_iter().collect();
+        let activity = |session: &Arc<Session>| {
+            let transfers = reports[&session.id.node].0.as_ref().map(|_| Vec::new());
+            (session.id, SessionActivity { transfers, last_request: None })
         };
-        let mut doings: BTreeMap<_, _> = sessions.iter().map(doing).collect();
-        for (transfers, last_requests) in told.into_values() {
+        let mut activities: BTreeMap<_, _> = sessions.iter().map(activity).collect();
+        for (transfers, last_requests) in reports.into_values() {
             for transfer in transfers.into_iter().flatten() {
-                if let Some(own) = doings.get_mut(&transfer.session).and_then(|doing| doing.transfers.as_mut()) {
+                if let Some(own) =
+                    activities.get_mut(&transfer.session).and_then(|activity| activity.transfers.as_mut())
+                {
                     own.push(transfer);
                 }
             }
             for last in last_requests.into_iter().flatten() {
-                if let Some(doing) = doings.get_mut(&last.session) {
-                    doing.last_request = Some(last.at);
+                if let Some(activity) = activities.get_mut(&last.session) {
+                    activity.last_request = Some(last.at);
                 }
             }
         }
-        doings
+        activities
     }
 
     /// Ends all sessions of the given users. Returns `None` if there were none.
@@ -74,8 +83,8 @@ impl Service {
         &self,
         caller: &Caller,
         usernames: impl IntoIterator<Item = &Username>,
-    ) -> Result<Option<Changed>, ApiError> {
-        caller.may(Verb::UpdateUser)?;
+    ) -> Result<Option<AppliedChange>, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
         let state = self.local_state();
         let of_user = |username: &Username| state.user_sessions(username).map(|row| row.id).collect::<Vec<_>>();
         let sessions: Vec<SessionId> = usernames.into_iter().flat_map(of_user).collect();
@@ -85,7 +94,7 @@ impl Service {
             Err(error) if error.code == Code::NotFound => Ok(None),
             done => done.map(Some),
         };
-        union(sessions, kill).await
+        change_each(sessions, kill).await
     }
 
     pub async fn kill_session(
@@ -93,15 +102,15 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         session: SessionId,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::KillSession)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::KillSession)?;
         let kill = Command::KillSession(KillSession { session });
         if caller.role.is_none() {
             return self.change(caller, id, kill).await;
         }
         let seen = |state: &State| {
             let seen = state.session(session).filter(|row| caller.sees_session(state, row));
-            seen.map(|_| kill).ok_or_else(|| ApiError::from(Refusal::SessionNotFound { session }).judged_by(state))
+            seen.map(|_| kill).ok_or_else(|| ApiError::from(Refusal::SessionNotFound { session }).at_state(state))
         };
         self.change_on(caller, id, seen).await
     }

@@ -9,7 +9,7 @@ use flotilla_model::{Command, CommandOutput, LogIndex, NodeId, Username};
 use super::Service;
 
 /// How long a revoking reply waits for the nodes concerned.
-const REVOKE: Duration = Duration::from_secs(1);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
     /// Returns the nodes that have not confirmed their cuts up to `index`.
@@ -38,7 +38,7 @@ impl Service {
         if nodes.is_empty() {
             return Vec::new();
         }
-        let mut silent = self.cluster.cuts_effective(nodes, index, REVOKE).await;
+        let mut silent = self.cluster.cuts_effective(nodes, index, CONFIRM_TIMEOUT).await;
         if !silent.is_empty() {
             let state = self.cluster.state();
             silent.retain(|node| state.node(*node).is_some_and(|row| row.alive));

@@ -4,7 +4,7 @@
 
 mod log;
 mod search;
-mod told;
+mod text;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -13,55 +13,63 @@ use std::sync::Arc;
 use flotilla_model::{Event, EventsError, FieldChange, State};
 use futures::Stream;
 
-use self::told::Told;
+use self::text::EventText;
 use super::identity::split_actor;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-pub use search::Search;
+pub use search::EventFilter;
 
 /// The maximum number of events that a stream reads from the state at once.
 const BATCH: usize = 256;
 
 /// The part of the history to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum EventScope {
     /// All retained events, without gaps.
     All,
     /// Only administrative changes. Login events do not evict them.
     Changes,
 }
 
-impl Which {
-    /// Returns up to `most` retained events after `number`.
-    fn after(self, state: &State, number: u64, most: usize) -> Result<Vec<Arc<Event>>, EventsError> {
-        self.found(state, number, &Search::default(), most)
+impl EventScope {
+    /// Returns up to `max_events` retained events after `number`.
+    fn after(self, state: &State, number: u64, max_events: usize) -> Result<Vec<Arc<Event>>, EventsError> {
+        self.matching(state, number, &EventFilter::default(), max_events)
     }
 
-    fn found(self, state: &State, number: u64, search: &Search, most: usize) -> Result<Vec<Arc<Event>>, EventsError> {
+    fn matching(
+        self,
+        state: &State,
+        number: u64,
+        search: &EventFilter,
+        max_events: usize,
+    ) -> Result<Vec<Arc<Event>>, EventsError> {
         Ok(match self {
-            Which::All => state.events_after(number)?.filter(|event| search.finds(event)).take(most).cloned().collect(),
-            Which::Changes => {
-                state.changes_after(number)?.filter(|event| search.finds(event)).take(most).cloned().collect()
+            EventScope::All => {
+                state.events_after(number)?.filter(|event| search.matches(event)).take(max_events).cloned().collect()
+            }
+            EventScope::Changes => {
+                state.changes_after(number)?.filter(|event| search.matches(event)).take(max_events).cloned().collect()
             }
         })
     }
 
     fn compacted_through(self, state: &State) -> u64 {
         match self {
-            Which::All => state.events_compacted_through(),
-            Which::Changes => state.changes_compacted_through(),
+            EventScope::All => state.events_compacted_through(),
+            EventScope::Changes => state.changes_compacted_through(),
         }
     }
 }
 
-/// The prefix of resume tokens for [`Which::Changes`]. On its own, it starts at the oldest retained change.
+/// The prefix of resume tokens for [`EventScope::Changes`]. On its own, it starts at the oldest retained change.
 const CHANGES: &str = "changes";
 
 /// A position in the history: the cluster id, and the number and hash of the last event read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken {
-    which: Which,
+    scope: EventScope,
     cluster: String,
     number: u64,
     hash: [u8; 32],
@@ -69,7 +77,7 @@ pub struct ResumeToken {
 
 impl std::fmt::Display for ResumeToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.which == Which::Changes {
+        if self.scope == EventScope::Changes {
             write!(f, "{CHANGES}:")?;
         }
         write!(f, "{}.{}.{}", self.cluster, self.number, hex::encode(self.hash))
@@ -79,9 +87,9 @@ impl std::fmt::Display for ResumeToken {
 impl ResumeToken {
     pub fn parse(text: &str) -> Result<ResumeToken, ApiError> {
         let bad = || ApiError::field("resume_token", "expected CLUSTER_ID.NUMBER.HASH");
-        let (which, text) = match text.strip_prefix(CHANGES).and_then(|rest| rest.strip_prefix(':')) {
-            Some(rest) => (Which::Changes, rest),
-            None => (Which::All, text),
+        let (scope, text) = match text.strip_prefix(CHANGES).and_then(|rest| rest.strip_prefix(':')) {
+            Some(rest) => (EventScope::Changes, rest),
+            None => (EventScope::All, text),
         };
         let mut parts = text.rsplitn(3, '.');
         let (Some(hash), Some(number), Some(cluster)) = (parts.next(), parts.next(), parts.next()) else {
@@ -89,16 +97,16 @@ impl ResumeToken {
         };
         let hash = hex::FromHex::from_hex(hash).map_err(|_| bad())?;
         let number = number.parse().map_err(|_| bad())?;
-        Ok(ResumeToken { which, cluster: cluster.to_owned(), number, hash })
+        Ok(ResumeToken { scope, cluster: cluster.to_owned(), number, hash })
     }
 
     /// Returns the token of a reader that has seen all events through `number`.
-    fn at(state: &State, which: Which, number: u64) -> Option<ResumeToken> {
-        let (number, hash) = match which {
-            Which::All => (number, state.event_hash(number)?),
-            Which::Changes => state.last_change_through(number),
+    fn at(state: &State, scope: EventScope, number: u64) -> Option<ResumeToken> {
+        let (number, hash) = match scope {
+            EventScope::All => (number, state.event_hash(number)?),
+            EventScope::Changes => state.last_change_through(number),
         };
-        Some(ResumeToken { which, cluster: cluster_id(state), number, hash })
+        Some(ResumeToken { scope, cluster: cluster_id(state), number, hash })
     }
 
     /// Checks that the token belongs to this history, and returns its event number.
@@ -107,8 +115,8 @@ impl ResumeToken {
             let text = format!("the resume token is from cluster {}, this is {}", self.cluster, cluster_id(state));
             return Err(ApiError { field: Some("resume_token".into()), ..ApiError::new(Code::Conflict, text) });
         }
-        self.which.after(state, self.number, 0)?;
-        if ResumeToken::at(state, self.which, self.number).is_none_or(|token| token != *self) {
+        self.scope.after(state, self.number, 0)?;
+        if ResumeToken::at(state, self.scope, self.number).is_none_or(|token| token != *self) {
             let text = format!("event {} differs here: the resume token is from another history", self.number);
             return Err(ApiError { field: Some("resume_token".into()), ..ApiError::new(Code::Conflict, text) });
         }
@@ -136,7 +144,7 @@ fn cluster_id(state: &State) -> String {
 
 /// The starting point of a read of the history.
 #[derive(Clone, Debug)]
-pub enum Since {
+pub enum EventCursor {
     /// Events with a greater number.
     Number(u64),
     /// All retained events.
@@ -148,21 +156,21 @@ pub enum Since {
     Token(ResumeToken),
 }
 
-impl Since {
+impl EventCursor {
     /// Parses a resume token, or returns `otherwise` if it is empty. `number` applies only to the token `changes`.
-    pub(crate) fn of(token: &str, number: Option<u64>, otherwise: Since) -> Result<Since, ApiError> {
+    pub(crate) fn of(token: &str, number: Option<u64>, otherwise: EventCursor) -> Result<EventCursor, ApiError> {
         match token {
             "" => Ok(otherwise),
-            CHANGES => Ok(Since::Changes(number.unwrap_or_default())),
-            token => ResumeToken::parse(token).map(Since::Token),
+            CHANGES => Ok(EventCursor::Changes(number.unwrap_or_default())),
+            token => ResumeToken::parse(token).map(EventCursor::Token),
         }
     }
 
-    fn which(&self) -> Which {
+    fn scope(&self) -> EventScope {
         match self {
-            Since::Number(_) | Since::Beginning | Since::Now => Which::All,
-            Since::Changes(_) => Which::Changes,
-            Since::Token(token) => token.which,
+            EventCursor::Number(_) | EventCursor::Beginning | EventCursor::Now => EventScope::All,
+            EventCursor::Changes(_) => EventScope::Changes,
+            EventCursor::Token(token) => token.scope,
         }
     }
 }
@@ -181,22 +189,22 @@ impl Service {
     pub async fn events(
         &self,
         caller: &Caller,
-        from: Since,
-        search: &Search,
+        from: EventCursor,
+        search: &EventFilter,
         limit: usize,
     ) -> Result<EventPage, ApiError> {
-        caller.may(Verb::ReadEvents)?;
+        caller.authorize(Verb::ReadEvents)?;
         let state = self.state(false).await?;
-        let which = from.which();
+        let scope = from.scope();
         let after = start(&state, from)?;
-        let events = which.found(&state, after, search, limit)?;
-        let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, which, event)).collect();
+        let events = scope.matching(&state, after, search, limit)?;
+        let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, scope, event)).collect();
         // Advance past events that did not match, so that the token survives their compaction.
-        let is_all = events.len() < limit && which == Which::All;
+        let is_all = events.len() < limit && scope == EventScope::All;
         let at = if is_all { state.last_event_number() } else { events.last().map_or(after, |event| event.number) };
         Ok(EventPage {
-            resume_token: ResumeToken::at(&state, which, at).map(|token| token.to_string()).unwrap_or_default(),
-            compacted_through: which.compacted_through(&state),
+            resume_token: ResumeToken::at(&state, scope, at).map(|token| token.to_string()).unwrap_or_default(),
+            compacted_through: scope.compacted_through(&state),
             last: state.last_event_number(),
             log_index: state.applied_index(),
             events,
@@ -208,51 +216,51 @@ impl Service {
     pub async fn watch_events(
         self: Arc<Self>,
         caller: Caller,
-        from: Since,
-        search: Search,
+        from: EventCursor,
+        search: EventFilter,
     ) -> Result<impl Stream<Item = Result<EventView, ApiError>> + Send + use<>, ApiError> {
-        caller.may(Verb::ReadEvents)?;
+        caller.authorize(Verb::ReadEvents)?;
         // The barrier ensures that all events acknowledged before the call are seen.
         let state = self.state(false).await?;
-        let which = from.which();
+        let scope = from.scope();
         let after = start(&state, from)?;
         // Fail before the stream starts, or the client would reconnect forever.
-        which.after(&state, after, 0)?;
+        scope.after(&state, after, 0)?;
         let applied = self.cluster.applied();
         let ready = Vec::new().into_iter();
-        let follow = Follow { service: self, caller, applied, which, search, after, ready, failed: false };
-        Ok(futures::stream::unfold(follow, Follow::next))
+        let follow = EventFollower { service: self, caller, applied, scope, search, after, ready, failed: false };
+        Ok(futures::stream::unfold(follow, EventFollower::next))
     }
 }
 
-fn start(state: &State, from: Since) -> Result<u64, ApiError> {
+fn start(state: &State, from: EventCursor) -> Result<u64, ApiError> {
     match from {
-        Since::Number(number) => Ok(number),
-        Since::Beginning => Ok(state.events_compacted_through()),
-        Since::Now => Ok(state.last_event_number()),
-        Since::Changes(0) => Ok(state.changes_compacted_through()),
-        Since::Changes(number) => Ok(number),
+        EventCursor::Number(number) => Ok(number),
+        EventCursor::Beginning => Ok(state.events_compacted_through()),
+        EventCursor::Now => Ok(state.last_event_number()),
+        EventCursor::Changes(0) => Ok(state.changes_compacted_through()),
+        EventCursor::Changes(number) => Ok(number),
         #[cfg(feature = "planted-bugs")]
-        Since::Token(token) if flotilla_model::planted::is("feed-duplicate") => {
+        EventCursor::Token(token) if flotilla_model::planted::is("feed-duplicate") => {
             Ok(token.number_in(state)?.saturating_sub(1).max(state.events_compacted_through()))
         }
-        Since::Token(token) => token.number_in(state),
+        EventCursor::Token(token) => token.number_in(state),
     }
 }
 
-struct Follow {
+struct EventFollower {
     service: Arc<Service>,
     caller: Caller,
     applied: tokio::sync::watch::Receiver<u64>,
-    which: Which,
-    search: Search,
+    scope: EventScope,
+    search: EventFilter,
     after: u64,
     ready: std::vec::IntoIter<EventView>,
     failed: bool,
 }
 
-impl Follow {
-    async fn next(mut self) -> Option<(Result<EventView, ApiError>, Follow)> {
+impl EventFollower {
+    async fn next(mut self) -> Option<(Result<EventView, ApiError>, EventFollower)> {
         loop {
             if self.failed {
                 return None;
@@ -275,10 +283,10 @@ impl Follow {
 
     /// Buffers the next matching events, and returns whether there were any.
     fn read(&mut self) -> Result<bool, ApiError> {
-        self.caller = self.service.again(&self.caller, Verb::ReadEvents)?;
+        self.caller = self.service.reauthorize(&self.caller, Verb::ReadEvents)?;
         let state = self.service.local_state();
-        let events = self.which.found(&state, self.after, &self.search, BATCH)?;
-        let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, self.which, event)).collect();
+        let events = self.scope.matching(&state, self.after, &self.search, BATCH)?;
+        let events: Vec<EventView> = events.iter().map(|event| EventView::of(&state, self.scope, event)).collect();
         if events.is_empty() {
             // No new event matches. Do not scan them again.
             self.after = self.after.max(state.last_event_number());
@@ -306,21 +314,21 @@ pub struct EventView {
 }
 
 impl EventView {
-    fn of(state: &State, which: Which, event: &Event) -> EventView {
+    fn of(state: &State, scope: EventScope, event: &Event) -> EventView {
         let (actor, source) = split_actor(&event.actor);
-        let token = ResumeToken { which, cluster: cluster_id(state), number: event.number, hash: event.hash };
-        let told = Told::of(&event.fact);
+        let token = ResumeToken { scope, cluster: cluster_id(state), number: event.number, hash: event.hash };
+        let event_text = EventText::of(&event.fact);
         EventView {
             number: event.number,
             log_index: event.index,
             timestamp: event.wall.0,
-            kind: told.kind,
+            kind: event_text.kind,
             actor: actor.to_owned(),
             source: source.to_owned(),
-            object_type: told.object_type,
-            object_name: told.object_name,
-            changes: told.changes,
-            details: told.details.into_iter().collect(),
+            object_type: event_text.object_type,
+            object_name: event_text.object_name,
+            changes: event_text.changes,
+            details: event_text.details.into_iter().collect(),
             hash: event.hash,
             resume_token: token.to_string(),
         }
@@ -333,8 +341,8 @@ mod tests {
 
     #[test]
     fn a_resume_token_reads_as_it_was_written_and_nothing_else_reads() {
-        for which in [Which::All, Which::Changes] {
-            let token = ResumeToken { which, cluster: "a.b".into(), number: 7, hash: [0xab; 32] };
+        for scope in [EventScope::All, EventScope::Changes] {
+            let token = ResumeToken { scope, cluster: "a.b".into(), number: 7, hash: [0xab; 32] };
             assert_eq!(ResumeToken::parse(&token.to_string()).expect("reads"), token);
         }
         for bad in ["", "a", "a.1", "a.x.00", &format!("a.1.{}", "z".repeat(64)), &format!("a.1.{}", "é".repeat(32))] {

@@ -8,21 +8,25 @@ use flotilla_model::command::{ResealSecrets, UserChange};
 use flotilla_model::{Command, Root, SealedSecret, State, Username};
 use serde_json::Value;
 
-use super::{Caller, Service, asked};
+use super::{Caller, Service, request_context};
 use crate::error::{ApiError, Code};
 
 /// The number of secrets resealed per command. Each has at most 16 KiB.
-const RESEALED_AT_ONCE: usize = 32;
-const TRIED_WITHIN: Duration = Duration::from_secs(5);
+const RESEAL_BATCH: usize = 32;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Validates, seals and reads per-user storage settings. Validation errors have the form `field: reason`.
 #[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
     /// Returns the user's home, and the sealed settings if they changed. Omitted secrets are taken from `before`.
-    fn seal(&self, name: &str, said: &Value, before: Option<&SealedSecret>)
-    -> Result<Described<Root>, FilesystemError>;
+    fn seal(
+        &self,
+        name: &str,
+        settings: &Value,
+        before: Option<&SealedSecret>,
+    ) -> Result<WithSecret<Root>, FilesystemError>;
     /// Probes the store. Returns an error if the passphrase does not match its files, and `Some` for any other problem.
-    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError>;
+    async fn probe(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError>;
     /// Returns the settings without their secrets.
     fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError>;
     /// Seals the settings again with the current cluster key.
@@ -51,14 +55,14 @@ impl From<FilesystemError> for ApiError {
 
 /// A value with the user's sealed `filesystem` settings, if they changed.
 #[derive(Clone, Debug)]
-pub struct Described<T> {
+pub struct WithSecret<T> {
     pub record: T,
     pub sealed: Option<Vec<u8>>,
 }
 
-impl<T> From<T> for Described<T> {
+impl<T> From<T> for WithSecret<T> {
     fn from(record: T) -> Self {
-        Described { record, sealed: None }
+        WithSecret { record, sealed: None }
     }
 }
 
@@ -82,7 +86,7 @@ impl Service {
         username: &Username,
         filesystem: &Value,
         home_dir: &str,
-    ) -> Result<Described<Root>, ApiError> {
+    ) -> Result<WithSecret<Root>, ApiError> {
         if is_local(filesystem) {
             // Ignoring the passphrase would store files in the clear while the operator thinks they are encrypted.
             let passphrase = &filesystem["cryptconfig"]["passphrase"];
@@ -90,9 +94,9 @@ impl Service {
                 let why = "with provider 0, choose a home on a storage that has a passphrase_file";
                 return Err(ApiError::field("filesystem.cryptconfig.passphrase", why));
             }
-            return self.local_home(username, home_dir).map(Described::from);
+            return self.local_home(username, home_dir).map(WithSecret::from);
         }
-        asked::with_password();
+        request_context::with_password();
         let state = self.state(false).await?;
         let before = state.filesystem(username).map(Arc::as_ref);
         Ok(self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before)?)
@@ -100,15 +104,18 @@ impl Service {
 
     /// Probes a newly set store. A wrong passphrase is an error. Other problems are warnings, because the store may be
     /// down or not yet created.
-    pub(super) async fn try_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
+    pub(super) async fn probe_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
         let secret = SealedSecret { name: SealedSecret::name_for(username), sealed: sealed.to_vec(), revision: 0 };
-        let tried =
-            tokio::time::timeout(asked::within(2 * TRIED_WITHIN) / 2, self.filesystems()?.try_out(&secret)).await;
+        let tried = tokio::time::timeout(
+            request_context::cap_timeout(2 * PROBE_TIMEOUT) / 2,
+            self.filesystems()?.probe(&secret),
+        )
+        .await;
         let tried = tried.unwrap_or_else(|_| {
             Ok(Some("the store does not answer: check the endpoint's scheme, host and port".into()))
         });
         if let Some(problem) = tried? {
-            asked::warn(format!("filesystem: {problem}"));
+            request_context::warn(format!("filesystem: {problem}"));
         }
         Ok(())
     }
@@ -123,7 +130,7 @@ impl Service {
         let (state, username) = (self.local_state(), change.username());
         if state.filesystem(username).and(state.user(username)).zip(home).is_some_and(|(user, home)| user.home != *home)
         {
-            asked::warn(format!(
+            request_context::warn(format!(
                 "filesystem: {username} has left its store. The files stay there, and its keys and passphrase are dropped"
             ));
         }
@@ -146,12 +153,12 @@ impl Service {
 
     pub(super) async fn reseal_filesystems(&self, caller: &Caller) -> Result<(), ApiError> {
         let names: Vec<String> = self.local_state().filesystems().map(|secret| secret.name.clone()).collect();
-        for batch in names.chunks(RESEALED_AT_ONCE) {
+        for batch in names.chunks(RESEAL_BATCH) {
             let (state, filesystems) = (self.local_state(), self.filesystems()?);
-            let anew =
+            let reseal =
                 |secret: &Arc<SealedSecret>| Ok((secret.name.clone(), secret.revision, filesystems.reseal(secret)?));
             let secrets: Result<Vec<_>, FilesystemError> =
-                batch.iter().filter_map(|name| state.secret(name)).map(anew).collect();
+                batch.iter().filter_map(|name| state.secret(name)).map(reseal).collect();
             let secrets = secrets?;
             if !secrets.is_empty() {
                 self.change(caller, None, Command::ResealSecrets(ResealSecrets { secrets })).await?;

@@ -15,13 +15,13 @@ use flotilla_model::{
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use super::{DEADLINE, STATUS_BARRIER, Service, asked, wall_ms};
+use super::{DEADLINE, STATUS_BARRIER, Service, request_context, wall_ms};
 use crate::access::{self, Credential, Verb};
 use crate::error::{ApiError, Code};
 use crate::peer::{CertificateName, LocalUser};
 
 /// How long a node without a quorum serves record reads. This bounds the use of a token that was revoked elsewhere.
-const REVOKED_READS: Duration = Duration::from_secs(60 * 60);
+const MAX_STALE_AUTH_AGE: Duration = Duration::from_secs(60 * 60);
 
 const PASSWORD_NEEDED: &str = "an admin's name and password are needed: Authorization: Basic";
 
@@ -43,12 +43,12 @@ pub struct Caller {
     /// Whether the caller's changes are parts of a bulk change.
     pub(crate) in_bulk: bool,
     /// Whether the caller was authenticated against the local state, because no quorum responded.
-    pub(crate) unproven: bool,
+    pub(crate) without_quorum: bool,
 }
 
 impl Caller {
     /// Checks that the caller is authorized for `verb`.
-    pub fn may(&self, verb: Verb) -> Result<(), ApiError> {
+    pub fn authorize(&self, verb: Verb) -> Result<(), ApiError> {
         let Some(permission) = verb.permission() else { return Ok(()) };
         if verb.concerns_all_users() && self.role.is_some() {
             let text = format!("{} has a role, and this concerns the users of all roles", self.name);
@@ -109,7 +109,7 @@ impl Service {
     /// Authenticates a request after a read barrier. So a token revoked through any node fails on its next call, and a
     /// valid one never fails because this node lags.
     ///
-    /// A verb that works without a quorum falls back to the local state. [`Service::still`] then checks again.
+    /// A verb that works without a quorum falls back to the local state. [`Service::recheck_caller`] then checks again.
     pub(crate) async fn identify(
         &self,
         headers: &http::HeaderMap,
@@ -121,13 +121,13 @@ impl Service {
             (Some(credential), _) => credential,
             (None, _) if verb == Some(Verb::Login) => return Err(refused(PASSWORD_NEEDED)),
             (None, Some(name)) => {
-                let judge = self.judge(verb).await?;
-                return self.says(&judge, by_certificate(&judge.state, &name.0, source));
+                let auth = self.auth_state(verb).await?;
+                return self.finish_authentication(&auth, by_certificate(&auth.state, &name.0, source));
             }
             (None, None) if origin.local.is_some() => {
-                let judge = self.judge(verb).await?;
+                let auth = self.auth_state(verb).await?;
                 let user = origin.local.map_or(0, |user| user.0);
-                return Ok(Caller { unproven: judge.unproven.is_some(), ..local(user, self.cluster.node()) });
+                return Ok(Caller { without_quorum: auth.barrier_error.is_some(), ..local(user, self.cluster.node()) });
             }
             (None, None) => {
                 let text = "a token is needed (Authorization: Bearer TOKEN), or a client certificate where the listener takes them";
@@ -141,50 +141,50 @@ impl Service {
                 Err(refused("only GET /api/v2/token accepts a password: use the token that it returns"))
             }
             (Credential::Bearer(token), verb) => {
-                let judge = self.judge(verb).await?;
+                let auth = self.auth_state(verb).await?;
                 let state = self.founded_state().await?;
-                self.says(&judge, by_token(&state, token, source))
+                self.finish_authentication(&auth, by_token(&state, token, source))
             }
             (Credential::ApiKey(text), verb) => {
-                let judge = self.judge(verb).await?;
-                self.says(&judge, by_api_key(&judge.state, text, source))
+                let auth = self.auth_state(verb).await?;
+                self.finish_authentication(&auth, by_api_key(&auth.state, text, source))
             }
         }
     }
 
     /// Rechecks a caller that was authenticated without a quorum, before the response is sent. The response may come
     /// from a newer state in which the caller is revoked.
-    pub(crate) fn still(&self, caller: &Caller, verb: Verb) -> Result<(), ApiError> {
-        let is_same = || self.again(caller, verb).is_ok_and(|now| now.role == caller.role);
-        if !caller.unproven || is_same() {
+    pub(crate) fn recheck_caller(&self, caller: &Caller, verb: Verb) -> Result<(), ApiError> {
+        let is_same = || self.reauthorize(caller, verb).is_ok_and(|now| now.role == caller.role);
+        if !caller.without_quorum || is_same() {
             return Ok(());
         }
         Err(ApiError::new(Code::Unavailable, "the caller's permissions changed during the call: try again"))
     }
 
     /// Authorizes the caller again by the local state, as open streams must. The returned caller may have another role.
-    pub(crate) fn again(&self, caller: &Caller, verb: Verb) -> Result<Caller, ApiError> {
+    pub(crate) fn reauthorize(&self, caller: &Caller, verb: Verb) -> Result<Caller, ApiError> {
         let state = self.local_state();
         let now = match (&caller.token, &caller.admin) {
             (Some(token), admin) => {
                 let row = state.token_by_hash(&token.hash).filter(|row| row.name == token.name);
                 let row = row.ok_or_else(|| refused("the token was revoked"))?;
-                holder(&state, row, admin.as_ref(), caller.source)?
+                caller_of_token(&state, row, admin.as_ref(), caller.source)?
             }
             (None, Some(name)) => {
                 let admin = state.record::<AdminSpec>(name);
-                let admin = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, caller.source));
+                let admin = admin.filter(|row| row.spec.status == Status::Enabled && allows_source(row, caller.source));
                 of_admin(admin.ok_or_else(|| refused("the admin is gone"))?, None, caller.source)
             }
             (None, None) => caller.clone(),
         };
-        now.may(verb)?;
+        now.authorize(verb)?;
         Ok(now)
     }
 
     /// Waits for a read barrier and returns the state to authenticate against.
-    async fn judge(&self, verb: Option<Verb>) -> Result<Judge, ApiError> {
-        let unproven = match verb.filter(|verb| verb.answers_without_quorum()) {
+    async fn auth_state(&self, verb: Option<Verb>) -> Result<AuthState, ApiError> {
+        let barrier_error = match verb.filter(|verb| verb.works_without_quorum()) {
             Some(verb) => {
                 let barrier = self.barrier(STATUS_BARRIER).await;
                 barrier.err().map(|error| (verb, error))
@@ -194,7 +194,7 @@ impl Service {
                 None
             }
         };
-        Ok(Judge { state: self.cluster.state(), unproven })
+        Ok(AuthState { state: self.cluster.state(), barrier_error })
     }
 
     /// Waits until the state has a token or a secret, and returns it. A founding node accepts calls before it has
@@ -210,7 +210,7 @@ impl Service {
                 applied.changed().await.ok()?;
             }
         };
-        let state = tokio::time::timeout(asked::within(DEADLINE), founded).await.ok().flatten();
+        let state = tokio::time::timeout(request_context::cap_timeout(DEADLINE), founded).await.ok().flatten();
         state.ok_or_else(|| {
             ApiError::new(Code::Unavailable, "the cluster is being set up, no token is known yet: try again")
         })
@@ -232,7 +232,7 @@ impl Service {
         attempt.counts();
         let state = self.cluster.state();
         let found = name::record_name(&name).ok().and_then(|name| state.record::<AdminSpec>(&name).cloned());
-        let admin = found.filter(|row| row.spec.status == Status::Enabled && admits(row, source));
+        let admin = found.filter(|row| row.spec.status == Status::Enabled && allows_source(row, source));
         match (self.verify(&state, &name, admin.as_deref(), &Secret::from(password)).await, &admin) {
             (Verdict::Right, Some(row)) => {
                 self.throttle.succeeded(ip, &name);
@@ -273,26 +273,26 @@ impl Service {
 }
 
 /// A state to authenticate against, which may be stale.
-struct Judge {
+struct AuthState {
     state: Arc<State>,
     /// The verb and the error, if the read barrier failed.
-    unproven: Option<(Verb, ApiError)>,
+    barrier_error: Option<(Verb, ApiError)>,
 }
 
 impl Service {
     /// Adjusts an authentication result if there was no quorum.
     ///
     /// A refusal becomes retryable, because this node may not have applied the caller's credential yet. Record reads
-    /// are refused after [`REVOKED_READS`].
-    fn says(&self, judge: &Judge, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
-        let Some((verb, why)) = &judge.unproven else { return found };
-        if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > REVOKED_READS) {
+    /// are refused after [`MAX_STALE_AUTH_AGE`].
+    fn finish_authentication(&self, auth: &AuthState, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
+        let Some((verb, why)) = &auth.barrier_error else { return found };
+        if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > MAX_STALE_AUTH_AGE) {
             let text =
                 format!("{why}; this node's state is too old to authorize reading records: use its local socket");
             return Err(ApiError { message: text, ..why.clone() });
         }
-        let admitted = found.and_then(|caller| caller.may(*verb).map(|()| caller));
-        let admitted = admitted.map(|caller| Caller { unproven: true, ..caller });
+        let admitted = found.and_then(|caller| caller.authorize(*verb).map(|()| caller));
+        let admitted = admitted.map(|caller| Caller { without_quorum: true, ..caller });
         admitted.map_err(|refusal| {
             tracing::debug!(%refusal, %why, "a caller cannot be judged without a quorum");
             let text = format!("{why}; this node does not know the caller and may lag: ask another one, or try again");
@@ -312,7 +312,7 @@ fn local(user: u32, node: NodeId) -> Caller {
         verified: None,
         source: None,
         in_bulk: false,
-        unproven: false,
+        without_quorum: false,
     }
 }
 
@@ -334,19 +334,19 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
 /// record also applies to the certificate.
 fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let admin = name::record_name(name).ok().and_then(|name| state.record::<AdminSpec>(&name));
-    if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && admits(row, source)) {
+    if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && allows_source(row, source)) {
         return Ok(of_admin(row, None, source));
     }
     let token = state.token(name).filter(|row| row.kind == TokenKind::Standing && admin.is_none());
     let nobody = || refused(format!("the client certificate names {name:?}, which is no active admin or token"));
-    let caller = holder(state, token.ok_or_else(nobody)?, None, source)?;
+    let caller = caller_of_token(state, token.ok_or_else(nobody)?, None, source)?;
     Ok(Caller { name: format!("admin certificate {name}"), ..caller })
 }
 
 fn by_token(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let hash: [u8; 32] = Sha256::digest(text.as_bytes()).into();
     let row = state.token_by_hash(&hash).ok_or_else(|| refused("unknown token"))?;
-    holder(state, row, None, source)
+    caller_of_token(state, row, None, source)
 }
 
 /// Authenticates `ID.KEY`, or `ID.KEY.ADMIN` for a key that is not bound to an admin.
@@ -357,11 +357,11 @@ fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<C
     let row = name::record_name(id).ok().and_then(|id| state.api_key(&id).cloned());
     let row = row.filter(|row| bool::from(row.hash.ct_eq(&hash))).ok_or_else(|| refused("unknown API key"))?;
     let admin = admin.map(name::record_name).transpose().map_err(|_| refused("unknown API key"))?;
-    holder(state, &row, admin.as_ref(), source)
+    caller_of_token(state, &row, admin.as_ref(), source)
 }
 
 /// Returns the caller that a token represents. `named` is the admin given in the API key header.
-fn holder(
+fn caller_of_token(
     state: &State,
     row: &Arc<Token>,
     named: Option<&Name>,
@@ -381,7 +381,7 @@ fn holder(
                 verified: None,
                 source,
                 in_bulk: false,
-                unproven: false,
+                without_quorum: false,
             });
         }
         TokenKind::Login { admin } => admin,
@@ -398,7 +398,7 @@ fn holder(
     if matches!(row.kind, TokenKind::ApiKey { admin: None, .. }) && !found.spec.allow_api_key_auth {
         return Err(refused(format!("admin {admin} does not allow API keys (filters.allow_api_key_auth)")));
     }
-    if !admits(found, source) {
+    if !allows_source(found, source) {
         return Err(refused(format!("admin {admin} may not connect from this address (filters.allow_list)")));
     }
     Ok(of_admin(found, Some(Arc::clone(row)), source))
@@ -414,11 +414,11 @@ fn of_admin(admin: &Admin, token: Option<Arc<Token>>, source: Option<SocketAddr>
         verified: None,
         source,
         in_bulk: false,
-        unproven: false,
+        without_quorum: false,
     }
 }
 
-fn admits(admin: &Admin, source: Option<SocketAddr>) -> bool {
+fn allows_source(admin: &Admin, source: Option<SocketAddr>) -> bool {
     let within = |ip: IpAddr| {
         let contains = |network: &String| network.parse::<Cidr>().is_ok_and(|network| network.contains(ip));
         admin.spec.allow_list.iter().any(contains)

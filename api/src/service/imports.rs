@@ -12,7 +12,7 @@ use flotilla_model::level::IMPORTS;
 use flotilla_model::{LogIndex, Name, PasswordDigest, State, Username};
 
 pub(crate) use self::plan::{Verdict, verdict};
-pub(crate) use self::run::{Advanced, stale};
+pub(crate) use self::run::{StepsOutcome, stale};
 use super::checks::PasswordKind;
 use super::input::UserInput;
 use super::{Caller, Service};
@@ -30,14 +30,14 @@ pub(crate) struct PlanBase {
 impl Service {
     /// Authorizes an import and returns the local state. It is current, because authentication waited for a barrier.
     pub(crate) fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
-        caller.may(Verb::Import)?;
-        self.all_know(IMPORTS, "an import")?;
+        caller.authorize(Verb::Import)?;
+        self.require_feature_level(IMPORTS, "an import")?;
         Ok(self.local_state())
     }
 
     /// Validates an imported user like any other. The command line must have hashed the password, so that no node
     /// spends minutes on hashing.
-    pub(crate) async fn imported(
+    pub(crate) async fn imported_user(
         &self,
         username: Username,
         input: UserInput,
@@ -47,7 +47,7 @@ impl Service {
             return Err(ApiError::field("filesystem.provider", "an import takes only 0 (local): use loaddata"));
         }
         let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?.record;
-        super::unserved::check_logins(&self.local_state(), &username, &spec.filters)?;
+        super::unsupported::check_logins(&self.local_state(), &username, &spec.filters)?;
         Ok(ImportedUser { username, spec, password })
     }
 }
@@ -56,6 +56,6 @@ fn cluster_id(state: &State) -> &str {
     state.settings().map_or("", |settings| &settings.cluster_id)
 }
 
-fn plan_anew(why: impl std::fmt::Display) -> ApiError {
+fn stale_plan_error(why: impl std::fmt::Display) -> ApiError {
     ApiError::new(Code::Conflict, format!("{why}: make a new plan"))
 }

@@ -6,7 +6,7 @@ use flotilla_model::{Filters, Status, UserPatch, UserSpec, Username};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
-use super::filesystem::Described;
+use super::filesystem::WithSecret;
 use crate::error::ApiError;
 
 /// The input to create or replace a user. Apply validates lengths and counts.
@@ -42,8 +42,8 @@ pub struct UserInput {
 
 impl Service {
     /// Validates the input and builds the spec. The password is hashed last, because that is expensive.
-    pub async fn spec(&self, username: &Username, input: UserInput) -> Result<Described<UserSpec>, ApiError> {
-        let Described { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
+    pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
+        let WithSecret { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
         let mut spec = UserSpec {
             status: input.status.map_or(Ok(Status::Enabled), checks::status)?,
             expiration_date: input.expiration_date,
@@ -68,7 +68,7 @@ impl Service {
         if let Some(password) = input.password.filter(|password| !password.is_empty()) {
             spec.password_hash = Some(self.hash(password, input.password_kind).await?);
         }
-        Ok(Described { record: spec, sealed })
+        Ok(WithSecret { record: spec, sealed })
     }
 
     /// Builds a patch from the fields named in `mask`. Refuses unknown names and an empty mask.
@@ -77,7 +77,7 @@ impl Service {
         username: &Username,
         mask: &[String],
         input: UserInput,
-    ) -> Result<Described<UserPatch>, ApiError> {
+    ) -> Result<WithSecret<UserPatch>, ApiError> {
         if mask.is_empty() {
             return Err(ApiError::field("update_mask", "names no field"));
         }
@@ -86,7 +86,7 @@ impl Service {
         let UserInput { permissions, filters, public_keys, .. } = &input;
         for field in mask {
             match field.as_str() {
-                "status" => patch.status = Some(checks::said_status(input.status)?),
+                "status" => patch.status = Some(checks::required_status(input.status)?),
                 "expiration_date" => patch.expiration_date = Some(input.expiration_date),
                 "password" => password = Some(input.password.clone()),
                 "public_keys" => patch.public_keys = Some(checks::public_keys(public_keys.clone())?),
@@ -120,7 +120,7 @@ impl Service {
         if !mask.iter().any(|field| field == "filesystem") {
             return Ok(patch.into());
         }
-        let Described { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
-        Ok(Described { record: UserPatch { home: Some(home), ..patch }, sealed })
+        let WithSecret { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
+        Ok(WithSecret { record: UserPatch { home: Some(home), ..patch }, sealed })
     }
 }

@@ -11,17 +11,17 @@ use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{Command, NodeId, RequestId, State};
 use futures::future::join_all;
 
-use super::{Caller, Changed, Service};
+use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
 /// How long to wait for a node before it is reported as unanswered.
-const WITHIN: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The prefix length of the IPv6 network that counts as one source.
 const SOURCE_BITS: u8 = 64;
 
 /// Rows collected from all nodes, each with its node's id.
-pub struct Told<T> {
+pub struct NodeRows<T> {
     pub rows: Vec<(NodeId, T)>,
     /// Nodes that did not answer in time.
     pub unanswered: Vec<NodeId>,
@@ -29,7 +29,7 @@ pub struct Told<T> {
 
 /// A filter for refused logins.
 #[derive(Default)]
-pub struct Wanted {
+pub struct LoginFilter {
     /// Only logins of this user, if not empty.
     pub username: String,
     /// Only from this address or range, if not empty.
@@ -40,27 +40,31 @@ pub struct Wanted {
 
 impl Service {
     /// Lists the refused logins of all nodes, newest first.
-    pub async fn refused_logins(&self, caller: &Caller, wanted: &Wanted) -> Result<Told<RefusedLogin>, ApiError> {
-        caller.may(Verb::ListRefusedLogins)?;
+    pub async fn refused_logins(
+        &self,
+        caller: &Caller,
+        wanted: &LoginFilter,
+    ) -> Result<NodeRows<RefusedLogin>, ApiError> {
+        caller.authorize(Verb::ListRefusedLogins)?;
         let range = Some(&wanted.address).filter(|text| !text.is_empty()).map(|text| range(text)).transpose()?;
-        let mut told = self.ask_doors(&LoginQuery::Refused, refused).await;
+        let mut report = self.query_monitors(&LoginQuery::Refused, refused).await;
         let state = self.local_state();
-        told.rows.retain(|(_, login)| {
+        report.rows.retain(|(_, login)| {
             login.at >= wanted.since
                 && (wanted.username.is_empty() || name::folded(&login.username) == name::folded(&wanted.username))
                 && range.is_none_or(|range| range.contains(login.address))
                 && sees_login(caller, &state, login)
         });
-        told.rows.sort_by_key(|(node, login)| (std::cmp::Reverse(login.at), *node));
-        Ok(told)
+        report.rows.sort_by_key(|(node, login)| (std::cmp::Reverse(login.at), *node));
+        Ok(report)
     }
 
     /// Lists the banned addresses of all nodes. The bans that end last come first.
-    pub async fn held_addresses(&self, caller: &Caller) -> Result<Told<BannedAddress>, ApiError> {
-        caller.may(Verb::ListHeldAddresses)?;
-        let mut told = self.ask_doors(&LoginQuery::Held, held).await;
-        told.rows.sort_by_key(|(node, held)| (std::cmp::Reverse(held.until), *node));
-        Ok(told)
+    pub async fn banned_addresses(&self, caller: &Caller) -> Result<NodeRows<BannedAddress>, ApiError> {
+        caller.authorize(Verb::ListHeldAddresses)?;
+        let mut report = self.query_monitors(&LoginQuery::Held, held).await;
+        report.rows.sort_by_key(|(node, held)| (std::cmp::Reverse(held.until), *node));
+        Ok(report)
     }
 
     /// Lifts any ban on an address or range on all nodes, and records the caller in the history.
@@ -69,8 +73,8 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         address: &str,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::ReleaseAddress)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::ReleaseAddress)?;
         let range = range(address)?.to_string();
         if self.local_state().settings().is_none_or(|settings| settings.feature_level < NOTES_RELEASES) {
             let text = "not all nodes run a version that knows this call: upgrade them first";
@@ -78,22 +82,23 @@ impl Service {
         }
         let noted = Note::AddressReleased { range: range.clone() };
         let changed = self.change(caller, id, Command::Note(noted)).await?;
-        let told = self.ask_doors(&LoginQuery::Release { range }, released).await;
-        Ok(Changed { unconfirmed: told.unanswered, ..changed })
+        let report = self.query_monitors(&LoginQuery::Release { range }, released).await;
+        Ok(AppliedChange { unconfirmed: report.unanswered, ..changed })
     }
 
-    async fn ask_doors<T>(&self, question: &LoginQuery, rows: fn(LoginReport) -> Option<Vec<T>>) -> Told<T> {
+    async fn query_monitors<T>(&self, question: &LoginQuery, rows: fn(LoginReport) -> Option<Vec<T>>) -> NodeRows<T> {
         let nodes: Vec<NodeId> = self.local_state().nodes().map(|row| row.id).collect();
-        let ask =
-            async |node: NodeId| (node, self.cluster.query_logins(node, question.clone(), WITHIN).await.and_then(rows));
-        let mut told = Told { rows: Vec::new(), unanswered: Vec::new() };
+        let ask = async |node: NodeId| {
+            (node, self.cluster.query_logins(node, question.clone(), QUERY_TIMEOUT).await.and_then(rows))
+        };
+        let mut report = NodeRows { rows: Vec::new(), unanswered: Vec::new() };
         for (node, answer) in join_all(nodes.into_iter().map(ask)).await {
             match answer {
-                Some(rows) => told.rows.extend(rows.into_iter().map(|row| (node, row))),
-                None => told.unanswered.push(node),
+                Some(rows) => report.rows.extend(rows.into_iter().map(|row| (node, row))),
+                None => report.unanswered.push(node),
             }
         }
-        told
+        report
     }
 }
 

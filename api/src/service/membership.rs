@@ -9,22 +9,22 @@ use flotilla_model::level::{FEATURE_LEVEL, IMPORTS};
 use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
-use super::vault::{BroughtKeys, HostKeyView, Vault};
-use super::{Caller, Changed, DEADLINE, Service, checks};
+use super::vault::{HostKeyView, ImportedHostKeys, Vault};
+use super::{AppliedChange, Caller, DEADLINE, Service, checks};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-const TRANSFER: Duration = Duration::from_secs(5);
-const DRAIN: Duration = Duration::from_secs(3);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for a removed node's lease to expire. It covers the TTL (6 s), its margins and an election.
-const GONE: Duration = Duration::from_secs(10);
+const LEASE_END_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of attempts to reseal the secrets. An attempt fails if a secret changes concurrently.
 const RESEAL_TRIES: usize = 3;
 
 /// The contents of a join token, apart from its secret.
 #[derive(Clone, Debug)]
-pub struct JoinTokenMade {
-    pub changed: Changed,
+pub struct JoinTokenInfo {
+    pub changed: AppliedChange,
     pub cluster_id: String,
     pub ca_fingerprint: [u8; 32],
     /// Peer addresses, this node's first.
@@ -33,8 +33,8 @@ pub struct JoinTokenMade {
 
 /// The outcome of a node's removal.
 #[derive(Clone, Debug)]
-pub struct Removed {
-    pub changed: Changed,
+pub struct RemovalOutcome {
+    pub changed: AppliedChange,
     pub gone: bool,
     pub notes: Vec<String>,
 }
@@ -64,7 +64,7 @@ impl Service {
     }
 
     /// Refuses the feature named by `what` unless the cluster has reached `level`.
-    pub(super) fn all_know(&self, level: u32, what: &str) -> Result<(), ApiError> {
+    pub(super) fn require_feature_level(&self, level: u32, what: &str) -> Result<(), ApiError> {
         if self.local_state().feature_level() >= level {
             return Ok(());
         }
@@ -83,8 +83,8 @@ impl Service {
         id: Option<RequestId>,
         hash: &[u8],
         life_seconds: u32,
-    ) -> Result<JoinTokenMade, ApiError> {
-        caller.may(Verb::CreateJoinToken)?;
+    ) -> Result<JoinTokenInfo, ApiError> {
+        caller.authorize(Verb::CreateJoinToken)?;
         let hash = checks::hash(hash)?;
         let ca_fingerprint = self.vault()?.ca_fingerprint();
         let life_ms = u64::from(life_seconds) * 1_000;
@@ -93,7 +93,7 @@ impl Service {
         let own = self.cluster.node();
         let mut members: Vec<_> = state.nodes().filter(|row| row.alive && !row.leaving).collect();
         members.sort_by_key(|row| (row.id != own, row.id));
-        Ok(JoinTokenMade {
+        Ok(JoinTokenInfo {
             changed,
             cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
             ca_fingerprint,
@@ -103,13 +103,13 @@ impl Service {
 
     /// Transfers leadership and returns the new leader.
     pub async fn transfer_leadership(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, ApiError> {
-        caller.may(Verb::TransferLeadership)?;
+        caller.authorize(Verb::TransferLeadership)?;
         if let Some(node) = to.filter(|node| self.local_state().node(*node).is_none()) {
             let state = self.state(false).await?;
-            state.node(node).ok_or_else(|| ApiError::from(Refusal::NodeNotFound { node }).judged_by(&state))?;
+            state.node(node).ok_or_else(|| ApiError::from(Refusal::NodeNotFound { node }).at_state(&state))?;
         }
         self.note(caller, Note::LeadershipMoves { to }).await;
-        Ok(self.cluster.transfer(to, TRANSFER).await?)
+        Ok(self.cluster.transfer(to, TRANSFER_TIMEOUT).await?)
     }
 
     /// Records an action in the history, or logs a warning if that fails. The action must still proceed, because it may
@@ -121,23 +121,28 @@ impl Service {
     }
 
     pub async fn drain_node(&self, caller: &Caller, node: NodeId) -> Result<(), ApiError> {
-        caller.may(Verb::DrainNode)?;
+        caller.authorize(Verb::DrainNode)?;
         let state = self.state(false).await?;
         match state.node(node) {
-            None => Err(ApiError::from(Refusal::NodeNotFound { node }).judged_by(&state)),
+            None => Err(ApiError::from(Refusal::NodeNotFound { node }).at_state(&state)),
             Some(row) if !row.alive => {
                 Err(ApiError::new(Code::Conflict, format!("node {node} is down: there is nothing to drain")))
             }
             Some(_) => {
                 self.note(caller, Note::NodeDrains { node }).await;
-                Ok(self.cluster.drain(node, DRAIN).await?)
+                Ok(self.cluster.drain(node, DRAIN_TIMEOUT).await?)
             }
         }
     }
 
     /// Moves leadership off a node, removes it, rotates the cluster key, and waits for its last lease to expire.
-    pub async fn remove_node(&self, caller: &Caller, id: Option<RequestId>, node: NodeId) -> Result<Removed, ApiError> {
-        caller.may(Verb::RemoveNode)?;
+    pub async fn remove_node(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        node: NodeId,
+    ) -> Result<RemovalOutcome, ApiError> {
+        caller.authorize(Verb::RemoveNode)?;
         let state = self.state(false).await?;
         if let Some(id) = id {
             self.refuse_reused(&state, id).await?;
@@ -150,7 +155,7 @@ impl Service {
             ));
         }
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {
-            self.cluster.transfer(None, TRANSFER).await?;
+            self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
         let changed = self.change(caller, id, Command::RemoveNode(RemoveNode { node, lost: false })).await?;
         let mut notes = vec![match self.rotate_cluster_key(caller).await {
@@ -161,7 +166,7 @@ impl Service {
         notes.extend(self.known_host_keys(node));
         let gone = self.wait_gone(node).await;
         notes.extend(flotilla_cluster::voter_notes(self.voters_without(node), 0));
-        Ok(Removed { changed, gone, notes })
+        Ok(RemovalOutcome { changed, gone, notes })
     }
 
     /// Checks that the other live voters form a majority of the current voters. The node counts as a voter until such a
@@ -183,7 +188,7 @@ impl Service {
         let lives = |id: &&NodeId| **id != node && stays(id).is_some_and(|row| row.alive);
         let (alive, members) = (voters.iter().filter(lives).count() as u32, voters.len() as u32);
         if voters.contains(&node) && stays(&node).is_some() && alive <= members / 2 {
-            return Err(ApiError::from(Refusal::from(NoMajority { node, alive, members })).judged_by(state));
+            return Err(ApiError::from(Refusal::from(NoMajority { node, alive, members })).at_state(state));
         }
         Ok(())
     }
@@ -215,7 +220,7 @@ impl Service {
             }
             true
         };
-        timeout(GONE, gone).await.unwrap_or(false)
+        timeout(LEASE_END_TIMEOUT, gone).await.unwrap_or(false)
     }
 
     async fn rotate_cluster_key(&self, caller: &Caller) -> Result<(), ApiError> {
@@ -236,7 +241,7 @@ impl Service {
     }
 
     pub async fn list_host_keys(&self, caller: &Caller) -> Result<(u64, Vec<HostKeyView>), ApiError> {
-        caller.may(Verb::ListHostKeys)?;
+        caller.authorize(Verb::ListHostKeys)?;
         let state = self.state(false).await?;
         let keys = self.vault()?.host_keys()?;
         Ok((state.applied_index(), keys))
@@ -247,18 +252,18 @@ impl Service {
         &self,
         caller: &Caller,
         id: Option<RequestId>,
-        brought: Option<BroughtKeys>,
-    ) -> Result<(Changed, Vec<HostKeyView>), ApiError> {
-        caller.may(if brought.is_some() { Verb::ImportHostKeys } else { Verb::RotateHostKeys })?;
+        imported: Option<ImportedHostKeys>,
+    ) -> Result<(AppliedChange, Vec<HostKeyView>), ApiError> {
+        caller.authorize(if imported.is_some() { Verb::ImportHostKeys } else { Verb::RotateHostKeys })?;
         self.state(false).await?;
-        if brought.as_ref().is_some_and(|brought| brought.allow_rsa) {
-            self.all_know(IMPORTS, "an RSA host key")?;
+        if imported.as_ref().is_some_and(|imported| imported.allow_rsa) {
+            self.require_feature_level(IMPORTS, "an RSA host key")?;
         }
-        let (command, made) = self.vault()?.new_host_keys(brought.as_ref())?;
+        let (command, made) = self.vault()?.new_host_keys(imported.as_ref())?;
         let changed = self.change(caller, id, command).await?;
         // A retry returns the keys in use, not the ones that it just generated.
         let shown = || self.vault()?.host_keys().map_err(ApiError::from);
-        let keys = if changed.is_repeated { shown().map_err(|error| changed.behind(error))? } else { made };
+        let keys = if changed.is_repeated { shown().map_err(|error| changed.error_after(error))? } else { made };
         Ok((changed, keys))
     }
 }

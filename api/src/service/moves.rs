@@ -8,9 +8,9 @@ use flotilla_model::{Command, Move, MoveOptions, MoveStage, RequestId, State, Us
 use flotilla_proto::admin::v1;
 use serde_json::Value;
 
-use super::filesystem::{Described, is_local};
+use super::filesystem::{WithSecret, is_local};
 use super::progress::Progress;
-use super::{Caller, Changed, Service};
+use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
@@ -28,7 +28,7 @@ pub struct MoveInput {
 }
 
 /// An administrator's action on an unfinished move.
-pub enum Steering {
+pub enum MoveAction {
     Pause,
     Resume { bandwidth: Option<u64> },
     Cancel { keep_files: bool },
@@ -40,17 +40,17 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         input: MoveInput,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::StartMove)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::StartMove)?;
         let username = name::username(&input.username)?;
         if input.home_dir.is_empty() == is_local(&input.filesystem) {
             return Err(ApiError::field("home_dir", "give either it or a filesystem as the new home"));
         }
-        let Described { record: to, sealed } = self.home_of(&username, &input.filesystem, &input.home_dir).await?;
+        let WithSecret { record: to, sealed } = self.home_of(&username, &input.filesystem, &input.home_dir).await?;
         let grace_seconds = input.grace_seconds.unwrap_or(GRACE_SECONDS);
         let options = MoveOptions { bandwidth: input.bandwidth, grace_seconds, keeps_files: input.keep_files };
         let begin = |state: &State| {
-            self.check_reached(state, &username)?;
+            self.check_home_reachable(state, &username)?;
             Ok(Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Begin { to, sealed, options } }))
         };
         self.change_on(caller, id, begin).await
@@ -58,7 +58,7 @@ impl Service {
 
     /// Checks that the node can reach the user's home. For a user authenticated by Swift, nodes have the keys only
     /// during its logins.
-    fn check_reached(&self, state: &State, username: &Username) -> Result<(), ApiError> {
+    fn check_home_reachable(&self, state: &State, username: &Username) -> Result<(), ApiError> {
         let configured = state.user(username).filter(|_| state.filesystem(username).is_none());
         match configured.filter(|user| self.storages.iter().all(|(name, _)| *name != user.home.storage)) {
             Some(user) => {
@@ -68,41 +68,41 @@ impl Service {
         }
     }
 
-    pub async fn steer_move(
+    pub async fn control_move(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         username: &str,
-        steering: Steering,
-    ) -> Result<Changed, ApiError> {
-        let (verb, step) = match steering {
-            Steering::Pause => (Verb::PauseMove, MoveStep::Pause),
-            Steering::Resume { bandwidth } => (Verb::ResumeMove, MoveStep::Resume { bandwidth }),
-            Steering::Cancel { keep_files } => (Verb::CancelMove, MoveStep::Cancel { keeps_files: keep_files }),
+        action: MoveAction,
+    ) -> Result<AppliedChange, ApiError> {
+        let (verb, step) = match action {
+            MoveAction::Pause => (Verb::PauseMove, MoveStep::Pause),
+            MoveAction::Resume { bandwidth } => (Verb::ResumeMove, MoveStep::Resume { bandwidth }),
+            MoveAction::Cancel { keep_files } => (Verb::CancelMove, MoveStep::Cancel { keeps_files: keep_files }),
         };
-        caller.may(verb)?;
+        caller.authorize(verb)?;
         self.change(caller, id, Command::Move(MoveCommand { username: name::username(username)?, step })).await
     }
 
     pub async fn moves(&self, caller: &Caller) -> Result<(Arc<State>, Vec<v1::Move>), ApiError> {
-        caller.may(Verb::ListMoves)?;
+        caller.authorize(Verb::ListMoves)?;
         let state = self.state(false).await?;
-        let shown = state.moves().map(|row| self.shown_move(&state, row)).collect();
+        let shown = state.moves().map(|row| self.move_message(&state, row)).collect();
         Ok((state, shown))
     }
 
     pub async fn move_of(&self, caller: &Caller, username: &str) -> Result<(Arc<State>, v1::Move), ApiError> {
-        caller.may(Verb::GetMove)?;
+        caller.authorize(Verb::GetMove)?;
         let (username, state) = (name::username(username)?, self.state(false).await?);
-        let shown = self.shown_move(&state, found(&state, &username)?);
+        let shown = self.move_message(&state, find_move(&state, &username)?);
         Ok((state, shown))
     }
 
     pub(super) fn move_progress(&self, username: &Username) -> Result<Progress, ApiError> {
         let state = self.local_state();
-        let row = found(&state, username)?;
+        let row = find_move(&state, username)?;
         let v1::Move { stage, copied_size: done, total_size: total, waits_for, error, .. } =
-            self.shown_move(&state, row);
+            self.move_message(&state, row);
         let waits_for = if waits_for.is_empty() && !error.is_empty() {
             format!("another attempt after: {error}")
         } else {
@@ -111,7 +111,7 @@ impl Service {
         Ok(Progress { stage, done, total, unit: "bytes", waits_for, ended: row.is_paused || !row.is_open() })
     }
 
-    fn shown_move(&self, state: &State, row: &Move) -> v1::Move {
+    fn move_message(&self, state: &State, row: &Move) -> v1::Move {
         let stage = match row.stage {
             MoveStage::Switching if state.move_locks(row) => "switching",
             MoveStage::Copying if !row.owns_target => "checking",
@@ -143,7 +143,7 @@ impl Service {
     }
 }
 
-fn found<'a>(state: &'a State, username: &Username) -> Result<&'a Move, ApiError> {
-    let missing = || ApiError::not_found(format!("no move of the files of {username} is known")).judged_by(state);
+fn find_move<'a>(state: &'a State, username: &Username) -> Result<&'a Move, ApiError> {
+    let missing = || ApiError::not_found(format!("no move of the files of {username} is known")).at_state(state);
     state.move_of(username).map(Arc::as_ref).ok_or_else(missing)
 }

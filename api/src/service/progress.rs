@@ -10,14 +10,14 @@ use flotilla_model::{Command, CommandOutput, LogIndex, NodeId, Refusal, RequestI
 use futures::Stream;
 use parking_lot::Mutex;
 
-use super::{Caller, Changed, Service};
+use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
 /// The minimum time between two updates. Changes within it are coalesced.
-const PAUSE: Duration = Duration::from_millis(200);
+const COALESCE_DELAY: Duration = Duration::from_millis(200);
 /// The poll interval for progress outside the applied state, such as voter changes and loads.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The progress of a long operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Goal {
 }
 
 /// The operation that a stream reports on.
-enum Watched {
+enum WatchTarget {
     /// A scan whose result is logged after the index `after`.
     Scan {
         username: Username,
@@ -65,9 +65,9 @@ impl Service {
         username: &str,
         after: LogIndex,
     ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
-        caller.may(Verb::ListScans)?;
+        caller.authorize(Verb::ListScans)?;
         let (_, user) = self.find(&caller, username, false).await?;
-        let watched = Watched::Scan { username: user.username.clone(), after };
+        let watched = WatchTarget::Scan { username: user.username.clone(), after };
         Ok(stream(self, caller, Verb::ListScans, watched))
     }
 
@@ -77,7 +77,7 @@ impl Service {
         username: &str,
     ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
         self.move_of(&caller, username).await?;
-        Ok(stream(self, caller, Verb::GetMove, Watched::Move(flotilla_auth::name::username(username)?)))
+        Ok(stream(self, caller, Verb::GetMove, WatchTarget::Move(flotilla_auth::name::username(username)?)))
     }
 
     /// Streams a node's progress toward `goal`. It reads the local state, so it works without a quorum.
@@ -87,16 +87,16 @@ impl Service {
         node: NodeId,
         goal: Goal,
     ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
-        caller.may(Verb::GetStatus)?;
+        caller.authorize(Verb::GetStatus)?;
         let state = self.local_state();
         let given = state.settings().is_some_and(|settings| node.0 > 0 && node <= settings.last_node);
         let known = state.node(node).is_some() || given;
         if !known {
-            return Err(ApiError::from(Refusal::NodeNotFound { node }).judged_by(&state));
+            return Err(ApiError::from(Refusal::NodeNotFound { node }).at_state(&state));
         }
         let sessions = state.live_sessions().filter(|session| session.id.node == node).count() as u64;
         let target = self.cluster.status().last_log_index;
-        let watched = Watched::Node { node, goal, sessions, target };
+        let watched = WatchTarget::Node { node, goal, sessions, target };
         Ok(stream(self, caller, Verb::GetStatus, watched))
     }
 
@@ -105,27 +105,27 @@ impl Service {
         caller: Caller,
         id: RequestId,
     ) -> Result<impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<>, ApiError> {
-        caller.may(Verb::Load)?;
+        caller.authorize(Verb::Load)?;
         let missing = || ApiError::not_found("this node has no recent load with that request id");
         let load = self.loads.find(id).ok_or_else(missing)?;
-        Ok(stream(self, caller, Verb::Load, Watched::Load(load)))
+        Ok(stream(self, caller, Verb::Load, WatchTarget::Load(load)))
     }
 
-    fn look(&self, caller: &Caller, watched: &Watched) -> Result<Progress, ApiError> {
+    fn current_progress(&self, caller: &Caller, watched: &WatchTarget) -> Result<Progress, ApiError> {
         match watched {
-            Watched::Scan { username, after } => self.scan(caller, username, *after),
-            Watched::Node { node, goal: Goal::Gone, sessions, .. } => Ok(self.going(*node, *sessions)),
-            Watched::Node { node, goal: Goal::Ready, target, .. } => Ok(self.coming(*node, *target)),
-            Watched::Move(username) => self.move_progress(username),
-            Watched::Load(load) => Ok(load.progress()),
+            WatchTarget::Scan { username, after } => self.scan_progress(caller, username, *after),
+            WatchTarget::Node { node, goal: Goal::Gone, sessions, .. } => Ok(self.leave_progress(*node, *sessions)),
+            WatchTarget::Node { node, goal: Goal::Ready, target, .. } => Ok(self.join_progress(*node, *target)),
+            WatchTarget::Move(username) => self.move_progress(username),
+            WatchTarget::Load(load) => Ok(load.progress()),
         }
     }
 
-    fn scan(&self, caller: &Caller, username: &Username, after: LogIndex) -> Result<Progress, ApiError> {
+    fn scan_progress(&self, caller: &Caller, username: &Username, after: LogIndex) -> Result<Progress, ApiError> {
         let state = self.local_state();
         let user = state.user(username).filter(|user| caller.sees(user));
-        let user = user.ok_or_else(|| ApiError::not_found(format!("user {username} is gone")).judged_by(&state))?;
-        let quota = self.shown_quota(&state, user);
+        let user = user.ok_or_else(|| ApiError::not_found(format!("user {username} is gone")).at_state(&state))?;
+        let quota = self.quota_message(&state, user);
         let ended = quota.last_scan_index > after;
         let (stage, ended) = match (ended, quota.scanning, quota.scan_wanted) {
             (true, ..) => ("scanned", true),
@@ -146,7 +146,7 @@ impl Service {
         })
     }
 
-    fn going(&self, node: NodeId, sessions: u64) -> Progress {
+    fn leave_progress(&self, node: NodeId, sessions: u64) -> Progress {
         let state = self.local_state();
         let left = state.live_sessions().filter(|session| session.id.node == node).count() as u64;
         let alive = state.node(node).is_some_and(|row| row.alive);
@@ -160,7 +160,7 @@ impl Service {
         Progress { stage: stage.into(), done: total - left, total, unit: "sessions", ended, ..Progress::default() }
     }
 
-    fn coming(&self, node: NodeId, target: LogIndex) -> Progress {
+    fn join_progress(&self, node: NodeId, target: LogIndex) -> Progress {
         let (state, status) = (self.local_state(), self.cluster.status());
         let row = state.node(node);
         let applied = match row {
@@ -190,10 +190,10 @@ fn stream(
     service: Arc<Service>,
     caller: Caller,
     verb: Verb,
-    watched: Watched,
+    watched: WatchTarget,
 ) -> impl Stream<Item = Result<(LogIndex, Progress), ApiError>> + Send + use<> {
     let applied = service.cluster.applied();
-    let watch = Watch { service, caller, verb, watched, applied, told: None, finished: false };
+    let watch = Watch { service, caller, verb, watched, applied, last_sent: None, finished: false };
     futures::stream::unfold(watch, Watch::next)
 }
 
@@ -201,9 +201,9 @@ struct Watch {
     service: Arc<Service>,
     caller: Caller,
     verb: Verb,
-    watched: Watched,
+    watched: WatchTarget,
     applied: tokio::sync::watch::Receiver<LogIndex>,
-    told: Option<Progress>,
+    last_sent: Option<Progress>,
     finished: bool,
 }
 
@@ -213,23 +213,23 @@ impl Watch {
             return None;
         }
         loop {
-            if self.told.is_some() {
+            if self.last_sent.is_some() {
                 tokio::select! {
                     changed = self.applied.changed() => changed.ok()?,
-                    () = tokio::time::sleep(LOOK) => {}
+                    () = tokio::time::sleep(POLL_INTERVAL) => {}
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(COALESCE_DELAY).await;
             }
             let index = *self.applied.borrow_and_update();
-            let looked = self.service.again(&self.caller, self.verb).and_then(|caller| {
+            let looked = self.service.reauthorize(&self.caller, self.verb).and_then(|caller| {
                 self.caller = caller;
-                self.service.look(&self.caller, &self.watched)
+                self.service.current_progress(&self.caller, &self.watched)
             });
             match looked {
-                Ok(progress) if self.told.as_ref() == Some(&progress) => {}
+                Ok(progress) if self.last_sent.as_ref() == Some(&progress) => {}
                 Ok(progress) => {
                     self.finished = progress.ended;
-                    self.told = Some(progress.clone());
+                    self.last_sent = Some(progress.clone());
                     return Some((Ok((index, progress)), self));
                 }
                 Err(error) => {
@@ -241,38 +241,43 @@ impl Watch {
     }
 }
 
-const COUNTED: u128 = u32::MAX as u128;
+const COUNTER_MASK: u128 = u32::MAX as u128;
 
 /// Returns the request id of one part of a load.
-fn part(load: RequestId, at: u128) -> RequestId {
-    RequestId(load.0 & !COUNTED | at & COUNTED)
+fn part_id(load: RequestId, at: u128) -> RequestId {
+    RequestId(load.0 & !COUNTER_MASK | at & COUNTER_MASK)
 }
 
 /// Returns the request id of a load's final reply. It sorts after the ids of all parts.
-fn whole(load: RequestId) -> RequestId {
-    part(load, COUNTED)
+fn final_id(load: RequestId) -> RequestId {
+    part_id(load, COUNTER_MASK)
 }
 
 impl Service {
     /// Returns the outcome of a completed load with this id, if any. The nodes affected by its cuts are not stored, so
     /// every live node must confirm.
-    pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<Changed>, ApiError> {
+    pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<AppliedChange>, ApiError> {
         let state = self.state(false).await?;
-        let Some(Ok(CommandOutput::Revision(index))) = state.answer_of(whole(id)) else { return Ok(None) };
-        self.refuse_reused(&state, whole(id)).await?;
+        let Some(Ok(CommandOutput::Revision(index))) = state.answer_of(final_id(id)) else { return Ok(None) };
+        self.refuse_reused(&state, final_id(id)).await?;
         let alive: Vec<NodeId> = state.nodes().filter(|row| row.alive).map(|row| row.id).collect();
         let unconfirmed = self.unconfirmed_by(&alive, *index).await;
-        Ok(Some(Changed { unconfirmed, ..Changed::repeated(*index, id) }))
+        Ok(Some(AppliedChange { unconfirmed, ..AppliedChange::repeated(*index, id) }))
     }
 
-    pub(crate) async fn note_load(&self, caller: &Caller, id: RequestId, records: u64) -> Result<Changed, ApiError> {
-        let noted = self.change(caller, Some(whole(id)), Command::Note(Note::DumpLoaded { records })).await?;
-        Ok(Changed { request_id: id, ..noted })
+    pub(crate) async fn note_load(
+        &self,
+        caller: &Caller,
+        id: RequestId,
+        records: u64,
+    ) -> Result<AppliedChange, ApiError> {
+        let noted = self.change(caller, Some(final_id(id)), Command::Note(Note::DumpLoaded { records })).await?;
+        Ok(AppliedChange { request_id: id, ..noted })
     }
 }
 
 /// The number of recent loads whose progress is retained.
-const LOADS: usize = 16;
+const MAX_LOADS: usize = 16;
 
 /// This node's most recent loads.
 #[derive(Default)]
@@ -294,7 +299,7 @@ pub(crate) struct Load {
 
 impl Loads {
     /// Starts tracking a load of `total` records.
-    pub(crate) fn begin(&self, id: RequestId, total: u64) -> Loading {
+    pub(crate) fn begin(&self, id: RequestId, total: u64) -> LoadGuard {
         let load = Arc::new(Load {
             id,
             checked: AtomicU64::new(0),
@@ -305,10 +310,10 @@ impl Loads {
         });
         let mut rows = self.rows.lock();
         rows.push_back(Arc::clone(&load));
-        if rows.len() > LOADS {
+        if rows.len() > MAX_LOADS {
             rows.pop_front();
         }
-        Loading(load)
+        LoadGuard(load)
     }
 
     fn find(&self, id: RequestId) -> Option<Arc<Load>> {
@@ -332,9 +337,9 @@ impl Load {
 }
 
 /// A guard that updates a load's progress, and marks the load as ended on drop.
-pub(crate) struct Loading(Arc<Load>);
+pub(crate) struct LoadGuard(Arc<Load>);
 
-impl Loading {
+impl LoadGuard {
     pub(crate) fn checked_one(&self) {
         self.0.checked.fetch_add(1, Ordering::AcqRel);
     }
@@ -345,7 +350,7 @@ impl Loading {
     /// id. The lower 32 are a counter.
     pub(crate) fn next_ids(&self) -> (RequestId, RequestId) {
         let at = u128::from(self.0.numbered.fetch_add(2, Ordering::AcqRel));
-        (part(self.0.id, at), part(self.0.id, at + 1))
+        (part_id(self.0.id, at), part_id(self.0.id, at + 1))
     }
 
     pub(crate) fn wrote_one(&self) {
@@ -353,7 +358,7 @@ impl Loading {
     }
 }
 
-impl Drop for Loading {
+impl Drop for LoadGuard {
     fn drop(&mut self) {
         self.0.ended.store(true, Ordering::Release);
     }

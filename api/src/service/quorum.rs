@@ -5,19 +5,19 @@ use std::time::Duration;
 use flotilla_cluster::lease::TTL_MS;
 use tokio::time::{Instant, sleep};
 
-use super::{Service, asked};
+use super::{Service, request_context};
 use crate::error::{ApiError, Code};
 
 /// How long to keep waiting after the lease expires. A node that was only paused reaches a quorum within this time.
-const PAUSED: Duration = Duration::from_millis(500);
+const LEASE_GRACE: Duration = Duration::from_millis(500);
 
 impl Service {
     /// Waits for a read barrier. The local state then includes every change acknowledged before the call.
     pub(super) async fn barrier(&self, longest: Duration) -> Result<(), ApiError> {
         tokio::select! {
             biased;
-            done = self.cluster.barrier(asked::within(longest)) => Ok(done.map(drop)?),
-            () = self.cut_off() => {
+            done = self.cluster.barrier(request_context::cap_timeout(longest)) => Ok(done.map(drop)?),
+            () = self.wait_isolated() => {
                 let text = "no quorum: this node has no lease and has been isolated for several seconds";
                 Err(ApiError::new(Code::Unavailable, text))
             }
@@ -26,14 +26,14 @@ impl Service {
 
     /// Waits until this node has had no lease for longer than it takes to regain one. After a start, that may take a
     /// full lease period.
-    async fn cut_off(&self) {
+    async fn wait_isolated(&self) {
         let first = self.begun + Duration::from_millis(TTL_MS);
         let left = || match self.cluster.lease() {
             Some(lease) => Duration::from_nanos(lease.remaining_ns()),
             None => first.saturating_duration_since(Instant::now()),
         };
         loop {
-            sleep(left() + PAUSED).await;
+            sleep(left() + LEASE_GRACE).await;
             if left().is_zero() {
                 return;
             }

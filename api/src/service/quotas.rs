@@ -9,7 +9,7 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 
 use super::users::MAX_PAGE;
-use super::{Caller, Changed, Service};
+use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
@@ -21,7 +21,7 @@ impl Service {
         username: &str,
         stale: bool,
     ) -> Result<(Arc<State>, Arc<User>, Option<Arc<Account>>), ApiError> {
-        caller.may(Verb::GetQuota)?;
+        caller.authorize(Verb::GetQuota)?;
         let (state, user) = self.find(caller, username, stale).await?;
         let account = state.account(user.account).cloned();
         Ok((state, user, account))
@@ -29,17 +29,17 @@ impl Service {
 
     /// Requests a scan of the user's account, which may be in use. With `force`, the scan does not wait for processes
     /// of stopped nodes that may still write.
-    pub async fn want_scan(
+    pub async fn request_scan(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         username: &str,
         force: bool,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::ScanQuota)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::ScanQuota)?;
         let name = name::username(username)?;
         let want = |state: &State| {
-            let account = found(caller, state, &name)?.account;
+            let account = visible_user(caller, state, &name)?.account;
             Ok(Command::Account(AccountCommand::WantScan { account, force }))
         };
         self.change_on(caller, id, want).await
@@ -47,7 +47,7 @@ impl Service {
 
     /// Lists the users whose accounts have a waiting or running scan.
     pub async fn scans(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
-        caller.may(Verb::ListScans)?;
+        caller.authorize(Verb::ListScans)?;
         let state = self.state(false).await?;
         let wanting = state.accounts().filter(|account| state.wants_scan(account) || account.scan.is_some());
         let users = wanting
@@ -60,7 +60,7 @@ impl Service {
     }
 
     /// Returns a user's limits and usage as an API message.
-    pub(crate) fn shown_quota(&self, state: &State, user: &User) -> v1::Quota {
+    pub(crate) fn quota_message(&self, state: &State, user: &User) -> v1::Quota {
         convert::quota(state, user, self.home_dir(&user.home))
     }
 
@@ -72,12 +72,12 @@ impl Service {
     ) -> Result<(Arc<State>, Arc<User>), ApiError> {
         let name = name::username(username)?;
         let state = self.state(stale).await?;
-        let user = found(caller, &state, &name)?;
+        let user = visible_user(caller, &state, &name)?;
         Ok((state, user))
     }
 }
 
-fn found(caller: &Caller, state: &State, name: &Username) -> Result<Arc<User>, ApiError> {
-    let missing = || ApiError::not_found(format!("user {name} does not exist")).judged_by(state);
+fn visible_user(caller: &Caller, state: &State, name: &Username) -> Result<Arc<User>, ApiError> {
+    let missing = || ApiError::not_found(format!("user {name} does not exist")).at_state(state);
     state.user(name).filter(|user| caller.sees(user)).cloned().ok_or_else(missing)
 }

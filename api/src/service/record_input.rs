@@ -88,7 +88,7 @@ const ADMIN_FIELDS: [&str; 8] =
 /// Validates one field of `input` and copies it to `spec`.
 pub(crate) fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) -> Result<(), ApiError> {
     match field {
-        "status" => spec.status = checks::said_status(input.status)?,
+        "status" => spec.status = checks::required_status(input.status)?,
         "permissions" => {
             checks::admin_permissions(&input.permissions)?;
             spec.permissions.clone_from(&input.permissions);

@@ -11,16 +11,16 @@ use flotilla_model::{
 };
 
 use super::checks::optional_name;
-use super::rows::Rows;
-use super::{Caller, Changed, Service, wall_ms};
-use crate::access::{Act, Verb};
+use super::rows::PageRequest;
+use super::{AppliedChange, Caller, Service, wall_ms};
+use crate::access::{RecordAction, Verb};
 use crate::error::{ApiError, Code};
 
 /// The number of attempts at a partial update when the record changes concurrently.
 const TRIES: u128 = 5;
 
 /// The service layer's rules for a kind of record, in addition to the model's.
-pub trait Administered: Spec {
+pub trait RecordPolicy: Spec {
     /// Checks that the caller may make this change. `after` is `None` for a deletion.
     fn guard(_caller: &Caller, _name: &Name, _before: &Self, _after: Option<&Self>) -> Result<(), ApiError> {
         Ok(())
@@ -35,7 +35,7 @@ pub trait Administered: Spec {
     fn warn(_state: &State, _name: &Name, _before: &Self, _after: &Self) {}
 }
 
-impl Administered for GroupSpec {
+impl RecordPolicy for GroupSpec {
     /// Returns all set fields but the description, because members inherit nothing from their groups.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         let unset = GroupSpec::default().fields();
@@ -44,16 +44,16 @@ impl Administered for GroupSpec {
     }
 }
 
-impl Administered for FolderSpec {
+impl RecordPolicy for FolderSpec {
     /// Returns the path if it is set, because sessions do not mount folders.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         self.fields().into_iter().filter(|field| field.0 == "mapped_path" && !self.mapped_path.is_empty()).collect()
     }
 }
 
-impl Administered for RoleSpec {}
+impl RecordPolicy for RoleSpec {}
 
-impl Administered for AdminSpec {
+impl RecordPolicy for AdminSpec {
     /// Prevents admins from locking themselves out.
     fn guard(caller: &Caller, name: &Name, before: &Self, after: Option<&Self>) -> Result<(), ApiError> {
         if caller.admin.as_ref() != Some(name) {
@@ -80,7 +80,7 @@ impl Administered for AdminSpec {
 }
 
 /// Refuses new settings that would not be enforced. Values stored by a load or an earlier version may be sent back.
-fn refuse_without_effect<S: Administered>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
+fn refuse_without_effect<S: RecordPolicy>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
     if caller.in_bulk {
         return Ok(());
     }
@@ -99,26 +99,26 @@ fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
 }
 
 impl Service {
-    pub async fn record<S: Administered>(
+    pub async fn record<S: RecordPolicy>(
         &self,
         caller: &Caller,
         name: &str,
         stale: bool,
     ) -> Result<(Arc<State>, Arc<Record<S>>), ApiError> {
-        caller.may(Verb::Record(Act::Get, S::KIND))?;
+        caller.authorize(Verb::Record(RecordAction::Get, S::KIND))?;
         let name = name::record_name(name)?;
         let state = self.state(stale).await?;
-        let row = state.record::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).judged_by(&state))?;
+        let row = state.record::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).at_state(&state))?;
         Ok((state, row))
     }
 
-    pub async fn records<S: Administered>(
+    pub async fn records<S: RecordPolicy>(
         &self,
         caller: &Caller,
-        rows: Rows,
+        rows: PageRequest,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<Record<S>>>), ApiError> {
-        caller.may(Verb::Record(Act::List, S::KIND))?;
+        caller.authorize(Verb::Record(RecordAction::List, S::KIND))?;
         let state = self.state(stale).await?;
         let after = optional_name("after", &rows.after)?;
         let rows = rows.take(
@@ -130,27 +130,27 @@ impl Service {
     }
 
     /// Returns up to `limit` records after `after`, in name order.
-    pub async fn records_after<S: Administered>(
+    pub async fn records_after<S: RecordPolicy>(
         &self,
         caller: &Caller,
         after: Option<&Name>,
         limit: usize,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<Record<S>>>), ApiError> {
-        caller.may(Verb::Record(Act::List, S::KIND))?;
+        caller.authorize(Verb::Record(RecordAction::List, S::KIND))?;
         let state = self.state(stale).await?;
         let rows = state.records_after::<S>(after).take(limit).cloned().collect();
         Ok((state, rows))
     }
 
-    pub async fn create_record<S: Administered>(
+    pub async fn create_record<S: RecordPolicy>(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         name: Name,
         spec: S,
-    ) -> Result<(Changed, Arc<State>, Arc<Record<S>>), ApiError> {
-        caller.may(Verb::Record(Act::Create, S::KIND))?;
+    ) -> Result<(AppliedChange, Arc<State>, Arc<Record<S>>), ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Create, S::KIND))?;
         refuse_without_effect(caller, None, &spec)?;
         let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
         let changed = self.change(caller, id, S::put(put)).await?;
@@ -164,15 +164,15 @@ impl Service {
         Ok((changed, state, row))
     }
 
-    pub async fn replace_record<S: Administered>(
+    pub async fn replace_record<S: RecordPolicy>(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         name: Name,
         expected: Option<LogIndex>,
         spec: S,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Update, S::KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Update, S::KIND))?;
         let put = |state: &State| {
             if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, Some(&spec))?;
@@ -186,7 +186,7 @@ impl Service {
         Ok(changed)
     }
 
-    fn warn<S: Administered>(&self, before: &State, name: &Name) {
+    fn warn<S: RecordPolicy>(&self, before: &State, name: &Name) {
         let after = self.local_state();
         if let (Some(before), Some(row)) = (before.record::<S>(name), after.record::<S>(name)) {
             S::warn(&after, name, &before.spec, &row.spec);
@@ -194,17 +194,17 @@ impl Service {
     }
 
     /// Applies `edit` to the current record. Without an expected revision, it retries after a concurrent change.
-    pub async fn edit_record<S: Administered>(
+    pub async fn edit_record<S: RecordPolicy>(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         name: &Name,
         expected: Option<LogIndex>,
         edit: impl Fn(&mut S) -> Result<(), ApiError>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Update, S::KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Update, S::KIND))?;
         let put = |state: &State| {
-            let row = state.record::<S>(name).ok_or_else(|| missing(S::KIND, name).judged_by(state))?;
+            let row = state.record::<S>(name).ok_or_else(|| missing(S::KIND, name).at_state(state))?;
             let mut spec = row.spec.clone();
             edit(&mut spec)?;
             S::guard(caller, name, &row.spec, Some(&spec))?;
@@ -217,25 +217,25 @@ impl Service {
         let mut done = self.change_on(caller, Some(id), put).await;
         while expected.is_none() && tries < TRIES && is_mismatch(&done) {
             // Use a new id, because the previous one would replay the refusal.
-            done = self.change_on(caller, Some(of_try(id, tries)), put).await;
+            done = self.change_on(caller, Some(attempt_id(id, tries)), put).await;
             tries += 1;
         }
         if done.is_ok() {
             self.warn::<S>(&before, name);
         }
         // Report the caller's id, not a derived one.
-        done.map(|done| Changed { request_id: id, ..done })
+        done.map(|done| AppliedChange { request_id: id, ..done })
             .map_err(|error| ApiError { request_id: error.request_id.and(Some(id)), ..error })
     }
 
-    pub async fn delete_record<S: Administered>(
+    pub async fn delete_record<S: RecordPolicy>(
         &self,
         caller: &Caller,
         id: Option<RequestId>,
         name: Name,
         expected_revision: Option<LogIndex>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::Record(Act::Delete, S::KIND))?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Delete, S::KIND))?;
         let delete = |state: &State| {
             if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, None)?;
@@ -246,14 +246,14 @@ impl Service {
     }
 }
 
-fn is_mismatch(done: &Result<Changed, ApiError>) -> bool {
+fn is_mismatch(done: &Result<AppliedChange, ApiError>) -> bool {
     done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
 }
 
 /// Derives the id of a later attempt deterministically, so that a repeated request gets the same replies.
 ///
 /// The low bits are preserved, because a caller's ids from one millisecond may differ only there.
-fn of_try(request: RequestId, at: u128) -> RequestId {
+fn attempt_id(request: RequestId, at: u128) -> RequestId {
     RequestId(request.0 ^ at << 40)
 }
 
@@ -262,8 +262,8 @@ pub(crate) fn missing(kind: RecordKind, name: &Name) -> ApiError {
 }
 
 /// Lists the visible users, the admins and the groups that refer to a record, up to [`MAX_NAMED`] in total.
-pub(crate) fn named_by(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> NamedBy {
-    let mut by = NamedBy::default();
+pub(crate) fn visible_referrers(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> ReferrerNames {
+    let mut by = ReferrerNames::default();
     let seen = |referrer: &&Referrer| match referrer {
         Referrer::User(name) => state.user(name).is_some_and(|user| caller.sees(user)),
         _ => true,
@@ -282,7 +282,7 @@ pub(crate) fn named_by(caller: &Caller, state: &State, kind: RecordKind, name: &
 const MAX_NAMED: usize = 1000;
 
 #[derive(Default)]
-pub(crate) struct NamedBy {
+pub(crate) struct ReferrerNames {
     pub users: Vec<String>,
     pub admins: Vec<String>,
     pub groups: Vec<String>,

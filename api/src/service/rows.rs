@@ -2,7 +2,7 @@
 
 /// Selects one page of a list that is sorted by name.
 #[derive(Clone, Debug, Default)]
-pub struct Rows {
+pub struct PageRequest {
     /// Only rows after this name, in list order. Empty starts at the beginning.
     pub after: String,
     /// Rows to skip.
@@ -12,7 +12,7 @@ pub struct Rows {
     pub descending: bool,
 }
 
-impl Rows {
+impl PageRequest {
     /// Returns the page. `after` is the parsed cursor, and `all` yields the rows after a name in ascending order.
     pub(crate) fn take<N: Ord, T, I: Iterator<Item = T>>(
         &self,
@@ -39,7 +39,7 @@ mod tests {
     fn pages_of_either_order_go_on_where_the_one_before_ended() {
         const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
         let page = |after: &'static str, offset, descending| {
-            let rows = Rows { after: after.into(), offset, limit: 2, descending };
+            let rows = PageRequest { after: after.into(), offset, limit: 2, descending };
             let after = Some(after).filter(|after| !after.is_empty());
             let behind = |after: Option<&&'static str>| {
                 let after = after.copied();

@@ -12,13 +12,13 @@ use crate::access::Verb;
 use crate::error::ApiError;
 
 /// The minimum time between two updates. Changes within it are coalesced.
-const PAUSE: Duration = Duration::from_millis(200);
+const COALESCE_DELAY: Duration = Duration::from_millis(200);
 /// The maximum number of sessions per message.
 const BATCH: usize = 500;
 
 /// One update in a session stream.
 #[derive(Clone, Debug, Default)]
-pub struct SessionsChanged {
+pub struct SessionUpdate {
     pub log_index: u64,
     /// The new or changed sessions, each with the reason if it is being cut.
     pub sessions: Vec<(Arc<Session>, Option<CutReason>)>,
@@ -35,8 +35,8 @@ impl Service {
         self: Arc<Self>,
         caller: Caller,
         username: String,
-    ) -> Result<impl Stream<Item = Result<SessionsChanged, ApiError>> + Send + use<>, ApiError> {
-        caller.may(Verb::ListSessions)?;
+    ) -> Result<impl Stream<Item = Result<SessionUpdate, ApiError>> + Send + use<>, ApiError> {
+        caller.authorize(Verb::ListSessions)?;
         self.state(false).await?;
         let applied = self.cluster.applied();
         let watch = Watch {
@@ -59,13 +59,13 @@ struct Watch {
     username: String,
     applied: tokio::sync::watch::Receiver<u64>,
     known: View,
-    ready: std::vec::IntoIter<SessionsChanged>,
+    ready: std::vec::IntoIter<SessionUpdate>,
     begun: bool,
     failed: bool,
 }
 
 impl Watch {
-    async fn next(mut self) -> Option<(Result<SessionsChanged, ApiError>, Watch)> {
+    async fn next(mut self) -> Option<(Result<SessionUpdate, ApiError>, Watch)> {
         loop {
             if self.failed {
                 return None;
@@ -75,21 +75,21 @@ impl Watch {
             }
             if self.begun {
                 self.applied.changed().await.ok()?;
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(COALESCE_DELAY).await;
             }
             self.applied.borrow_and_update();
-            match self.service.again(&self.caller, Verb::ListSessions) {
+            match self.service.reauthorize(&self.caller, Verb::ListSessions) {
                 Ok(caller) => self.caller = caller,
                 Err(error) => {
                     self.failed = true;
                     return Some((Err(error), self));
                 }
             }
-            self.ready = self.look().into_iter();
+            self.ready = self.collect_updates().into_iter();
         }
     }
 
-    fn look(&mut self) -> Vec<SessionsChanged> {
+    fn collect_updates(&mut self) -> Vec<SessionUpdate> {
         let state = self.service.local_state();
         let wanted = |session: &Session| {
             (self.username.is_empty() || session.username.as_str() == self.username)
@@ -105,12 +105,12 @@ impl Watch {
         let mut ended: Vec<_> = self.known.keys().filter(|id| !now.contains_key(id)).copied().collect();
         self.known = now;
         let log_index = state.applied_index();
-        let mut messages: Vec<SessionsChanged> = news
+        let mut messages: Vec<SessionUpdate> = news
             .chunks(BATCH)
-            .map(|sessions| SessionsChanged { log_index, sessions: sessions.to_vec(), ..SessionsChanged::default() })
+            .map(|sessions| SessionUpdate { log_index, sessions: sessions.to_vec(), ..SessionUpdate::default() })
             .collect();
         if messages.is_empty() && (!ended.is_empty() || !self.begun) {
-            messages.push(SessionsChanged { log_index, ..SessionsChanged::default() });
+            messages.push(SessionUpdate { log_index, ..SessionUpdate::default() });
         }
         if let Some(last) = messages.last_mut() {
             last.ended.append(&mut ended);

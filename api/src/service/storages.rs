@@ -12,8 +12,8 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-const STATUS_WITHIN: Duration = Duration::from_millis(500);
-const RESTORE_WITHIN: Duration = Duration::from_secs(10);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
     /// Returns a line for each storage that a living node refuses.
@@ -21,7 +21,7 @@ impl Service {
         let (state, away) = (self.local_state(), self.cluster.status().away);
         let asked = state.nodes().filter(|node| node.alive && !away.contains(&node.id)).map(|node| async move {
             let problems =
-                self.cluster.storages(node.id, StorageRequest::Status, STATUS_WITHIN).await.unwrap_or_default();
+                self.cluster.storages(node.id, StorageRequest::Status, STATUS_TIMEOUT).await.unwrap_or_default();
             Vec::from_iter(problems.iter().map(|problem| format!("node {} ({}): {problem}", node.id, node.name)))
         });
         join_all(asked).await.concat()
@@ -29,9 +29,9 @@ impl Service {
 
     /// Rewrites a storage's marker from this node.
     pub async fn restore_marker(&self, caller: &Caller, storage: &str, force: bool) -> Result<(), ApiError> {
-        caller.may(Verb::RestoreMarker)?;
+        caller.authorize(Verb::RestoreMarker)?;
         let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };
-        match self.cluster.storages(self.cluster.node(), request, RESTORE_WITHIN).await.as_deref() {
+        match self.cluster.storages(self.cluster.node(), request, RESTORE_TIMEOUT).await.as_deref() {
             Some([]) => {
                 if self.local_state().feature_level() >= NOTES_MARKERS {
                     self.note(caller, Note::MarkerRestored { storage: storage.into() }).await;

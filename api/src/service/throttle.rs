@@ -13,19 +13,19 @@ use crate::peer::network;
 /// The capacity of each table. A full table evicts the entry with the oldest last failure.
 const ROWS: usize = 4096;
 /// How long a failure count is retained after the last failure.
-const MEMORY: Duration = Duration::from_secs(900);
+const RETENTION: Duration = Duration::from_secs(900);
 
 /// The backoff policy of one table.
 struct Policy {
     /// The number of failures allowed without a delay.
     free: u32,
     /// The maximum delay. The delay starts at one second and doubles with each failure.
-    longest: Duration,
+    max_delay: Duration,
 }
 
-const BY_SOURCE: Policy = Policy { free: 8, longest: Duration::from_secs(60) };
+const BY_SOURCE: Policy = Policy { free: 8, max_delay: Duration::from_secs(60) };
 /// A milder policy, because anyone can fail under an admin's name and must not lock that admin out.
-const BY_NAME: Policy = Policy { free: 24, longest: Duration::from_secs(15) };
+const BY_NAME: Policy = Policy { free: 24, max_delay: Duration::from_secs(15) };
 
 #[derive(Clone, Copy)]
 struct Failures {
@@ -126,22 +126,22 @@ impl Drop for Attempt<'_> {
 }
 
 fn wait<K: Hash + Eq>(table: &HashMap<K, Failures>, key: &K, policy: &Policy, now: Instant) -> Option<Duration> {
-    let row = table.get(key).filter(|row| now.duration_since(row.last) < MEMORY)?;
+    let row = table.get(key).filter(|row| now.duration_since(row.last) < RETENTION)?;
     let over = row.count.checked_sub(policy.free)?;
-    let wait = Duration::from_secs(1 << over.min(16)).min(policy.longest);
+    let wait = Duration::from_secs(1 << over.min(16)).min(policy.max_delay);
     wait.checked_sub(now.duration_since(row.last)).filter(|left| !left.is_zero())
 }
 
 fn count<K: Hash + Eq + Clone>(table: &mut HashMap<K, Failures>, key: K, now: Instant) {
     if table.len() >= ROWS && !table.contains_key(&key) {
-        table.retain(|_, row| now.duration_since(row.last) < MEMORY);
+        table.retain(|_, row| now.duration_since(row.last) < RETENTION);
         if table.len() >= ROWS {
             let oldest = table.iter().min_by_key(|(_, row)| row.last).map(|(key, _)| key.clone());
             oldest.map(|key| table.remove(&key));
         }
     }
     let row = table.entry(key).or_insert(Failures { count: 0, last: now });
-    if now.duration_since(row.last) >= MEMORY {
+    if now.duration_since(row.last) >= RETENTION {
         row.count = 0;
     }
     *row = Failures { count: row.count.saturating_add(1), last: now };
@@ -172,7 +172,7 @@ mod tests {
             throttle.admit_at(HOME, &name.to_string(), now).expect("waited for");
         }
         assert_eq!(waits, [1, 2, 4, 8, 16, 32, 60, 60, 60, 60, 60, 60]);
-        throttle.admit_at(HOME, "x", now + MEMORY).expect("forgotten");
+        throttle.admit_at(HOME, "x", now + RETENTION).expect("forgotten");
     }
 
     #[test]

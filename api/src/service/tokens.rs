@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_model::command::{DeleteToken, IssueToken, PutToken};
 use flotilla_model::{Command, LogIndex, RequestId, State, Token, TokenKind};
 
-use super::{Caller, Changed, Service, checks, wall_ms};
+use super::{AppliedChange, Caller, Service, checks, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
@@ -19,7 +19,7 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         hash: &[u8],
-    ) -> Result<(Changed, u64), ApiError> {
+    ) -> Result<(AppliedChange, u64), ApiError> {
         let hash = checks::hash(hash)?;
         let (Some(admin), Some(revision)) = (caller.admin.clone(), caller.verified) else {
             return Err(ApiError::new(Code::Internal, "no password was verified"));
@@ -38,13 +38,13 @@ impl Service {
             Some(row) => Ok((changed, row.expires_at)),
             None => {
                 let text = "this request made a token before: it is not shown again";
-                Err(changed.behind(ApiError::new(Code::AlreadyExists, text)))
+                Err(changed.error_after(ApiError::new(Code::AlreadyExists, text)))
             }
         }
     }
 
     /// Revokes the caller's token, which must be a login token.
-    pub async fn log_out(&self, caller: &Caller, id: Option<RequestId>) -> Result<Changed, ApiError> {
+    pub async fn log_out(&self, caller: &Caller, id: Option<RequestId>) -> Result<AppliedChange, ApiError> {
         match &caller.token {
             Some(token) if matches!(token.kind, TokenKind::Login { .. }) => {
                 self.change(
@@ -67,19 +67,19 @@ impl Service {
         hash: &[u8],
         permissions: Vec<String>,
         expires_at: u64,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::CreateToken)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::CreateToken)?;
         let hash = checks::hash(hash)?;
         checks::admin_permissions(&permissions)?;
         let put = |_: &State| {
-            checks::ends_later(expires_at)?;
+            checks::future_expiry(expires_at)?;
             Ok(Command::PutToken(PutToken { name, hash, permissions, expires_at, replace: false }))
         };
         self.change_on(caller, id, put).await
     }
 
     pub async fn list_tokens(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<Token>>), ApiError> {
-        caller.may(Verb::ListTokens)?;
+        caller.authorize(Verb::ListTokens)?;
         let state = self.state(false).await?;
         let tokens = state.tokens().cloned().collect();
         Ok((state, tokens))
@@ -91,8 +91,8 @@ impl Service {
         id: Option<RequestId>,
         name: String,
         expected_revision: Option<LogIndex>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::DeleteToken)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::DeleteToken)?;
         self.change(caller, id, Command::DeleteToken(DeleteToken { name, expected_revision })).await
     }
 }

@@ -10,9 +10,9 @@ use flotilla_model::{
     AccountId, Command, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime,
 };
 
-use super::filesystem::Described;
-use super::rows::Rows;
-use super::{Caller, Changed, Service, wall_ms};
+use super::filesystem::WithSecret;
+use super::rows::PageRequest;
+use super::{AppliedChange, Caller, Service, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
@@ -21,21 +21,21 @@ pub const MAX_PAGE: usize = 500;
 
 /// A filter for user lists. The default matches all users.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct UserFilter {
     pub role: Option<Name>,
     pub username: Option<Username>,
 }
 
 /// The fields that a replacement omits. They keep their stored values.
 #[derive(Clone, Copy, Debug)]
-pub struct Unsaid {
+pub struct OmittedFields {
     pub status: bool,
     pub password: bool,
 }
 
 /// A user that was created.
-pub struct Created {
-    pub changed: Changed,
+pub struct CreatedUser {
+    pub changed: AppliedChange,
     pub state: Arc<State>,
     pub user: Arc<User>,
 }
@@ -45,11 +45,11 @@ impl Service {
     pub async fn list_users(
         &self,
         caller: &Caller,
-        rows: Rows,
-        wanted: Wanted,
+        rows: PageRequest,
+        wanted: UserFilter,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
-        caller.may(Verb::ListUsers)?;
+        caller.authorize(Verb::ListUsers)?;
         let after = Some(&rows.after).filter(|after| !after.is_empty()).map(|after| name::username(after));
         let after = after.transpose().map_err(|error| ApiError::field("after", error.reason))?;
         let state = self.state(stale).await?;
@@ -75,7 +75,7 @@ impl Service {
         limit: usize,
         stale: bool,
     ) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
-        caller.may(Verb::ListUsers)?;
+        caller.authorize(Verb::ListUsers)?;
         let state = self.state(stale).await?;
         let users = state.users_after(after).filter(|user| caller.sees(user)).take(limit).cloned().collect();
         Ok((state, users))
@@ -87,7 +87,7 @@ impl Service {
         username: &str,
         stale: bool,
     ) -> Result<(Arc<State>, Arc<User>), ApiError> {
-        caller.may(Verb::GetUser)?;
+        caller.authorize(Verb::GetUser)?;
         self.find(caller, username, stale).await
     }
 
@@ -96,9 +96,9 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         username: Username,
-        Described { record: mut spec, sealed }: Described<UserSpec>,
-    ) -> Result<Created, ApiError> {
-        caller.may(Verb::CreateUser)?;
+        WithSecret { record: mut spec, sealed }: WithSecret<UserSpec>,
+    ) -> Result<CreatedUser, ApiError> {
+        caller.authorize(Verb::CreateUser)?;
         keep_role(caller, &mut spec.role)?;
         let change = UserChange::Create(CreateUser { username: username.clone(), spec: spec.clone() });
         let changed = self.change_user(caller, id, change, sealed).await?;
@@ -108,7 +108,7 @@ impl Service {
         let called = format!("user {username}");
         let as_made = |index| Arc::new(User::create(username, spec, account, index, WallTime(wall_ms())));
         let user = changed.record(there.map(|user| (user.incarnation, Arc::clone(user))), as_made, &called)?;
-        Ok(Created { changed, state, user })
+        Ok(CreatedUser { changed, state, user })
     }
 
     /// Replaces all settable fields of a user, except the omitted ones.
@@ -118,13 +118,13 @@ impl Service {
         id: Option<RequestId>,
         username: Username,
         expected_revision: Option<LogIndex>,
-        Described { record: mut spec, sealed }: Described<UserSpec>,
-        unsaid: Unsaid,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::UpdateUser)?;
+        WithSecret { record: mut spec, sealed }: WithSecret<UserSpec>,
+        omitted: OmittedFields,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
         keep_role(caller, &mut spec.role)?;
-        let keep_password = unsaid.password;
-        let change = if unsaid.status {
+        let keep_password = omitted.password;
+        let change = if omitted.status {
             let patch = all_but_status(spec, keep_password);
             UserChange::Update(UpdateUser { username, expected_revision, patch })
         } else {
@@ -139,9 +139,9 @@ impl Service {
         id: Option<RequestId>,
         username: Username,
         expected_revision: Option<LogIndex>,
-        Described { record: mut patch, sealed }: Described<UserPatch>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::UpdateUser)?;
+        WithSecret { record: mut patch, sealed }: WithSecret<UserPatch>,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
         patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
         let change = UserChange::Update(UpdateUser { username, expected_revision, patch });
         self.change_user(caller, id, change, sealed).await
@@ -153,8 +153,8 @@ impl Service {
         id: Option<RequestId>,
         username: Username,
         expected_revision: Option<LogIndex>,
-    ) -> Result<Changed, ApiError> {
-        caller.may(Verb::DeleteUser)?;
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::DeleteUser)?;
         self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision }), None).await
     }
 
@@ -165,14 +165,14 @@ impl Service {
         id: Option<RequestId>,
         change: UserChange,
         sealed: Option<Vec<u8>>,
-    ) -> Result<Changed, ApiError> {
+    ) -> Result<AppliedChange, ApiError> {
         // A dump was checked as a whole.
         if !caller.in_bulk {
-            super::unserved::check_change(&self.local_state(), &change)?;
+            super::unsupported::check_change(&self.local_state(), &change)?;
         }
         match &sealed {
             Some(sealed) if caller.role.is_none() && !caller.in_bulk => {
-                self.try_store(change.username(), sealed).await?
+                self.probe_store(change.username(), sealed).await?
             }
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),

@@ -17,7 +17,7 @@ pub struct HostKeyView {
 }
 
 /// Host keys to import from another server.
-pub struct BroughtKeys {
+pub struct ImportedHostKeys {
     pub private_keys: Vec<Secret>,
     /// Whether to drop existing keys of other types.
     pub only: bool,
@@ -25,7 +25,7 @@ pub struct BroughtKeys {
 }
 
 /// A function that computes keyed digests of passwords.
-pub type Marker = Box<dyn Fn(&[u8]) -> PasswordDigest + Send + Sync>;
+pub type PasswordMarker = Box<dyn Fn(&[u8]) -> PasswordDigest + Send + Sync>;
 
 /// Performs the operations that need this node's copy of the cluster's keys.
 #[async_trait]
@@ -37,13 +37,13 @@ pub trait Vault: Send + Sync + 'static {
     fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError>;
 
     /// Seals the imported host keys, or newly generated ones, and returns the command that installs them.
-    fn new_host_keys(&self, brought: Option<&BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
+    fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
 
     /// Seals a key for password marks under `name` with the current cluster key. It reuses the key in `before`, or
     /// generates one.
     fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError>;
 
-    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<Marker, VaultError>;
+    fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<PasswordMarker, VaultError>;
 
     /// Generates a cluster key, distributes it, and returns the command that stores the secrets sealed with it.
     ///

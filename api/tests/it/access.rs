@@ -26,7 +26,7 @@ fn calls() -> BTreeSet<String> {
     calls
 }
 
-pub async fn call(server: &Server, path: &str, token: Option<&str>) -> Code {
+pub async fn verb_of_call(server: &Server, path: &str, token: Option<&str>) -> Code {
     let mut client = tonic::client::Grpc::new(server.channel.clone());
     client.ready().await.expect("a connection");
     let mut request = tonic::Request::new(());
@@ -66,8 +66,8 @@ fn every_call_of_the_services_stands_in_the_table_and_nothing_else_does() {
 async fn no_call_answers_without_a_token_or_to_an_unknown_one() {
     let server = Server::start().await;
     for (path, _) in CALLS {
-        assert_eq!(call(&server, path, None).await, Code::Unauthenticated, "{path}");
-        assert_eq!(call(&server, path, Some("guess")).await, Code::Unauthenticated, "{path}");
+        assert_eq!(verb_of_call(&server, path, None).await, Code::Unauthenticated, "{path}");
+        assert_eq!(verb_of_call(&server, path, Some("guess")).await, Code::Unauthenticated, "{path}");
     }
 }
 
@@ -78,7 +78,7 @@ async fn every_verb_answers_to_who_holds_its_permission_and_to_nobody_else() {
         server.token(held, &[held]);
         for (path, verb) in judged() {
             let may = verb.permission().is_none_or(|needed| held == "*" || held == needed);
-            let code = call(&server, path, Some(held)).await;
+            let code = verb_of_call(&server, path, Some(held)).await;
             assert_eq!(code == Code::PermissionDenied, !may, "{path} with {held}: {code:?}");
             // The cluster of one in memory, which answers here, has no membership to change.
             let answered = code != Code::Unimplemented || path.contains(".Membership/");
@@ -140,9 +140,9 @@ fn the_table_says_what_is_written_down() {
 async fn a_revoked_token_is_refused_at_its_next_call() {
     let server = Server::start().await;
     let request = flotilla_proto::admin::v1::DeleteTokenRequest { name: "powerless".into(), ..Default::default() };
-    assert_eq!(call(&server, "/flotilla.admin.v1.Cluster/Ping", Some(POWERLESS)).await, Code::Ok);
+    assert_eq!(verb_of_call(&server, "/flotilla.admin.v1.Cluster/Ping", Some(POWERLESS)).await, Code::Ok);
     server.tokens().delete_token(request).await.expect("deleted");
-    assert_eq!(call(&server, "/flotilla.admin.v1.Cluster/Ping", Some(POWERLESS)).await, Code::Unauthenticated);
+    assert_eq!(verb_of_call(&server, "/flotilla.admin.v1.Cluster/Ping", Some(POWERLESS)).await, Code::Unauthenticated);
 }
 
 #[tokio::test]

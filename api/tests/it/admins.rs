@@ -410,7 +410,7 @@ async fn what_concerns_the_users_of_all_roles_is_not_for_an_admin_with_a_role() 
     let judged = |verb: Verb| !matches!(verb, Verb::Login | Verb::Logout);
     for (path, verb) in CALLS.iter().filter(|(_, verb)| judged(*verb)) {
         let forbidden = verb.concerns_all_users() || verb.permission() == Some("*");
-        let code = crate::access::call(&server, path, Some(&token)).await;
+        let code = crate::access::verb_of_call(&server, path, Some(&token)).await;
         assert_eq!(code == tonic::Code::PermissionDenied, forbidden, "{path}: {code:?}");
     }
     for (method, path, verb) in ROUTES.iter().filter(|(.., verb)| judged(*verb)) {

@@ -8,7 +8,7 @@ mod rest;
 use std::sync::LazyLock;
 
 use base64::Engine;
-use flotilla_api::access::{Act, CALLS, Verb};
+use flotilla_api::access::{CALLS, RecordAction, Verb};
 use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{IssueToken, Put, PutApiKey, PutNode, PutToken, WriteCondition};
@@ -51,12 +51,14 @@ fn verbs() -> Vec<Verb> {
 fn changes(verb: Verb) -> bool {
     use Verb::*;
     match verb {
-        Record(act, _) => !matches!(act, Act::Get | Act::List),
+        Record(act, _) => !matches!(act, RecordAction::Get | RecordAction::List),
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
         | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove | RestoreMarker => true,
         GetUser | ListUsers | ListSessions | ListRefusedLogins | ListHeldAddresses | GetQuota | ListScans
-        | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Look | GetMove | ListMoves => false,
+        | GetStatus | ListTokens | SaveBackup | ReadEvents | Dump | ListHostKeys | Inspect | GetMove | ListMoves => {
+            false
+        }
     }
 }
 
@@ -223,7 +225,7 @@ async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
     let shown = |mut event: v1::Event| {
         assert!(!event.actor.is_empty() && event.source.starts_with("127.0.0.1:"), "{verb:?}: by whom? {event:?}");
         event.details.remove("expires_at");
-        if verb == Verb::Record(Act::Create, RecordKind::ApiKey) {
+        if verb == Verb::Record(RecordAction::Create, RecordKind::ApiKey) {
             event.object_name.clear();
         }
         let changes = event.changes.iter().map(|change| json!([change.field, change.before, change.after]));
@@ -235,7 +237,7 @@ async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
 
 /// Excludes the creation of an existing API key, because over REST the server chooses the key's id.
 fn comparable(verb: Verb, name: &str) -> bool {
-    !(verb == Verb::Record(Act::Create, RecordKind::ApiKey) && name == THERE)
+    !(verb == Verb::Record(RecordAction::Create, RecordKind::ApiKey) && name == THERE)
 }
 
 #[test]
@@ -286,9 +288,9 @@ async fn either_interface_says_and_does_the_same_for_every_verb() {
 #[tokio::test]
 async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_after_and_no_secret() {
     for verb in verbs().into_iter().filter(|verb| changes(*verb)) {
-        let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(Act::Create, _));
-        let updates = matches!(verb, Verb::UpdateUser | Verb::Record(Act::Update, _));
-        let deletes = matches!(verb, Verb::DeleteUser | Verb::DeleteToken | Verb::Record(Act::Delete, _));
+        let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(RecordAction::Create, _));
+        let updates = matches!(verb, Verb::UpdateUser | Verb::Record(RecordAction::Update, _));
+        let deletes = matches!(verb, Verb::DeleteUser | Verb::DeleteToken | Verb::Record(RecordAction::Delete, _));
         let name = if creates || verb == Verb::Load { NOWHERE } else { THERE };
         let (server, session) = alike().await;
         let before = server.cluster.state().last_event_number();
@@ -336,8 +338,8 @@ async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_tw
             continue;
         }
         // A call that returns a secret refuses to return it again.
-        let shows_a_secret = matches!(verb, Verb::Login | Verb::Record(Act::Create, RecordKind::ApiKey));
-        let creates = matches!(verb, Verb::CreateUser | Verb::Record(Act::Create, _));
+        let shows_a_secret = matches!(verb, Verb::Login | Verb::Record(RecordAction::Create, RecordKind::ApiKey));
+        let creates = matches!(verb, Verb::CreateUser | Verb::Record(RecordAction::Create, _));
         let (server, session) = alike().await;
         let call = rest::of(verb, if creates { NOWHERE } else { THERE }, &session).expect("a call");
         // A logout revokes the token that a retry would need.
@@ -377,7 +379,7 @@ async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice
         !matches!(verb, Verb::Load | Verb::TransferLeadership | Verb::DrainNode | Verb::RestoreMarker | Verb::Logout)
     };
     for verb in verbs().into_iter().filter(|verb| changes(*verb)).filter(once) {
-        let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(Act::Create, _));
+        let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(RecordAction::Create, _));
         let name = if creates { NOWHERE } else { THERE };
         let (server, session) = alike().await;
         let id = uuid::Uuid::now_v7().to_string();

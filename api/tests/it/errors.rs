@@ -225,7 +225,7 @@ fn every_reason_stands_in_the_proto_with_its_codes() {
         all.iter().find(|one| one.path == path).map(|one| one.leading_comments().replace('\n', " ")).unwrap_or_default()
     };
     for code in flotilla_api::Code::ALL {
-        let (name, http, grpc, retryable) = code.row();
+        let (name, http, grpc, retryable) = code.wire_info();
         let at = reasons.iter().position(|reason| reason.name() == name.to_uppercase());
         let said = said(at.unwrap_or_else(|| panic!("{name} is missing")));
         // `NotFound` as NOT_FOUND.

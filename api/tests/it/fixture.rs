@@ -45,10 +45,13 @@ impl Vault for Keys {
     fn sealed_key(&self, name: &str, _: Option<&[u8]>) -> Result<Vec<u8>, VaultError> {
         Ok(name.into())
     }
-    fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::Marker, VaultError> {
+    fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::PasswordMarker, VaultError> {
         Err(VaultError::Internal("words mark nothing".into()))
     }
-    fn new_host_keys(&self, _: Option<&flotilla_api::BroughtKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+    fn new_host_keys(
+        &self,
+        _: Option<&flotilla_api::ImportedHostKeys>,
+    ) -> Result<(Command, Vec<HostKeyView>), VaultError> {
         let put = PutSecret { name: "host-keys".into(), expected_revision: None, sealed: vec![1] };
         Ok((Command::PutSecret(put), Vec::new()))
     }

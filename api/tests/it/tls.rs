@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use flotilla_api::{Material, Tls};
+use flotilla_api::{Tls, TlsMaterial};
 use flotilla_cluster::Cluster as _;
 use flotilla_model::Command;
 use flotilla_model::command::DeleteToken;
@@ -44,9 +44,9 @@ impl Ca {
         (params.signed_by(&key, &self.issuer).expect("signed").pem(), key.serialize_pem())
     }
 
-    pub fn material(&self, clients: Option<&Ca>, require_client: bool) -> Material {
+    pub fn material(&self, clients: Option<&Ca>, require_client: bool) -> TlsMaterial {
         let (chain_pem, key_pem) = self.sign("admin.test");
-        Material { chain_pem, key_pem, client_ca_pem: clients.map(|ca| ca.pem.clone()), require_client }
+        TlsMaterial { chain_pem, key_pem, client_ca_pem: clients.map(|ca| ca.pem.clone()), require_client }
     }
 }
 
@@ -147,9 +147,9 @@ async fn replaced_certificate_is_shown_to_new_connections_and_a_wrong_one_change
     let tls = Tls::new(&old.material(None, false)).expect("TLS");
     let server = Server::start_on(([127, 0, 0, 1], 0).into(), Some(Arc::clone(&tls))).await;
     let before = connect(server.address, &old, None).await.expect("TLS");
-    let mismatched = Material { key_pem: new.sign("x").1, ..old.material(None, false) };
+    let mismatched = TlsMaterial { key_pem: new.sign("x").1, ..old.material(None, false) };
     assert!(tls.replace(&mismatched).is_err(), "a key of another certificate");
-    assert!(tls.replace(&Material { chain_pem: String::new(), ..old.material(None, false) }).is_err());
+    assert!(tls.replace(&TlsMaterial { chain_pem: String::new(), ..old.material(None, false) }).is_err());
     connect(server.address, &old, None).await.expect("nothing changed");
     tls.replace(&new.material(None, false)).expect("replaced");
     connect(server.address, &new, None).await.expect("the new certificate");

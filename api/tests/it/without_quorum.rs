@@ -34,7 +34,7 @@ async fn stale_reads_answer_and_others_are_refused() {
     let refused = server.users().get_user(get(v1::Consistency::Unspecified)).await.expect_err("no quorum");
     assert_eq!(refused.code(), Code::Unavailable);
     let reflection = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-    assert_ne!(crate::access::call(&server, reflection, Some(ROOT)).await, Code::Unavailable);
+    assert_ne!(crate::access::verb_of_call(&server, reflection, Some(ROOT)).await, Code::Unavailable);
     let removed = server.call(Method::DELETE, "/users/ann", &[], Body::empty()).await;
     assert_eq!(removed.status, StatusCode::SERVICE_UNAVAILABLE);
 }

@@ -156,7 +156,7 @@ impl Wait {
             Followed::Goes(_) => format!("is not done after {} s: it is {}", self.timeout, row.stage),
             _ if row.paused && row.error.is_empty() => "is paused".to_owned(),
             _ if row.paused => {
-                format!("has paused, until `flotilla move resume` or `cancel`: {}", value::seen(&row.error))
+                format!("has paused, until `flotilla move resume` or `cancel`: {}", value::sanitize(&row.error))
             }
             _ if wanted.is_some_and(|stage| stage != row.stage) => format!("is {}", row.stage),
             _ => return Ok(output.with(Data::One(shown(&row)))),

@@ -4,7 +4,7 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use flotilla_api::human::value::seen;
+use flotilla_api::human::value::sanitize;
 use flotilla_proto::admin::v1;
 
 use super::failure::Failure;
@@ -57,7 +57,7 @@ impl Bar {
 
     fn say(&mut self, progress: &v1::Progress) {
         if !progress.waits_for.is_empty() && progress.waits_for != self.said {
-            eprintln!("waiting: {}", seen(&progress.waits_for));
+            eprintln!("waiting: {}", sanitize(&progress.waits_for));
             self.said.clone_from(&progress.waits_for);
         }
     }
@@ -85,7 +85,7 @@ fn line(what: &str, progress: &v1::Progress) -> String {
             format!("[{}{}] {percent:3} % {done}/{all}{words}", "#".repeat(full), "-".repeat(WIDTH - full))
         }
     };
-    let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {})", seen(waits_for)) };
+    let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {})", sanitize(waits_for)) };
     format!("{what}: {stage}{waits} {bar}")
 }
 

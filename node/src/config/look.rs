@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 
-use flotilla_api::{Material, Tls};
+use flotilla_api::{Tls, TlsMaterial};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
@@ -88,7 +88,7 @@ fn data(config: &Config, found: &mut Found<'_>) {
         found.note("node.data", why, "its owner must be the service's user");
     }
     let Identity { certificate_pem: chain_pem, key_pem, .. } = identity;
-    let pair = Material { chain_pem, key_pem, client_ca_pem: None, require_client: false };
+    let pair = TlsMaterial { chain_pem, key_pem, client_ca_pem: None, require_client: false };
     if let Err(error) = keyring.and_then(|_| Ok(Tls::new(&pair)?)) {
         found.note("node.data", format!("{error:#}"), "put the files back, or remove the node and join anew");
     }

@@ -85,7 +85,7 @@ async fn api_server(
         .with_vault(Arc::clone(&services.vault) as _)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
         .with_min_password_length(config.admin.min_password_length);
-    services.core.login_monitor().add_ban_list(service.holds());
+    services.core.login_monitor().add_ban_list(service.ban_list());
     let listen = flotilla_api::Config {
         listen: config.admin.listen,
         tls,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flotilla_api::{Described, FilesystemError, Filesystems};
+use flotilla_api::{FilesystemError, Filesystems, WithSecret};
 use flotilla_model::{Root, SealedSecret, UserSpec};
 use flotilla_session::{ExternalUser, LoginUnavailable, UserStorageFactory};
 use flotilla_stores::{Swift, SwiftSettings};
@@ -66,17 +66,17 @@ impl Filesystems for UsersStores {
         name: &str,
         said: &Value,
         before: Option<&SealedSecret>,
-    ) -> Result<Described<Root>, FilesystemError> {
+    ) -> Result<WithSecret<Root>, FilesystemError> {
         let before = before.and_then(|secret| self.unsealed(secret).ok());
         let now = Filesystem::read(said, before.as_ref()).map_err(invalid_field)?;
         let sealed =
             (before.as_ref() != Some(&now)).then(|| self.sealed(name, &now)).transpose().map_err(invalid_field)?;
         let home = now.open(&self.stores).map_err(invalid_field)?.0;
         before.map_or(Ok(()), |before| now.check_passphrase(&before, &self.stores)).map_err(invalid_field)?;
-        Ok(Described { record: home, sealed })
+        Ok(WithSecret { record: home, sealed })
     }
 
-    async fn try_out(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError> {
+    async fn probe(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError> {
         let (home, storage) =
             self.unsealed(secret).map_err(FilesystemError::Secret)?.open(&self.stores).map_err(invalid_field)?;
         let read = async {

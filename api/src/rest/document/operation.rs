@@ -17,29 +17,29 @@ pub(crate) struct Operation<'a> {
     body: Option<Value>,
     answers: Map<String, Value>,
     security: Option<Value>,
-    taken: &'a mut SchemaGenerator,
-    given: &'a mut SchemaGenerator,
+    request_schemas: &'a mut SchemaGenerator,
+    response_schemas: &'a mut SchemaGenerator,
 }
 
 /// An argument or return type of a handler that can describe itself in OpenAPI.
-pub(crate) trait Described {
+pub(crate) trait OperationPart {
     /// Adds this type's parameters or responses to the operation. The default adds nothing.
     fn describe(_operation: &mut Operation<'_>) {}
 }
 
 /// A handler whose argument and return types all describe themselves.
-pub(crate) trait Documented<Parts> {
+pub(crate) trait DocumentedHandler<Parts> {
     fn describe(operation: &mut Operation<'_>);
 }
 
 macro_rules! documented {
     ($($part:ident),+) => {
-        impl<F, A, R, $($part),+> Documented<($($part,)+)> for F
+        impl<F, A, R, $($part),+> DocumentedHandler<($($part,)+)> for F
         where
             F: Fn($($part),+) -> A,
             A: Future<Output = R>,
-            R: Described,
-            $($part: Described),+
+            R: OperationPart,
+            $($part: OperationPart),+
         {
             fn describe(operation: &mut Operation<'_>) {
                 $($part::describe(operation);)+
@@ -56,23 +56,27 @@ documented!(P1, P2, P3, P4);
 documented!(P1, P2, P3, P4, P5);
 documented!(P1, P2, P3, P4, P5, P6);
 
-impl<T> Described for State<T> {}
-impl<T> Described for Extension<T> {}
+impl<T> OperationPart for State<T> {}
+impl<T> OperationPart for Extension<T> {}
 /// Adds nothing, because path parameters are derived from the route's path.
-impl<T> Described for Path<T> {}
-impl Described for HeaderMap {}
+impl<T> OperationPart for Path<T> {}
+impl OperationPart for HeaderMap {}
 
-impl<T: Described, E> Described for Result<T, E> {
+impl<T: OperationPart, E> OperationPart for Result<T, E> {
     fn describe(operation: &mut Operation<'_>) {
         T::describe(operation);
     }
 }
 
 impl<'a> Operation<'a> {
-    pub(super) fn new(method: Method, taken: &'a mut SchemaGenerator, given: &'a mut SchemaGenerator) -> Operation<'a> {
+    pub(super) fn new(
+        method: Method,
+        request_schemas: &'a mut SchemaGenerator,
+        response_schemas: &'a mut SchemaGenerator,
+    ) -> Operation<'a> {
         let (parameters, body, answers, security) = Default::default();
         let headers = vec!["Flotilla-Log-Index"];
-        Operation { method, parameters, headers, body, answers, security, taken, given }
+        Operation { method, parameters, headers, body, answers, security, request_schemas, response_schemas }
     }
 
     /// Adds an optional request header.
@@ -82,7 +86,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Adds a header to every successful response.
-    pub(crate) fn gives(&mut self, name: &'static str) {
+    pub(crate) fn response_header(&mut self, name: &'static str) {
         self.headers.push(name);
     }
 
@@ -100,20 +104,20 @@ impl<'a> Operation<'a> {
 
     /// Sets the required request body.
     pub(crate) fn body<T: JsonSchema>(&mut self) {
-        let schema = schema::<T>(self.taken);
+        let schema = schema::<T>(self.request_schemas);
         self.body = Some(json!({"required": true, "content": {"application/json": {"schema": schema}}}));
     }
 
     /// Adds a successful response, or another media type to it. Status 201 adds `Location`, and a schema with a
     /// `revision` adds `ETag`.
     pub(crate) fn answer<T: JsonSchema>(&mut self, status: u16, media: &str) {
-        let schema = schema::<T>(self.given);
+        let schema = schema::<T>(self.response_schemas);
         let name = schema.get("$ref").and_then(Value::as_str).and_then(|name| name.rsplit('/').next());
-        if name.is_some_and(|name| self.given.definitions()[name]["properties"].get("revision").is_some()) {
-            self.gives("ETag");
+        if name.is_some_and(|name| self.response_schemas.definitions()[name]["properties"].get("revision").is_some()) {
+            self.response_header("ETag");
         }
         if status == 201 {
-            self.gives("Location");
+            self.response_header("Location");
         }
         let (code, phrase) = match axum::http::StatusCode::from_u16(status) {
             Ok(code) => (code.as_str().to_owned(), code.canonical_reason().unwrap_or("Success")),
@@ -129,7 +133,7 @@ impl<'a> Operation<'a> {
     }
 
     pub(super) fn finish(self, path: &str, summary: &str, permission: Option<String>) -> Value {
-        let mut parameters: Vec<Value> = holes(path)
+        let mut parameters: Vec<Value> = path_parameters(path)
             .map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}))
             .collect();
         parameters.extend(self.parameters);
@@ -173,6 +177,6 @@ pub(super) fn headers(names: impl IntoIterator<Item = &'static str>) -> Value {
 }
 
 /// Returns the names of a path's `{parameters}`.
-fn holes(path: &str) -> impl Iterator<Item = &str> {
+fn path_parameters(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
 }

@@ -16,18 +16,18 @@ use serde_json::Value;
 use super::VERSION;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::rest::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
 use crate::rest::json::UserBody;
-use crate::rest::page::{Asked, Received, Sent, typed};
-use crate::rest::records::{named, path};
-use crate::rest::reply::{self, Answer, Message};
-use crate::rest::shape::{Shape, replace};
-use crate::rest::{Failed, Once};
+use crate::rest::records::{parse_name, path};
+use crate::rest::reply::{self, JsonResponse, Message};
+use crate::rest::shape::{JsonRecord, replace};
+use crate::rest::{ErrorResponse, RequestIdHeader};
 use crate::service::checks::is_lock;
-use crate::service::progress::Loading;
-use crate::service::records::Administered;
-use crate::service::unserved::{check_groups, check_logins};
-use crate::service::users::Unsaid;
-use crate::service::{Caller, Changed, Service, both, union};
+use crate::service::progress::LoadGuard;
+use crate::service::records::RecordPolicy;
+use crate::service::unsupported::{check_groups, check_logins};
+use crate::service::users::OmittedFields;
+use crate::service::{AppliedChange, Caller, Service, change_each, merge_outcomes};
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
@@ -43,13 +43,13 @@ pub(in crate::rest) struct LoadQuery {
 }
 
 /// A user, and the fields that the dump omits.
-type UserRow = (Username, crate::Described<UserSpec>, Unsaid);
+type UserRow = (Username, crate::WithSecret<UserSpec>, OmittedFields);
 /// Any other record, and whether the dump omits a field that then keeps its stored value.
 type Row<S> = (Name, (S, bool));
 
 /// The validated records of a dump, in write order.
 #[derive(Default)]
-struct Loaded {
+struct ValidatedDump {
     roles: Vec<Row<RoleSpec>>,
     folders: Vec<Row<FolderSpec>>,
     groups: Vec<Row<GroupSpec>>,
@@ -61,11 +61,11 @@ struct Loaded {
 pub(in crate::rest) async fn load(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    once: Once,
-    Asked(query): Asked<LoadQuery>,
-    body: Result<Sent<LoadBody>, Failed>,
-) -> Result<Answer<Message>, Failed> {
-    caller.may(Verb::Load)?;
+    id_header: RequestIdHeader,
+    QueryParams(query): QueryParams<LoadQuery>,
+    body: Result<JsonBody<LoadBody>, ErrorResponse>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    caller.authorize(Verb::Load)?;
     if !query.input_file.is_empty() {
         let text = "input-file: nodes read no files for callers: send the dump as the body of a POST";
         return Err(ApiError::new(Code::Unsupported, text).into());
@@ -73,16 +73,16 @@ pub(in crate::rest) async fn load(
     if query.mode > 2 || query.scan_quota > 2 {
         return Err(ApiError::invalid("mode, scan-quota: 0, 1 or 2").into());
     }
-    let Sent(mut body) = body?;
+    let JsonBody(mut body) = body?;
     if !query.home.is_empty() {
         let (from, to) = query.home.split_once('=').ok_or_else(|| ApiError::field("home", "expected FROM=TO"))?;
         body.rewrite_homes(from, to);
     }
-    let (id, records) = (once.request_id.unwrap_or_else(new_request_id), body.rows() as u64);
+    let (id, records) = (id_header.request_id.unwrap_or_else(new_request_id), body.rows() as u64);
     // Each record uses two ids. The cluster must retain all of them until the load ends, plus those of other requests.
-    if once.request_id.is_some() && records > MOST_UNDER_AN_ID {
+    if id_header.request_id.is_some() && records > MAX_RECORDS_WITH_ID {
         let text = format!(
-            "Flotilla-Request-Id: {records} records exceed the limit of {MOST_UNDER_AN_ID} for a load with a request id: split the \
+            "Flotilla-Request-Id: {records} records exceed the limit of {MAX_RECORDS_WITH_ID} for a load with a request id: split the \
              dump, or leave the header out"
         );
         return Err(ApiError::invalid(text).into());
@@ -93,18 +93,18 @@ pub(in crate::rest) async fn load(
     let loading = service.loads.begin(id, records);
     // The users of Flotilla's own dump get the rights that they had before.
     let is_own = !body.left_out.is_null();
-    let loaded = Loaded::read(&service, &loading, body).await;
+    let loaded = ValidatedDump::read(&service, &loading, body).await;
     let loaded =
         loaded.and_then(|loaded| if is_own { Ok(loaded) } else { loaded.check_served(&service).map(|()| loaded) });
     let loaded = loaded.map_err(|error| ApiError { request_id: Some(id), ..error })?;
     let without_effect = loaded.without_effect();
     let caller = caller.in_bulk();
-    let numbered = once.request_id.is_some();
+    let numbered = id_header.request_id.is_some();
     let writer = Writer { service: &service, caller: &caller, loading: &loading, only_new: query.mode == 1, numbered };
     let changed = async {
         let done = writer.write(loaded, &query).await?;
         let noted = service.note_load(&caller, id, records).await?;
-        Ok::<_, ApiError>(done.into_iter().fold(noted, Changed::and))
+        Ok::<_, ApiError>(done.into_iter().fold(noted, AppliedChange::merge))
     };
     // Part of the dump may be written. Report the load's id, not the failed record's.
     let unsure = |error: ApiError| ApiError { request_id: Some(id), definite: false, ..error };
@@ -112,7 +112,7 @@ pub(in crate::rest) async fn load(
 }
 
 const RESTORED: &str = "Data restored";
-const MOST_UNDER_AN_ID: u64 = 2_000;
+const MAX_RECORDS_WITH_ID: u64 = 2_000;
 
 /// A dump from SFTPGo or Flotilla.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -121,13 +121,13 @@ const MOST_UNDER_AN_ID: u64 = 2_000;
 pub(in crate::rest) struct LoadBody {
     #[schemars(with = "Option<Vec<UserBody>>")]
     users: Option<Vec<Value>>,
-    #[schemars(with = "Option<Vec<<GroupSpec as Shape>::Body>>")]
+    #[schemars(with = "Option<Vec<<GroupSpec as JsonRecord>::Body>>")]
     groups: Option<Vec<Value>>,
-    #[schemars(with = "Option<Vec<<FolderSpec as Shape>::Body>>")]
+    #[schemars(with = "Option<Vec<<FolderSpec as JsonRecord>::Body>>")]
     folders: Option<Vec<Value>>,
-    #[schemars(with = "Option<Vec<<AdminSpec as Shape>::Body>>")]
+    #[schemars(with = "Option<Vec<<AdminSpec as JsonRecord>::Body>>")]
     admins: Option<Vec<Value>>,
-    #[schemars(with = "Option<Vec<<RoleSpec as Shape>::Body>>")]
+    #[schemars(with = "Option<Vec<<RoleSpec as JsonRecord>::Body>>")]
     roles: Option<Vec<Value>>,
     /// Not supported. Must be empty.
     api_keys: Option<Vec<Value>>,
@@ -166,21 +166,21 @@ impl LoadBody {
     }
 }
 
-impl Received for LoadBody {
+impl FromJsonBody for LoadBody {
     /// The same limit as SFTPGo's.
-    const MOST: usize = 20 << 20;
+    const MAX_BYTES: usize = 20 << 20;
 
-    fn receive(body: Value) -> Result<Self, ApiError> {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
         // serde would accept an array as the fields in order.
         if !body.is_object() {
             return Err(ApiError::invalid("body: not a JSON object"));
         }
-        typed(body)
+        deserialize_body(body)
     }
 }
 
-impl Loaded {
-    async fn read(service: &Service, loading: &Loading, body: LoadBody) -> Result<Loaded, ApiError> {
+impl ValidatedDump {
+    async fn read(service: &Service, loading: &LoadGuard, body: LoadBody) -> Result<ValidatedDump, ApiError> {
         let unserved = [
             ("api_keys", body.api_keys),
             ("shares", body.shares),
@@ -196,20 +196,20 @@ impl Loaded {
         if let Some(version) = body.version.filter(|version| *version > VERSION) {
             return Err(ApiError::field("version", format_args!("{version}: the newest supported is {VERSION}")));
         }
-        Ok(Loaded {
-            roles: kept_of(service, loading, body.roles).await?,
-            folders: kept_of(service, loading, body.folders).await?,
-            groups: kept_of(service, loading, body.groups).await?,
-            users: users_of(service, loading, body.users).await?,
-            admins: kept_of(service, loading, body.admins).await?,
+        Ok(ValidatedDump {
+            roles: parse_records(service, loading, body.roles).await?,
+            folders: parse_records(service, loading, body.folders).await?,
+            groups: parse_records(service, loading, body.groups).await?,
+            users: parse_users(service, loading, body.users).await?,
+            admins: parse_records(service, loading, body.admins).await?,
         })
     }
 }
 
 /// The maximum number of records that a response lists in `without_effect`.
-const MOST_NAMED: usize = 100;
+const MAX_LISTED: usize = 100;
 
-impl Loaded {
+impl ValidatedDump {
     fn check_served(&self, service: &Service) -> Result<(), ApiError> {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
@@ -222,11 +222,11 @@ impl Loaded {
 
     /// Lists the records whose settings have no effect. They are still loaded.
     fn without_effect(&self) -> Vec<String> {
-        fn named<S: Administered>((name, (spec, _)): &Row<S>) -> Option<String> {
+        fn named<S: RecordPolicy>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();
             (!fields.is_empty()).then(|| format!("{} {name}: {}", S::KIND.word(), fields.join(", ")))
         }
-        self.groups.iter().filter_map(named).chain(self.folders.iter().filter_map(named)).take(MOST_NAMED).collect()
+        self.groups.iter().filter_map(named).chain(self.folders.iter().filter_map(named)).take(MAX_LISTED).collect()
     }
 }
 
@@ -234,31 +234,35 @@ fn in_row(section: &str, at: usize, error: ApiError) -> ApiError {
     ApiError { message: format!("{section}[{at}]: {}", error.message), ..error }
 }
 
-async fn kept_of<S: Shape>(
+async fn parse_records<S: JsonRecord>(
     service: &Service,
-    loading: &Loading,
+    loading: &LoadGuard,
     rows: Option<Vec<Value>>,
 ) -> Result<Vec<Row<S>>, ApiError> {
     let rows = rows.unwrap_or_default();
     let mut read = Vec::with_capacity(rows.len());
     for (at, row) in rows.into_iter().enumerate() {
         let of_row = |error| in_row(&path::<S>(), at, error);
-        let body = S::Body::receive(row).map_err(of_row)?;
-        S::judge_row(&body).map_err(of_row)?;
-        let was_silent = S::is_silent(&body);
+        let body = S::Body::from_json(row).map_err(of_row)?;
+        S::validate_dump_row(&body).map_err(of_row)?;
+        let has_omissions = S::omits_fields(&body);
         let (name, spec) = S::spec(service, body).await.map_err(of_row)?;
-        read.push((named::<S>(&name).map_err(of_row)?, (spec, was_silent)));
+        read.push((parse_name::<S>(&name).map_err(of_row)?, (spec, has_omissions)));
         loading.checked_one();
     }
     Ok(read)
 }
 
-async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>) -> Result<Vec<UserRow>, ApiError> {
+async fn parse_users(
+    service: &Service,
+    loading: &LoadGuard,
+    rows: Option<Vec<Value>>,
+) -> Result<Vec<UserRow>, ApiError> {
     let rows = rows.unwrap_or_default();
     let mut read = Vec::with_capacity(rows.len());
     for (at, row) in rows.into_iter().enumerate() {
         let of_row = |error| in_row("users", at, error);
-        let mut body = UserBody::receive(row).map_err(of_row)?;
+        let mut body = UserBody::from_json(row).map_err(of_row)?;
         let name = name::username(&body.username).map_err(|error| of_row(error.into()))?;
         let has_none = is_lock(body.password.as_deref(), body.password_kind).map_err(of_row)?;
         if has_none {
@@ -266,8 +270,8 @@ async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>
         }
         let status = body.status.is_none();
         let spec = service.spec(&name, body.into()).await.map_err(of_row)?;
-        let unsaid = Unsaid { status, password: spec.record.password_hash.is_none() && !has_none };
-        read.push((name, spec, unsaid));
+        let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() && !has_none };
+        read.push((name, spec, omitted));
         loading.checked_one();
     }
     Ok(read)
@@ -277,7 +281,7 @@ async fn users_of(service: &Service, loading: &Loading, rows: Option<Vec<Value>>
 struct Writer<'a> {
     service: &'a Service,
     caller: &'a Caller,
-    loading: &'a Loading,
+    loading: &'a LoadGuard,
     only_new: bool,
     /// Whether the caller gave a request id. Each record is then written only once across retries.
     numbered: bool,
@@ -287,7 +291,7 @@ struct Writer<'a> {
 type Ids = (Option<RequestId>, Option<RequestId>);
 
 impl Writer<'_> {
-    async fn write(&self, loaded: Loaded, query: &LoadQuery) -> Result<Option<Changed>, ApiError> {
+    async fn write(&self, loaded: ValidatedDump, query: &LoadQuery) -> Result<Option<AppliedChange>, ApiError> {
         let names: Vec<Username> = loaded.users.iter().map(|(name, ..)| name.clone()).collect();
         let to_scan = loaded.users.iter().filter(|(_, spec, _)| match query.scan_quota {
             0 => false,
@@ -295,24 +299,25 @@ impl Writer<'_> {
             _ => spec.record.is_limited(),
         });
         let to_scan: Vec<Username> = to_scan.map(|(name, ..)| name.clone()).collect();
-        let mut done = self.kept(loaded.roles).await?;
-        done = both(done, self.kept(loaded.folders).await?);
-        done = both(done, self.kept(loaded.groups).await?);
-        done = both(done, self.users(loaded.users).await?);
-        done = both(done, self.kept(loaded.admins).await?);
+        let mut done = self.write_records(loaded.roles).await?;
+        done = merge_outcomes(done, self.write_records(loaded.folders).await?);
+        done = merge_outcomes(done, self.write_records(loaded.groups).await?);
+        done = merge_outcomes(done, self.write_users(loaded.users).await?);
+        done = merge_outcomes(done, self.write_records(loaded.admins).await?);
         if query.mode == 2 {
-            done = both(done, self.service.disconnect_users(self.caller, &names).await?);
+            done = merge_outcomes(done, self.service.disconnect_users(self.caller, &names).await?);
         }
-        Ok(both(done, self.scan(to_scan).await?))
+        Ok(merge_outcomes(done, self.scan(to_scan).await?))
     }
 
-    async fn scan(&self, names: Vec<Username>) -> Result<Option<Changed>, ApiError> {
-        let scan = async |name: Username| match self.service.want_scan(self.caller, None, name.as_str(), false).await {
+    async fn scan(&self, names: Vec<Username>) -> Result<Option<AppliedChange>, ApiError> {
+        let scan = async |name: Username| match self.service.request_scan(self.caller, None, name.as_str(), false).await
+        {
             // The user was deleted in the meantime.
             Err(error) if error.code == Code::NotFound => Ok(None),
             done => done.map(Some),
         };
-        union(names, scan).await
+        change_each(names, scan).await
     }
 
     fn numbered<R>(&self, rows: Vec<R>) -> Vec<(Ids, R)> {
@@ -320,40 +325,40 @@ impl Writer<'_> {
         rows.into_iter().map(|row| (ids(), row)).collect()
     }
 
-    async fn kept<S: Shape>(&self, rows: Vec<Row<S>>) -> Result<Option<Changed>, ApiError> {
-        let write = async |((first, second), (name, said)): (Ids, Row<S>)| {
-            let made = self.service.create_record(self.caller, first, name.clone(), said.0.clone()).await;
+    async fn write_records<S: JsonRecord>(&self, rows: Vec<Row<S>>) -> Result<Option<AppliedChange>, ApiError> {
+        let write = async |((first, second), (name, parsed)): (Ids, Row<S>)| {
+            let made = self.service.create_record(self.caller, first, name.clone(), parsed.0.clone()).await;
             let done = match made.map(|(changed, ..)| changed) {
                 Err(error) if error.code == Code::AlreadyExists && self.only_new => Ok(None),
                 Err(error) if error.code == Code::AlreadyExists => {
-                    replace(self.service, self.caller, second, name.clone(), None, said).await.map(Some)
+                    replace(self.service, self.caller, second, name.clone(), None, parsed).await.map(Some)
                 }
                 made => made.map(Some),
             };
             self.loading.wrote_one();
-            done.map_err(|error| written(S::KIND, name.as_str(), error))
+            done.map_err(|error| write_error(S::KIND, name.as_str(), error))
         };
-        union(self.numbered(rows), write).await
+        change_each(self.numbered(rows), write).await
     }
 
-    async fn users(&self, rows: Vec<UserRow>) -> Result<Option<Changed>, ApiError> {
-        let write = async |((first, second), (name, spec, unsaid)): (Ids, UserRow)| {
+    async fn write_users(&self, rows: Vec<UserRow>) -> Result<Option<AppliedChange>, ApiError> {
+        let write = async |((first, second), (name, spec, omitted)): (Ids, UserRow)| {
             let made = self.service.create_user(self.caller, first, name.clone(), spec.clone()).await;
             let done = match made.map(|created| created.changed) {
                 Err(error) if error.code == Code::AlreadyExists && self.only_new => Ok(None),
                 Err(error) if error.code == Code::AlreadyExists => {
-                    self.service.replace_user(self.caller, second, name.clone(), None, spec, unsaid).await.map(Some)
+                    self.service.replace_user(self.caller, second, name.clone(), None, spec, omitted).await.map(Some)
                 }
                 made => made.map(Some),
             };
             self.loading.wrote_one();
-            done.map_err(|error| written(RecordKind::User, name.as_str(), error))
+            done.map_err(|error| write_error(RecordKind::User, name.as_str(), error))
         };
-        union(self.numbered(rows), write).await
+        change_each(self.numbered(rows), write).await
     }
 }
 
-fn written(kind: RecordKind, name: &str, error: ApiError) -> ApiError {
+fn write_error(kind: RecordKind, name: &str, error: ApiError) -> ApiError {
     let word = kind.word();
     let message = format!("{word} {name}: {} (earlier records of the dump may be loaded already)", error.message);
     ApiError { message, ..error }

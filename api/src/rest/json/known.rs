@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// The output-only fields.
-pub(crate) const MADE: [&str; 17] = [
+pub(crate) const OUTPUT_ONLY: [&str; 17] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -31,10 +31,10 @@ pub(crate) const MADE: [&str; 17] = [
 ];
 
 /// The unsupported fields. Accepting a value would suggest that it is enforced.
-const UNSERVED: [&str; 4] =
+const UNSUPPORTED: [&str; 4] =
     ["virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"];
 
-const UNSERVED_FILTERS: [&str; 26] = [
+const UNSUPPORTED_FILTERS: [&str; 26] = [
     "file_extensions",
     "file_patterns",
     "tls_username",
@@ -65,16 +65,16 @@ const UNSERVED_FILTERS: [&str; 26] = [
 ];
 
 pub(crate) fn of_settings(schema: &mut Schema) {
-    taken(schema, &[&MADE[..], &["filesystem"]].concat(), &UNSERVED);
+    add_ignored_fields(schema, &[&OUTPUT_ONLY[..], &["filesystem"]].concat(), &UNSUPPORTED);
 }
 
 /// Adds the extra fields that [`strip`] accepts to the user schema.
 pub(crate) fn of_users(schema: &mut Schema) {
-    taken(schema, &MADE, &UNSERVED);
+    add_ignored_fields(schema, &OUTPUT_ONLY, &UNSUPPORTED);
 }
 
 pub(crate) fn of_filters(schema: &mut Schema) {
-    taken(schema, &[], &UNSERVED_FILTERS);
+    add_ignored_fields(schema, &[], &UNSUPPORTED_FILTERS);
 }
 
 /// An output-only field that is not a schema property. In Go clients it would clash with the generated method that
@@ -82,7 +82,7 @@ pub(crate) fn of_filters(schema: &mut Schema) {
 const HAS_PASSWORD: &str = "has_password";
 
 /// Adds the extra fields that [`strip_of`] accepts to a schema.
-pub(crate) fn taken(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
+pub(crate) fn add_ignored_fields(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
     let whole = schema.ensure_object();
     if made.contains(&HAS_PASSWORD) {
         whole.insert("patternProperties".into(), json!({format!("^{HAS_PASSWORD}$"): {}}));
@@ -97,13 +97,13 @@ pub(crate) fn taken(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
 }
 
 /// Marks the fields that are required to create a record.
-pub(crate) fn needed(schema: &mut Schema, names: &[&str]) {
+pub(crate) fn set_required(schema: &mut Schema, names: &[&str]) {
     schema.ensure_object().insert("required".into(), json!(names));
 }
 
 /// Removes a user's output-only and empty unsupported fields. Supported and unknown fields remain.
 pub(crate) fn strip(body: Value) -> Result<Value, ApiError> {
-    strip_of(body, &MADE, &UNSERVED, &UNSERVED_FILTERS)
+    strip_of(body, &OUTPUT_ONLY, &UNSUPPORTED, &UNSUPPORTED_FILTERS)
 }
 
 /// Like [`strip`], for a group's settings. A group cannot set a storage.

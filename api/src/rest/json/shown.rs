@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{MembershipBody, PermissionName};
-use crate::service::{Service, asked};
+use crate::service::{Service, request_context};
 
 /// A user.
 #[derive(Serialize, JsonSchema)]
@@ -64,7 +64,7 @@ impl UserShown {
         let own = service.filesystem_shown(state, &user.username).and_then(|shown| serde_json::from_value(shown).ok());
         let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
         UserShown {
-            warnings: asked::warnings(),
+            warnings: request_context::warnings(),
             id: user.incarnation,
             status: u8::from(user.status == Status::Enabled),
             username: user.username.to_string(),

@@ -5,17 +5,17 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::super::extract::{FromJsonBody, deserialize_body};
 use super::super::json::known;
 use super::super::json::{Nothing, Totp};
-use super::super::page::{Received, typed};
-use super::{Base, MADE, Shape};
+use super::{Base, JsonRecord, OUTPUT_ONLY};
 use crate::access::PERMISSIONS;
 use crate::error::ApiError;
 use crate::service::checks::{PasswordKind, is_lock};
 use crate::service::record_input::AdminInput;
 use crate::service::{Caller, Service};
 
-const UNSERVED_FILTERS: [&str; 5] =
+const UNSUPPORTED_FILTERS: [&str; 5] =
     ["totp_config", "recovery_codes", "preferences", "require_two_factor", "require_password_change"];
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -41,8 +41,8 @@ pub(crate) struct AdminBody {
 }
 
 fn fields(schema: &mut Schema) {
-    known::taken(schema, &MADE, &["groups"]);
-    known::needed(schema, &["username", "permissions"]);
+    known::add_ignored_fields(schema, &OUTPUT_ONLY, &["groups"]);
+    known::set_required(schema, &["username", "permissions"]);
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -56,7 +56,7 @@ struct AdminFiltersBody {
 }
 
 fn filter_fields(schema: &mut Schema) {
-    known::taken(schema, &[], &UNSERVED_FILTERS);
+    known::add_ignored_fields(schema, &[], &UNSUPPORTED_FILTERS);
 }
 
 /// The schema of an admin permission.
@@ -76,9 +76,9 @@ impl JsonSchema for AdminPermission {
     }
 }
 
-impl Received for AdminBody {
-    fn receive(body: Value) -> Result<Self, ApiError> {
-        typed(known::strip_of(body, &MADE, &["groups"], &UNSERVED_FILTERS)?)
+impl FromJsonBody for AdminBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &["groups"], &UNSUPPORTED_FILTERS)?)
     }
 }
 
@@ -115,7 +115,7 @@ struct AdminFiltersShown {
     preferences: Nothing,
 }
 
-impl Shape for AdminSpec {
+impl JsonRecord for AdminSpec {
     const KEY: &'static str = "username";
 
     type Body = AdminBody;
@@ -137,15 +137,15 @@ impl Shape for AdminSpec {
         Ok((body.username, service.admin_spec(input).await?))
     }
 
-    fn judge_row(body: &AdminBody) -> Result<(), ApiError> {
+    fn validate_dump_row(body: &AdminBody) -> Result<(), ApiError> {
         is_lock(body.password.as_deref(), body.password_kind).map(drop)
     }
 
-    fn is_silent(body: &AdminBody) -> bool {
+    fn omits_fields(body: &AdminBody) -> bool {
         body.status.is_none()
     }
 
-    fn keep(&mut self, stored: &Self) {
+    fn fill_omitted(&mut self, stored: &Self) {
         self.status = stored.status;
     }
 

@@ -7,12 +7,12 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::super::extract::{FromJsonBody, deserialize_body};
 use super::super::json::{Filesystem, FiltersBody, FiltersShown, PermissionName, known, permissions_shown};
-use super::super::page::{Received, typed};
-use super::{FolderShown, MADE, Shape};
+use super::{FolderShown, JsonRecord, OUTPUT_ONLY};
 use crate::error::ApiError;
 use crate::service::record_input::{GroupInput, MountInput, group_spec};
-use crate::service::records::named_by;
+use crate::service::records::visible_referrers;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -27,8 +27,8 @@ pub(crate) struct GroupBody {
 }
 
 fn fields(schema: &mut Schema) {
-    known::taken(schema, &MADE, &[]);
-    known::needed(schema, &["name"]);
+    known::add_ignored_fields(schema, &OUTPUT_ONLY, &[]);
+    known::set_required(schema, &["name"]);
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -59,9 +59,9 @@ struct MountBody {
     quota_files: i64,
 }
 
-impl Received for GroupBody {
-    fn receive(body: Value) -> Result<Self, ApiError> {
-        typed(known::strip_of(body, &MADE, &[], &[])?)
+impl FromJsonBody for GroupBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &[], &[])?)
     }
 }
 
@@ -78,7 +78,7 @@ fn settings(body: Value) -> Result<SettingsBody, ApiError> {
         },
         None => ApiError::field("user_settings", error.message),
     };
-    known::strip_settings(body).and_then(typed).map_err(within)
+    known::strip_settings(body).and_then(deserialize_body).map_err(within)
 }
 
 /// A group.
@@ -141,7 +141,7 @@ enum Mounted {
     },
 }
 
-impl Shape for GroupSpec {
+impl JsonRecord for GroupSpec {
     const KEY: &'static str = "name";
 
     type Body = GroupBody;
@@ -193,7 +193,7 @@ impl Shape for GroupSpec {
                 filesystem: Filesystem::default(),
             },
             virtual_folders: row.spec.virtual_folders.iter().map(|mount| mounted(caller, state, mount)).collect(),
-            users: named_by(caller, state, RecordKind::Group, &row.name).users,
+            users: visible_referrers(caller, state, RecordKind::Group, &row.name).users,
         }
     }
 }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::error::ApiError;
-use crate::service::asked;
+use crate::service::request_context;
 
 /// How to interpret a submitted password.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -29,7 +29,7 @@ pub(crate) enum Password {
 /// A shorter password gets a warning.
 const ADVISED_LENGTH: usize = 8;
 
-const ANYHOW: &str = "if it is the password itself, say so with password_kind \"clear\"";
+const CLEAR_HINT: &str = "if it is the password itself, say so with password_kind \"clear\"";
 
 pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, ApiError> {
     let refused = |why: std::fmt::Arguments<'_>| Err(ApiError::field("password", why));
@@ -37,14 +37,14 @@ pub(crate) fn password(text: String, kind: PasswordKind) -> Result<Password, Api
         (PasswordKind::Clear, _) => Ok(Password::ToHash(text)),
         (_, PasswordForm::Known(_)) => match check_hash(&text) {
             Ok(_) => Ok(Password::Hashed(stored::canonical(&text).into_owned())),
-            Err(error) => refused(format_args!("{error}; {ANYHOW}")),
+            Err(error) => refused(format_args!("{error}; {CLEAR_HINT}")),
         },
         (_, PasswordForm::UnknownHash) => {
-            refused(format_args!("looks like a hash, but its format is unknown; {ANYHOW}"))
+            refused(format_args!("looks like a hash, but its format is unknown; {CLEAR_HINT}"))
         }
         (PasswordKind::Hash, _) => refused(format_args!("not a known hash format, but password_kind is \"hash\"")),
         (PasswordKind::Auto, PasswordForm::Lock) => refused(format_args!(
-            "this value marks a locked account: leave the field out, or disable the record; {ANYHOW}"
+            "this value marks a locked account: leave the field out, or disable the record; {CLEAR_HINT}"
         )),
         (PasswordKind::Auto, PasswordForm::Ambiguous | PasswordForm::Clear) => Ok(Password::ToHash(text)),
     }
@@ -59,7 +59,7 @@ pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiE
         ));
     }
     if length < ADVISED_LENGTH {
-        asked::warn(format!("password: fewer than {ADVISED_LENGTH} characters are easy to guess"));
+        request_context::warn(format!("password: fewer than {ADVISED_LENGTH} characters are easy to guess"));
     }
     Ok(())
 }
@@ -71,9 +71,9 @@ pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiE
 pub(crate) fn is_lock(text: Option<&str>, kind: PasswordKind) -> Result<bool, ApiError> {
     match text.filter(|_| kind == PasswordKind::Auto).map(stored::read) {
         Some(PasswordForm::Ambiguous) => {
-            let why = format_args!("it may be a password or the digest of one; {ANYHOW}");
+            let why = format_args!("it may be a password or the digest of one; {CLEAR_HINT}");
             Err(ApiError::field("password", why))
         }
-        told => Ok(told == Some(PasswordForm::Lock)),
+        parsed => Ok(parsed == Some(PasswordForm::Lock)),
     }
 }

@@ -3,7 +3,7 @@
 
 use flotilla_model::{Event, EventsError, FieldChange};
 
-use super::{BATCH, Told, Which, split_actor};
+use super::{BATCH, EventScope, EventText, split_actor};
 use crate::service::{Service, wall_ms};
 
 impl Service {
@@ -16,9 +16,9 @@ impl Service {
         loop {
             applied.borrow_and_update();
             let state = self.local_state();
-            match Which::Changes.after(&state, seen, BATCH) {
+            match EventScope::Changes.after(&state, seen, BATCH) {
                 Ok(changes) => {
-                    changes.iter().filter(|event| event.wall.0 >= started).for_each(|event| tell(event));
+                    changes.iter().filter(|event| event.wall.0 >= started).for_each(|event| log_change(event));
                     if changes.len() == BATCH {
                         seen = changes.last().map_or(seen, |event| event.number);
                         tokio::task::yield_now().await;
@@ -46,9 +46,9 @@ impl Service {
 }
 
 /// Logs a change with its actor, source, record, and old and new values. The history has already redacted secrets.
-fn tell(event: &Event) {
+fn log_change(event: &Event) {
     let (actor, source) = split_actor(&event.actor);
-    let Told { kind, object_type, object_name, changes, details } = Told::of(&event.fact);
+    let EventText { kind, object_type, object_name, changes, details } = EventText::of(&event.fact);
     let details = details.iter().map(|(name, text)| format!("{name}: {text}"));
     let changes: Vec<String> = changes.iter().map(before_and_after).chain(details).collect();
     let changes = changes.join("; ");

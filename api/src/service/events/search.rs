@@ -3,11 +3,11 @@
 use flotilla_model::Event;
 use flotilla_model::event::EventKind;
 
-use super::told::Told;
+use super::text::EventText;
 
 /// An event filter. An empty string or 0 matches everything.
 #[derive(Clone, Debug, Default)]
-pub struct Search {
+pub struct EventFilter {
     pub username: String,
     /// A file, or a folder and everything below it.
     pub path: String,
@@ -16,8 +16,8 @@ pub struct Search {
     pub until_time: u64,
 }
 
-impl Search {
-    pub(super) fn finds(&self, event: &Event) -> bool {
+impl EventFilter {
+    pub(super) fn matches(&self, event: &Event) -> bool {
         let is_in_time = event.wall.0 >= self.from_time && (self.until_time == 0 || event.wall.0 < self.until_time);
         is_in_time
             && (self.path.is_empty() || self.is_at_path(&event.fact))
@@ -34,8 +34,8 @@ impl Search {
     }
 
     fn is_of_user(&self, fact: &EventKind) -> bool {
-        let told = Told::of(fact);
-        let is_object = told.object_type == "user" && told.object_name == self.username;
-        is_object || told.details.iter().any(|(name, value)| *name == "username" && *value == self.username)
+        let event_text = EventText::of(fact);
+        let is_object = event_text.object_type == "user" && event_text.object_name == self.username;
+        is_object || event_text.details.iter().any(|(name, value)| *name == "username" && *value == self.username)
     }
 }

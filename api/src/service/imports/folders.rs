@@ -12,17 +12,17 @@ use rustix::fs::{Access, AtFlags, CWD};
 use crate::service::Service;
 
 /// The timeout for checking one batch of folders.
-const LOOK: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
-pub(crate) struct Found {
+pub(crate) struct FolderStatus {
     /// Whether the folder exists. `None` if it is in no storage or the storage does not respond.
     pub exists: Option<bool>,
     pub problem: Option<String>,
 }
 
 impl Service {
-    pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, Found)> {
+    pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, FolderStatus)> {
         let roots = Vec::from_iter(paths.iter().map(|path| self.root_of(path).ok()));
         let names = Vec::from_iter(roots.iter().map(|root| Some(root.as_ref()?.storage.clone())));
         let storages = self.storages.clone();
@@ -30,18 +30,18 @@ impl Service {
             let root = root?;
             let (_, base) = storages.iter().find(|(name, _)| *name == root.storage)?;
             let problem = try_home(base, root.path()).err().map(|error| error.to_string());
-            Some(Found { exists: Some(base.join(root.path()).is_dir()), problem })
+            Some(FolderStatus { exists: Some(base.join(root.path()).is_dir()), problem })
         };
         let look = async {
-            let turn = Arc::clone(&self.looking).acquire_owned().await.ok()?;
+            let turn = Arc::clone(&self.folder_checks).acquire_owned().await.ok()?;
             let look = move || {
                 let _turn = turn;
                 Vec::from_iter(roots.into_iter().map(|root| find(root).unwrap_or_default()))
             };
             tokio::task::spawn_blocking(look).await.ok()
         };
-        let found = tokio::time::timeout(LOOK, look).await.ok().flatten().unwrap_or_default();
-        names.into_iter().zip(found.into_iter().chain(std::iter::repeat(Found::default()))).collect()
+        let found = tokio::time::timeout(CHECK_TIMEOUT, look).await.ok().flatten().unwrap_or_default();
+        names.into_iter().zip(found.into_iter().chain(std::iter::repeat(FolderStatus::default()))).collect()
     }
 }
 

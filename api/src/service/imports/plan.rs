@@ -6,9 +6,9 @@ use flotilla_model::{
     Difference, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
 };
 
-use super::{PlanBase, cluster_id, plan_anew};
+use super::{PlanBase, cluster_id, stale_plan_error};
 use crate::error::ApiError;
-use crate::service::vault::Marker;
+use crate::service::vault::PasswordMarker;
 use crate::service::{Service, wall_ms};
 
 pub(crate) enum Verdict {
@@ -35,8 +35,8 @@ impl Service {
         })
     }
 
-    pub(crate) fn marker(&self, base: &PlanBase) -> Result<Marker, ApiError> {
-        self.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(plan_anew)
+    pub(crate) fn marker(&self, base: &PlanBase) -> Result<PasswordMarker, ApiError> {
+        self.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(stale_plan_error)
     }
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
     }
     let difference = state.preview_import(user, WallTime(wall_ms()))?;
     Ok(match state.user(&user.username) {
-        None => twin_in_the_way(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
+        None => case_conflict(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
         Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
@@ -57,7 +57,7 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
 
 /// Returns a conflict if a new name differs from an existing one only by case. An unedited user from the same source is
 /// no conflict, because it was renamed there.
-pub(super) fn twin_in_the_way(state: &State, source: &Name, username: &Username) -> Option<String> {
+pub(super) fn case_conflict(state: &State, source: &Name, username: &Username) -> Option<String> {
     let mut twins = name::case_variants(state, username).into_iter();
     let twin = twins.find(|twin| state.import_state(source, &twin.username) != ImportState::InStep)?;
     Some(format!("user {} is here, and the names differ only by case", twin.username))

@@ -9,13 +9,13 @@ use flotilla_model::{
 };
 use futures::{StreamExt, TryStreamExt};
 
-use super::plan::twin_in_the_way;
-use super::{PlanBase, cluster_id, plan_anew};
+use super::plan::case_conflict;
+use super::{PlanBase, cluster_id, stale_plan_error};
 use crate::error::ApiError;
-use crate::service::{AT_ONCE, Caller, DEADLINE, Service, asked, wall_ms};
+use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, request_context, wall_ms};
 
 #[derive(Default)]
-pub(crate) struct Advanced {
+pub(crate) struct StepsOutcome {
     /// The users that no longer match the plan, each with the reason.
     pub misfits: BTreeMap<String, String>,
     pub unconfirmed: Vec<NodeId>,
@@ -31,14 +31,16 @@ impl Service {
     ) -> Result<(), ApiError> {
         let state = self.import_state(caller)?;
         if base.cluster_id != cluster_id(&state) {
-            return Err(plan_anew(format!(
+            return Err(stale_plan_error(format!(
                 "the plan was made for cluster {}, and this is {}",
                 base.cluster_id,
                 cluster_id(&state)
             )));
         }
-        let sealed_key =
-            self.vault()?.sealed_key(&Source::key_name(&base.source), Some(&base.sealed_key)).map_err(plan_anew)?;
+        let sealed_key = self
+            .vault()?
+            .sealed_key(&Source::key_name(&base.source), Some(&base.sealed_key))
+            .map_err(stale_plan_error)?;
         let begin = BeginRun { source: base.source, plan, follows: base.follows, to_create, sealed_key };
         self.propose(caller, Command::BeginRun(begin)).await?.reply?;
         Ok(())
@@ -58,17 +60,18 @@ impl Service {
         source: &Name,
         run: LogIndex,
         steps: Vec<RunStep>,
-    ) -> Result<Advanced, ApiError> {
-        let misfits = twins(&self.local_state(), source, &steps);
+    ) -> Result<StepsOutcome, ApiError> {
+        let misfits = case_conflicts(&self.local_state(), source, &steps);
         if !misfits.is_empty() {
-            return Ok(Advanced { misfits, ..Advanced::default() });
+            return Ok(StepsOutcome { misfits, ..StepsOutcome::default() });
         }
         let propose = |step: RunStep| async move {
             let changed = changed_by(&step).map(|(username, _)| username.clone());
             let command = Command::AdvanceRun(AdvanceRun { source: source.clone(), run, step });
             self.propose(caller, command).await.map(|submitted| (changed, submitted.reply))
         };
-        let mut answers = futures::stream::iter(steps.into_iter().map(propose)).buffer_unordered(AT_ONCE);
+        let mut answers =
+            futures::stream::iter(steps.into_iter().map(propose)).buffer_unordered(MAX_CONCURRENT_PROPOSALS);
         let (mut misfits, mut nodes) = (BTreeMap::new(), BTreeSet::new());
         while let Some(answer) = answers.try_next().await? {
             nodes.extend(answer.0.iter().flat_map(|username| self.local_state().nodes_to_confirm(username)));
@@ -83,20 +86,26 @@ impl Service {
                 (Some(username), Err(refusal)) => _ = misfits.insert(username.into(), refusal.to_string()),
             }
         }
-        Ok(Advanced { misfits, unconfirmed: self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await })
+        Ok(StepsOutcome {
+            misfits,
+            unconfirmed: self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await,
+        })
     }
 
     async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
-        Ok(self.cluster.submit(CommandId::Unnumbered, &caller.actor(), command, asked::within(DEADLINE)).await?)
+        Ok(self
+            .cluster
+            .submit(CommandId::Unnumbered, &caller.actor(), command, request_context::cap_timeout(DEADLINE))
+            .await?)
     }
 }
 
 const CHANGED: &str = "it was changed or deleted here";
 
 /// Finds new users whose names now differ from an existing one only by case. Apply does not check this.
-fn twins(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
+fn case_conflicts(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
     let new = steps.iter().flat_map(|step| if let RunStep::Stage(users) = step { &users[..] } else { &[] });
-    new.filter_map(|user| Some((user.username.to_string(), twin_in_the_way(state, source, &user.username)?))).collect()
+    new.filter_map(|user| Some((user.username.to_string(), case_conflict(state, source, &user.username)?))).collect()
 }
 
 fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {

@@ -1,7 +1,7 @@
 //! Every verb as a gRPC call.
 #![allow(clippy::needless_update, reason = "what a message holds besides differs by kind")]
 
-use flotilla_api::access::{Act, Verb};
+use flotilla_api::access::{RecordAction, Verb};
 use flotilla_model::RecordKind;
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
@@ -179,7 +179,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
                 shown
             })
         }
-        Look => {
+        Inspect => {
             let answer = server.status().ping(v1::PingRequest {}).await;
             answer.map(|answer| json!({"version": answer.into_inner().version}))
         }
@@ -264,25 +264,25 @@ macro_rules! five {
      $create:ident $Create:ident, $get:ident $Get:ident, $list:ident $List:ident $rows:ident,
      $update:ident $Update:ident, $delete:ident $Delete:ident; $($more:ident: $value:expr),*) => {
         match $act {
-            Act::Create => {
+            RecordAction::Create => {
                 let request =
                     v1::$Create { $field: Some($record), request_id: $once.into(), $($more: $value,)* ..Default::default() };
                 $server.$client().$create(request).await.map(|answer| done(answer.into_inner().result))
             }
-            Act::Get => {
+            RecordAction::Get => {
                 let answer = $server.$client().$get(v1::$Get { $key: $name.to_owned(), consistency: 0 }).await;
                 answer.map(|answer| $show(&answer.into_inner().$field.expect("a record")))
             }
-            Act::List => {
+            RecordAction::List => {
                 let answer = $server.$client().$list(v1::$List::default()).await;
                 answer.map(|answer| answer.into_inner().$rows.iter().map($show).collect())
             }
-            Act::Update => {
+            RecordAction::Update => {
                 let update_mask = mask(&["description"]);
                 let request = v1::$Update { $field: Some($record), update_mask, request_id: $once.into(), ..Default::default() };
                 $server.$client().$update(request).await.map(|answer| done(answer.into_inner().result))
             }
-            Act::Delete => {
+            RecordAction::Delete => {
                 let request = v1::$Delete { $key: $name.to_owned(), request_id: $once.into(), ..Default::default() };
                 $server.$client().$delete(request).await.map(|answer| done(answer.into_inner().result))
             }
@@ -290,7 +290,13 @@ macro_rules! five {
     };
 }
 
-async fn record(server: &Server, act: Act, kind: RecordKind, name: &str, once: &str) -> Option<Result<Value, Status>> {
+async fn record(
+    server: &Server,
+    act: RecordAction,
+    kind: RecordKind,
+    name: &str,
+    once: &str,
+) -> Option<Result<Value, Status>> {
     let (named, description) = (|| name.to_owned(), || AFTER.to_owned());
     Some(match kind {
         RecordKind::Admin => {

@@ -1,7 +1,7 @@
 //! Every verb as a REST call.
 
 use axum::http::Method;
-use flotilla_api::access::{Act, Verb};
+use flotilla_api::access::{RecordAction, Verb};
 use flotilla_model::RecordKind;
 use serde_json::{Value, json};
 
@@ -57,7 +57,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         }
         Logout => call(get, "/logout", name, none),
         ReadEvents => call(get, "/events", name, none),
-        Look => call(get, "/version", name, none),
+        Inspect => call(get, "/version", name, none),
         Dump => call(get, "/dumpdata", name, none).map(|call| Call { path: "/dumpdata?output-data=1".into(), ..call }),
         Load => {
             let roles = json!({"roles": [{"name": name, "description": AFTER}]});
@@ -68,7 +68,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
     }
 }
 
-fn record(act: Act, kind: RecordKind, name: &str) -> Option<Call> {
+fn record(act: RecordAction, kind: RecordKind, name: &str) -> Option<Call> {
     use RecordKind::*;
     let (all, one, mut body) = match kind {
         Admin => ("/admins", "/admins/{username}", json!({"username": name, "permissions": ["view_users"]})),
@@ -80,10 +80,10 @@ fn record(act: Act, kind: RecordKind, name: &str) -> Option<Call> {
     };
     body["description"] = AFTER.into();
     match act {
-        Act::Create => call(Method::POST, all, name, body),
-        Act::Get => call(Method::GET, one, name, Value::Null),
-        Act::List => call(Method::GET, all, name, Value::Null),
-        Act::Update => call(Method::PUT, one, name, body),
-        Act::Delete => call(Method::DELETE, one, name, Value::Null),
+        RecordAction::Create => call(Method::POST, all, name, body),
+        RecordAction::Get => call(Method::GET, one, name, Value::Null),
+        RecordAction::List => call(Method::GET, all, name, Value::Null),
+        RecordAction::Update => call(Method::PUT, one, name, body),
+        RecordAction::Delete => call(Method::DELETE, one, name, Value::Null),
     }
 }

@@ -5,7 +5,7 @@ use flotilla_model::command::{CreateUser, ReplaceUser, UserChange};
 use flotilla_model::{Filters, GroupSpec, MemberOf, Membership, Name, State, Username};
 
 use super::checks;
-use super::records::Administered;
+use super::records::RecordPolicy;
 use crate::error::ApiError;
 
 pub(crate) fn check_logins(state: &State, username: &Username, filters: &Filters) -> Result<(), ApiError> {
@@ -44,7 +44,7 @@ pub(crate) fn check_groups<'a>(
     for member in groups.iter().filter(|member| member.membership != Membership::Plain) {
         let stored =
             state.record::<GroupSpec>(&member.group).map(|group| group.spec.without_effect()).unwrap_or_default();
-        let settings = new_group(&member.group).map_or_else(|| stored.clone(), Administered::without_effect);
+        let settings = new_group(&member.group).map_or_else(|| stored.clone(), RecordPolicy::without_effect);
         let is_stored = settings == stored && state.user(username).is_some_and(|user| user.groups.contains(member));
         if !settings.is_empty() && !is_stored {
             let fields = Vec::from_iter(settings.iter().map(|(field, _)| *field)).join(", ");

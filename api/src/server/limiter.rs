@@ -13,12 +13,12 @@ use tokio_util::sync::CancellationToken;
 use crate::peer::network;
 
 /// The maximum number of connections. If all have a request in flight, new ones wait in the kernel's backlog.
-pub(super) const CONNECTIONS: usize = 1024;
+pub(super) const MAX_CONNECTIONS: usize = 1024;
 /// The maximum number of connections with a request in flight, per source.
-const BUSY: usize = CONNECTIONS / 4 * 3;
+const MAX_BUSY_PER_SOURCE: usize = MAX_CONNECTIONS / 4 * 3;
 
 #[derive(Default)]
-pub(super) struct Places {
+pub(super) struct ConnectionLimiter {
     table: Mutex<Table>,
     /// Notified when a connection closes or a request ends.
     changed: Notify,
@@ -27,7 +27,7 @@ pub(super) struct Places {
 #[derive(Default)]
 struct Table {
     /// A logical clock that orders connections and requests.
-    turn: u64,
+    tick: u64,
     rows: BTreeMap<u64, Row>,
 }
 
@@ -37,48 +37,50 @@ struct Row {
     requests: usize,
     /// The logical time at which the connection opened or its last request ended.
     idle_since: u64,
-    gives_way: CancellationToken,
+    evicted: CancellationToken,
 }
 
 /// The admission decision for a new connection.
-enum Answer {
-    Taken(Place),
+enum AdmitOutcome {
+    Taken(ConnectionPermit),
     /// The source has too many busy connections.
     Refused,
     Full,
 }
 
-impl Places {
+impl ConnectionLimiter {
     /// Waits for a permit for a connection from `peer`. Returns `None` if that source has too many busy connections.
-    pub(super) async fn take(self: &Arc<Self>, peer: IpAddr) -> Option<Place> {
+    pub(super) async fn take(self: &Arc<Self>, peer: IpAddr) -> Option<ConnectionPermit> {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             match self.try_take(network(peer)) {
-                Answer::Taken(place) => return Some(place),
-                Answer::Refused => return None,
-                Answer::Full => changed.await,
+                AdmitOutcome::Taken(permit) => return Some(permit),
+                AdmitOutcome::Refused => return None,
+                AdmitOutcome::Full => changed.await,
             }
         }
     }
 
-    fn try_take(self: &Arc<Self>, source: IpAddr) -> Answer {
+    fn try_take(self: &Arc<Self>, source: IpAddr) -> AdmitOutcome {
         let mut table = self.table.lock();
-        if table.rows.len() >= BUSY && table.busy(source) >= BUSY {
-            return Answer::Refused;
+        if table.rows.len() >= MAX_BUSY_PER_SOURCE && table.busy(source) >= MAX_BUSY_PER_SOURCE {
+            return AdmitOutcome::Refused;
         }
-        if table.rows.len() >= CONNECTIONS {
-            let Some(row) = table.superfluous().and_then(|id| table.rows.remove(&id)) else { return Answer::Full };
-            row.gives_way.cancel();
+        if table.rows.len() >= MAX_CONNECTIONS {
+            let Some(row) = table.eviction_candidate().and_then(|id| table.rows.remove(&id)) else {
+                return AdmitOutcome::Full;
+            };
+            row.evicted.cancel();
         }
-        table.turn += 1;
-        let (id, gives_way) = (table.turn, CancellationToken::new());
-        table.rows.insert(id, Row { source, requests: 0, idle_since: id, gives_way: gives_way.clone() });
-        Answer::Taken(Place { places: Arc::clone(self), id, gives_way })
+        table.tick += 1;
+        let (id, evicted) = (table.tick, CancellationToken::new());
+        table.rows.insert(id, Row { source, requests: 0, idle_since: id, evicted: evicted.clone() });
+        AdmitOutcome::Taken(ConnectionPermit { limiter: Arc::clone(self), id, evicted })
     }
 
     /// Waits until all permits are released.
-    pub(super) async fn emptied(&self) {
+    pub(super) async fn wait_empty(&self) {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
@@ -96,7 +98,7 @@ impl Table {
     }
 
     /// Picks an idle connection to evict: the longest-idle one of the source with the most connections.
-    fn superfluous(&self) -> Option<u64> {
+    fn eviction_candidate(&self) -> Option<u64> {
         let mut held: HashMap<IpAddr, usize> = HashMap::new();
         self.rows.values().for_each(|row| *held.entry(row.source).or_default() += 1);
         let idle = self.rows.iter().filter(|(_, row)| row.requests == 0);
@@ -105,48 +107,48 @@ impl Table {
 }
 
 /// A permit that a connection holds until it closes.
-pub(super) struct Place {
-    places: Arc<Places>,
+pub(super) struct ConnectionPermit {
+    limiter: Arc<ConnectionLimiter>,
     id: u64,
-    gives_way: CancellationToken,
+    evicted: CancellationToken,
 }
 
-impl Place {
+impl ConnectionPermit {
     /// Waits until the connection is evicted.
-    pub(super) async fn gives_way(&self) {
-        self.gives_way.cancelled().await;
+    pub(super) async fn evicted(&self) {
+        self.evicted.cancelled().await;
     }
 
     /// Protects the connection from eviction during a request. Returns `None` if it is already evicted, in which case
     /// the request must not start.
-    pub(super) fn begin(self: &Arc<Self>) -> Option<UnderWay> {
-        self.places.table.lock().rows.get_mut(&self.id)?.requests += 1;
-        Some(UnderWay(Arc::clone(self)))
+    pub(super) fn begin(self: &Arc<Self>) -> Option<InFlightGuard> {
+        self.limiter.table.lock().rows.get_mut(&self.id)?.requests += 1;
+        Some(InFlightGuard(Arc::clone(self)))
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.places.table.lock().rows.remove(&self.id);
-        self.places.changed.notify_waiters();
+        self.limiter.table.lock().rows.remove(&self.id);
+        self.limiter.changed.notify_waiters();
     }
 }
 
 /// A guard for a request in flight.
-pub(super) struct UnderWay(Arc<Place>);
+pub(super) struct InFlightGuard(Arc<ConnectionPermit>);
 
-impl Drop for UnderWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        let Place { places, id, .. } = &*self.0;
-        let mut table = places.table.lock();
-        table.turn += 1;
-        let turn = table.turn;
+        let ConnectionPermit { limiter, id, .. } = &*self.0;
+        let mut table = limiter.table.lock();
+        table.tick += 1;
+        let tick = table.tick;
         if let Some(row) = table.rows.get_mut(id) {
             row.requests -= 1;
-            row.idle_since = turn;
+            row.idle_since = tick;
         }
         drop(table);
-        places.changed.notify_waiters();
+        limiter.changed.notify_waiters();
     }
 }
 
@@ -158,40 +160,40 @@ mod tests {
         IpAddr::from([192, 0, 2, last])
     }
 
-    fn taken(places: &Arc<Places>, source: u8) -> Arc<Place> {
-        match places.try_take(from(source)) {
-            Answer::Taken(place) => Arc::new(place),
-            Answer::Refused => panic!("refused"),
-            Answer::Full => panic!("full"),
+    fn taken(limiter: &Arc<ConnectionLimiter>, source: u8) -> Arc<ConnectionPermit> {
+        match limiter.try_take(from(source)) {
+            AdmitOutcome::Taken(permit) => Arc::new(permit),
+            AdmitOutcome::Refused => panic!("refused"),
+            AdmitOutcome::Full => panic!("full"),
         }
     }
 
     #[test]
     fn whoever_holds_most_loses_the_one_that_has_been_idle_for_longest() {
-        let places = Arc::new(Places::default());
-        let few: Vec<_> = (0..10).map(|_| taken(&places, 1)).collect();
-        let many: Vec<_> = (10..CONNECTIONS).map(|_| taken(&places, 2)).collect();
+        let limiter = Arc::new(ConnectionLimiter::default());
+        let few: Vec<_> = (0..10).map(|_| taken(&limiter, 1)).collect();
+        let many: Vec<_> = (10..MAX_CONNECTIONS).map(|_| taken(&limiter, 2)).collect();
         let working = many[0].begin().expect("its place");
         drop(many[1].begin().expect("its place"));
-        let new = taken(&places, 3);
-        let lost: Vec<usize> = (0..many.len()).filter(|at| many[*at].gives_way.is_cancelled()).collect();
+        let new = taken(&limiter, 3);
+        let lost: Vec<usize> = (0..many.len()).filter(|at| many[*at].evicted.is_cancelled()).collect();
         assert_eq!(lost, [2], "neither the busy one nor the one that was busy last");
         assert!(many[2].begin().is_none(), "a request that comes too late is not begun");
-        assert!(few.iter().chain([&new]).all(|place| !place.gives_way.is_cancelled()));
+        assert!(few.iter().chain([&new]).all(|permit| !permit.evicted.is_cancelled()));
         drop(working);
-        assert_eq!(places.table.lock().rows.len(), CONNECTIONS);
+        assert_eq!(limiter.table.lock().rows.len(), MAX_CONNECTIONS);
     }
 
     #[tokio::test]
     async fn requests_of_one_source_leave_places_for_others_and_who_finds_none_waits() {
-        let places = Arc::new(Places::default());
-        let busy = |source, count| -> Vec<UnderWay> {
-            (0..count).map(|_| taken(&places, source).begin().expect("its place")).collect()
+        let limiter = Arc::new(ConnectionLimiter::default());
+        let busy = |source, count| -> Vec<InFlightGuard> {
+            (0..count).map(|_| taken(&limiter, source).begin().expect("its place")).collect()
         };
-        let mut first = busy(1, BUSY);
-        assert!(places.take(from(1)).await.is_none());
-        let _second = busy(2, CONNECTIONS - BUSY);
-        let mut waiting = std::pin::pin!(places.take(from(3)));
+        let mut first = busy(1, MAX_BUSY_PER_SOURCE);
+        assert!(limiter.take(from(1)).await.is_none());
+        let _second = busy(2, MAX_CONNECTIONS - MAX_BUSY_PER_SOURCE);
+        let mut waiting = std::pin::pin!(limiter.take(from(3)));
         assert!(futures::poll!(waiting.as_mut()).is_pending());
         first.pop();
         assert!(waiting.await.is_some());

@@ -13,38 +13,39 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Failed;
-use super::document::{Described, Operation};
-use super::json::known::MADE;
+use super::ErrorResponse;
+use super::document::{Operation, OperationPart};
+use super::json::known::OUTPUT_ONLY;
 use crate::error::{ApiError, Code};
-use crate::service::asked;
-use crate::service::rows::Rows;
+use crate::service::request_context;
+use crate::service::rows::PageRequest;
 use crate::service::users::MAX_PAGE;
 
 /// The query parameters that a route accepts.
-pub(super) struct Known {
+pub(super) struct RouteParameters {
     pub parameters: Vec<String>,
     /// An undocumented parameter that is accepted and ignored.
-    pub without_effect: Option<&'static str>,
+    pub ignored: Option<&'static str>,
 }
 
 /// Refuses paths that are not UTF-8, and unknown query parameters. An ignored filter would return every row.
-pub(super) async fn understood(known: Arc<Known>, request: Request, next: Next) -> Response {
+pub(super) async fn reject_unknown_parameters(known: Arc<RouteParameters>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    match judge(&known, &mut parts).await {
+    match validate_parameters(&known, &mut parts).await {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
-        Err(error) => Failed(error).into_response(),
+        Err(error) => ErrorResponse(error).into_response(),
     }
 }
 
-async fn judge(known: &Known, parts: &mut Parts) -> Result<(), ApiError> {
+async fn validate_parameters(known: &RouteParameters, parts: &mut Parts) -> Result<(), ApiError> {
     if let Err(error) = RawPathParams::from_request_parts(parts, &()).await {
         let text = error.body_text();
         return Err(ApiError::invalid(format!("path: {}", text.trim_start_matches("Invalid URL: "))));
     }
-    let Asked(given) =
-        Asked::<Vec<(String, String)>>::from_request_parts(parts, &()).await.map_err(|Failed(error)| error)?;
-    let is_known = |name: &String| known.parameters.contains(name) || known.without_effect == Some(name);
+    let QueryParams(given) = QueryParams::<Vec<(String, String)>>::from_request_parts(parts, &())
+        .await
+        .map_err(|ErrorResponse(error)| error)?;
+    let is_known = |name: &String| known.parameters.contains(name) || known.ignored == Some(name);
     let Some((name, _)) = given.into_iter().find(|(name, _)| !is_known(name)) else { return Ok(()) };
     let why = match &known.parameters[..] {
         [] => "this route takes no parameters".to_owned(),
@@ -54,28 +55,28 @@ async fn judge(known: &Known, parts: &mut Parts) -> Result<(), ApiError> {
 }
 
 /// Extracts the pagination parameters of a list.
-pub(crate) struct Page(Rows);
+pub(crate) struct Page(PageRequest);
 
 impl Page {
-    pub(crate) fn parts(self) -> Rows {
+    pub(crate) fn parts(self) -> PageRequest {
         self.0
     }
 }
 
 /// Extracts the query string as `T`.
-pub(crate) struct Asked<T>(pub T);
+pub(crate) struct QueryParams<T>(pub T);
 
-impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Asked<T> {
-    type Rejection = Failed;
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryParams<T> {
+    type Rejection = ErrorResponse;
 
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Failed> {
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ErrorResponse> {
         let read = Query::<T>::try_from_uri(&parts.uri);
         let invalid = |error: QueryRejection| ApiError::invalid(format!("query: {}", error.body_text()));
-        read.map(|Query(read)| Asked(read)).map_err(|error| invalid(error).into())
+        read.map(|Query(read)| QueryParams(read)).map_err(|error| invalid(error).into())
     }
 }
 
-impl<T: JsonSchema> Described for Asked<T> {
+impl<T: JsonSchema> OperationPart for QueryParams<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.query::<T>();
     }
@@ -96,7 +97,7 @@ struct PageQuery {
     order: String,
 }
 
-impl Described for Page {
+impl OperationPart for Page {
     fn describe(operation: &mut Operation<'_>) {
         operation.query::<PageQuery>();
     }
@@ -109,48 +110,49 @@ impl Default for PageQuery {
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for Page {
-    type Rejection = Failed;
+    type Rejection = ErrorResponse;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failed> {
-        let Asked(PageQuery { after, offset, limit, order }) = Asked::from_request_parts(parts, state).await?;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ErrorResponse> {
+        let QueryParams(PageQuery { after, offset, limit, order }) =
+            QueryParams::from_request_parts(parts, state).await?;
         let descending = match order.as_str() {
             "ASC" => false,
             "DESC" => true,
             other => return Err(ApiError::field("order", format_args!("{other:?}: ASC or DESC")).into()),
         };
         // Clamp the limit silently, as SFTPGo does.
-        Ok(Page(Rows { after, offset, limit: limit.min(MAX_PAGE), descending }))
+        Ok(Page(PageRequest { after, offset, limit: limit.min(MAX_PAGE), descending }))
     }
 }
 
 /// A type that can be parsed from a JSON request body.
-pub(crate) trait Received: Sized {
+pub(crate) trait FromJsonBody: Sized {
     /// The maximum body size, in bytes.
-    const MOST: usize = 1 << 20;
+    const MAX_BYTES: usize = 1 << 20;
 
-    fn receive(body: Value) -> Result<Self, ApiError>;
+    fn from_json(body: Value) -> Result<Self, ApiError>;
 }
 
 /// Extracts the JSON body as `T`.
-pub(crate) struct Sent<T>(pub T);
+pub(crate) struct JsonBody<T>(pub T);
 
-impl<T: Received, S: Send + Sync> FromRequest<S> for Sent<T> {
-    type Rejection = Failed;
+impl<T: FromJsonBody, S: Send + Sync> FromRequest<S> for JsonBody<T> {
+    type Rejection = ErrorResponse;
 
-    async fn from_request(request: Request, _state: &S) -> Result<Self, Failed> {
-        let body = Limited::new(request.into_body(), T::MOST).collect().await.map_err(|error| {
+    async fn from_request(request: Request, _state: &S) -> Result<Self, ErrorResponse> {
+        let body = Limited::new(request.into_body(), T::MAX_BYTES).collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
-                return ApiError::new(Code::TooLarge, format!("body: at most {} MiB", T::MOST >> 20));
+                return ApiError::new(Code::TooLarge, format!("body: at most {} MiB", T::MAX_BYTES >> 20));
             }
             ApiError::invalid(format!("body: {error}"))
         })?;
         let body = value(&body.to_bytes())?;
-        asked::with_json(&body, &MADE);
-        Ok(Sent(T::receive(body)?))
+        request_context::with_json(&body, &OUTPUT_ONLY);
+        Ok(JsonBody(T::from_json(body)?))
     }
 }
 
-impl<T: JsonSchema> Described for Sent<T> {
+impl<T: JsonSchema> OperationPart for JsonBody<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.body::<T>();
     }
@@ -163,7 +165,7 @@ fn value(bytes: &[u8]) -> Result<Value, ApiError> {
 }
 
 /// Deserializes a body. The error names the invalid field.
-pub(crate) fn typed<T: DeserializeOwned>(body: Value) -> Result<T, ApiError> {
+pub(crate) fn deserialize_body<T: DeserializeOwned>(body: Value) -> Result<T, ApiError> {
     serde_path_to_error::deserialize(body).map_err(|error| match error.path().to_string() {
         path if path == "." => ApiError::invalid(format!("body: {}", error.inner())),
         path => ApiError::field(path, error.inner()),

@@ -13,18 +13,18 @@ use prost_types::FileDescriptorSet;
 use prost_types::field_descriptor_proto::Type;
 
 /// The top-level request fields that are excluded.
-const BESIDE: [&str; 2] = ["request_id", "expected_revision"];
+const EXCLUDED_FIELDS: [&str; 2] = ["request_id", "expected_revision"];
 /// The first field number that the .proto files reserve for a record's output-only fields.
-const MADE: u32 = 32;
+const FIRST_OUTPUT_FIELD: u32 = 32;
 
 /// The numbers of one call's excluded fields, and of its fields that hold records.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Aside {
+pub(super) struct DigestFilter {
     fields: Vec<u32>,
     records: Vec<u32>,
 }
 
-static OF_CALLS: LazyLock<BTreeMap<String, Aside>> = LazyLock::new(|| {
+static FILTERS_BY_CALL: LazyLock<BTreeMap<String, DigestFilter>> = LazyLock::new(|| {
     let set =
         FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("the descriptor set is checked in and a test reads it");
     let messages = set.file.iter().flat_map(|file| {
@@ -39,8 +39,8 @@ static OF_CALLS: LazyLock<BTreeMap<String, Aside>> = LazyLock::new(|| {
                 let numbers = |wanted: fn(&prost_types::FieldDescriptorProto) -> bool| {
                     fields.clone().filter(|field| wanted(field)).map(|field| field.number() as u32).collect()
                 };
-                let aside = Aside {
-                    fields: numbers(|field| BESIDE.contains(&field.name())),
+                let aside = DigestFilter {
+                    fields: numbers(|field| EXCLUDED_FIELDS.contains(&field.name())),
                     records: numbers(|field| field.r#type() == Type::Message),
                 };
                 calls.insert(format!("/{}.{}/{}", file.package(), service.name(), method.name()), aside);
@@ -50,14 +50,14 @@ static OF_CALLS: LazyLock<BTreeMap<String, Aside>> = LazyLock::new(|| {
     calls
 });
 
-impl Aside {
-    pub(super) fn of(call: &str) -> Aside {
-        OF_CALLS.get(call).cloned().unwrap_or_default()
+impl DigestFilter {
+    pub(super) fn of(call: &str) -> DigestFilter {
+        FILTERS_BY_CALL.get(call).cloned().unwrap_or_default()
     }
 
     /// Returns the message without the excluded fields, as input for a digest.
-    pub(super) fn rest(&self, message: &[u8]) -> Vec<u8> {
-        without(message, &|field, value| {
+    pub(super) fn digest_input(&self, message: &[u8]) -> Vec<u8> {
+        filter_fields(message, &|field, value| {
             if self.fields.contains(&field) {
                 return None;
             }
@@ -66,17 +66,17 @@ impl Aside {
             if !self.records.contains(&field) || decode_varint(&mut record).is_err() {
                 return Some(value.to_vec());
             }
-            Some(without(record, &|field, value| (field < MADE).then(|| value.to_vec())))
+            Some(filter_fields(record, &|field, value| (field < FIRST_OUTPUT_FIELD).then(|| value.to_vec())))
         })
     }
 }
 
 /// Maps a field's number and value to the bytes to keep, or to `None` to drop it.
-type Keep<'a> = dyn Fn(u32, &[u8]) -> Option<Vec<u8>> + 'a;
+type FieldMapper<'a> = dyn Fn(u32, &[u8]) -> Option<Vec<u8>> + 'a;
 
 /// Returns the fields that `keep` retains, each prefixed with its number and length. A malformed message is returned
 /// unchanged.
-fn without(message: &[u8], keep: &Keep<'_>) -> Vec<u8> {
+fn filter_fields(message: &[u8], keep: &FieldMapper<'_>) -> Vec<u8> {
     let (mut rest, mut kept) = (message, Vec::with_capacity(message.len()));
     while !rest.is_empty() {
         let Ok((field, kind)) = decode_key(&mut rest) else { return message.to_vec() };
@@ -110,7 +110,7 @@ mod tests {
                 expected_revision: Some(revision),
                 request_id: request_id.into(),
             };
-            Aside::of("/flotilla.admin.v1.Groups/UpdateGroup").rest(&message.encode_to_vec())
+            DigestFilter::of("/flotilla.admin.v1.Groups/UpdateGroup").digest_input(&message.encode_to_vec())
         };
         assert_eq!(rest("d", 7, ""), rest("d", 300, "0190a1b2-0000-7000-8000-000000000000"));
         assert_ne!(rest("d", 7, ""), rest("e", 7, ""));
@@ -121,7 +121,7 @@ mod tests {
         let rest = |username: &str| {
             let request_id = "0190a1b2-0000-7000-8000-000000000000".into();
             let message = v1::DeleteUserRequest { username: username.into(), expected_revision: None, request_id };
-            Aside::of("/flotilla.admin.v1.Users/DeleteUser").rest(&message.encode_to_vec())
+            DigestFilter::of("/flotilla.admin.v1.Users/DeleteUser").digest_input(&message.encode_to_vec())
         };
         assert_ne!(rest("0190a1b2-0000-7000-8000-000000000000"), rest("ann"));
     }

@@ -6,7 +6,7 @@ use schemars::Schema;
 use serde_json::{Value, json};
 
 /// Simplifies a request or response schema.
-pub(super) fn plain(schema: &mut Schema) {
+pub(super) fn simplify_schema(schema: &mut Schema) {
     let Some(fields) = schema.as_object_mut() else { return };
     if fields.get("default").is_some_and(Value::is_null) {
         fields.remove("default");
@@ -28,7 +28,7 @@ pub(super) fn plain(schema: &mut Schema) {
 }
 
 /// Removes the null type from a request schema. `ABOUT` states once that null counts as an omitted field.
-pub(super) fn never_null(schema: &mut Schema) {
+pub(super) fn remove_null_type(schema: &mut Schema) {
     let Some(fields) = schema.as_object_mut() else { return };
     if let Some(Value::Array(types)) = fields.get_mut("type") {
         types.retain(|one| one != "null");

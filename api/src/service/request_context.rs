@@ -18,9 +18,9 @@ use crate::error::{ApiError, Code};
 
 type Hash = [u8; 32];
 
-struct Asked {
+struct RequestContext {
     /// The digest of the call and its target.
-    line: Hash,
+    head_digest: Hash,
     /// The normalized body, or its digest.
     body: RefCell<Vec<u8>>,
     holds_password: Cell<bool>,
@@ -30,32 +30,34 @@ struct Asked {
 }
 
 tokio::task_local! {
-    static ASKED: Asked;
+    static CONTEXT: RequestContext;
 }
 
-/// Runs `serving` in a new request context. `head` identifies the call and its target. `patience` is the caller's
+/// Runs `serving` in a new request context. `head` identifies the call and its target. `timeout` is the caller's
 /// timeout, if it sent one.
-pub(crate) async fn serve<F: Future>(head: &[&[u8]], patience: Option<Duration>, serving: F) -> F::Output {
+pub(crate) async fn serve<F: Future>(head: &[&[u8]], timeout: Option<Duration>, serving: F) -> F::Output {
     let mut line = Sha256::new();
     head.iter().for_each(|part| add(&mut line, part));
-    let asked = Asked {
-        line: line.finalize().into(),
+    let context = RequestContext {
+        head_digest: line.finalize().into(),
         body: RefCell::default(),
         holds_password: Cell::new(false),
         hardened: Arc::default(),
         warnings: RefCell::default(),
-        until: patience.map(|patience| Instant::now() + patience - patience.mul_f32(WAY).min(LONGEST_WAY)),
+        until: timeout.map(|timeout| {
+            Instant::now() + timeout - timeout.mul_f32(RESPONSE_MARGIN_FRACTION).min(MAX_RESPONSE_MARGIN)
+        }),
     };
-    ASKED.scope(asked, serving).await
+    CONTEXT.scope(context, serving).await
 }
 
 /// The fraction of the caller's timeout that is reserved for delivering the response.
-const WAY: f32 = 0.1;
-const LONGEST_WAY: Duration = Duration::from_millis(200);
+const RESPONSE_MARGIN_FRACTION: f32 = 0.1;
+const MAX_RESPONSE_MARGIN: Duration = Duration::from_millis(200);
 
 /// Returns `longest`, capped by the time left until the request's deadline.
-pub(crate) fn within(longest: Duration) -> Duration {
-    let until = ASKED.try_with(|asked| asked.until).ok().flatten();
+pub(crate) fn cap_timeout(longest: Duration) -> Duration {
+    let until = CONTEXT.try_with(|context| context.until).ok().flatten();
     until.map_or(longest, |until| until.saturating_duration_since(Instant::now()).min(longest))
 }
 
@@ -74,7 +76,7 @@ pub(crate) fn with_json(body: &Value, made: &[&str]) {
         }
         other => add_json(&mut hash, other),
     }
-    let _ = ASKED.try_with(|asked| asked.body.replace(hash.finalize().to_vec()));
+    let _ = CONTEXT.try_with(|context| context.body.replace(hash.finalize().to_vec()));
 }
 
 fn add_fields<'a>(hash: &mut Sha256, fields: impl Iterator<Item = (&'a String, &'a Value)>) {
@@ -102,21 +104,21 @@ fn add_json(hash: &mut Sha256, value: &Value) {
 
 /// Records a gRPC message for the digest.
 pub(crate) fn with_message(message: Vec<u8>) {
-    let _ = ASKED.try_with(|asked| asked.body.replace(message));
+    let _ = CONTEXT.try_with(|context| context.body.replace(message));
 }
 
 /// Notes that the request contains a password. Its digest must be hardened, or it would be cheaper to brute-force than
 /// the password's hash.
 pub(crate) fn with_password() {
-    let _ = ASKED.try_with(|asked| asked.holds_password.set(true));
+    let _ = CONTEXT.try_with(|context| context.holds_password.set(true));
 }
 
 const MAX_WARNINGS: usize = 10;
 
 /// Adds a warning to the response, unless it is a duplicate.
 pub(crate) fn warn(text: String) {
-    let _ = ASKED.try_with(|asked| {
-        let mut all = asked.warnings.borrow_mut();
+    let _ = CONTEXT.try_with(|context| {
+        let mut all = context.warnings.borrow_mut();
         if all.len() < MAX_WARNINGS && !all.contains(&text) {
             all.push(text);
         }
@@ -124,16 +126,16 @@ pub(crate) fn warn(text: String) {
 }
 
 pub(crate) fn warnings() -> Vec<String> {
-    ASKED.try_with(|asked| asked.warnings.borrow().clone()).unwrap_or_default()
+    CONTEXT.try_with(|context| context.warnings.borrow().clone()).unwrap_or_default()
 }
 
-fn plain() -> Option<Hash> {
-    let of = |asked: &Asked| {
-        let mut hash = Sha256::new_with_prefix(asked.line);
-        add(&mut hash, &asked.body.borrow());
+fn plain_digest() -> Option<Hash> {
+    let of = |context: &RequestContext| {
+        let mut hash = Sha256::new_with_prefix(context.head_digest);
+        add(&mut hash, &context.body.borrow());
         hash.finalize().into()
     };
-    ASKED.try_with(of).ok()
+    CONTEXT.try_with(of).ok()
 }
 
 /// Derives a request mark from a digest. `subject` is the request's target if only the credentials identify it.
@@ -155,13 +157,13 @@ impl Service {
         is_given: bool,
         command: &Command,
     ) -> Result<Option<RequestDigest>, ApiError> {
-        let Some(plain) = plain().filter(|_| self.local_state().marks_requests()) else { return Ok(None) };
+        let Some(plain) = plain_digest().filter(|_| self.local_state().marks_requests()) else { return Ok(None) };
         let subject = match command {
             Command::IssueToken(login) => login.admin.as_str(),
             Command::DeleteToken(token) => token.name.as_str(),
             _ => "",
         };
-        let holds_password = ASKED.try_with(|asked| asked.holds_password.get()).unwrap_or_default();
+        let holds_password = CONTEXT.try_with(|context| context.holds_password.get()).unwrap_or_default();
         match (holds_password, is_given) {
             (false, _) => Ok(Some(mark(plain, subject))),
             (true, true) => Ok(Some(mark(self.hardened(id, plain).await?, subject))),
@@ -171,17 +173,17 @@ impl Service {
 
     /// Refuses the current request if a different one already used its id.
     pub(super) async fn refuse_reused(&self, state: &State, id: RequestId) -> Result<(), ApiError> {
-        let Some((known, plain)) = state.digest_of(id).zip(plain()) else { return Ok(()) };
+        let Some((known, plain)) = state.digest_of(id).zip(plain_digest()) else { return Ok(()) };
         if known == mark(plain, "") || known == mark(self.hardened(id, plain).await?, "") {
             return Ok(());
         }
-        Err(ApiError { request_id: Some(id), ..ApiError::from(Refusal::RequestReused).judged_by(state) })
+        Err(ApiError { request_id: Some(id), ..ApiError::from(Refusal::RequestReused).at_state(state) })
     }
 
     /// Hardens the digest on a blocking thread, once per request. The salt is the upper 96 bits of the id, which all
     /// parts of a load share.
     async fn hardened(&self, id: RequestId, plain: Hash) -> Result<Hash, ApiError> {
-        let cell = ASKED.try_with(|asked| Arc::clone(&asked.hardened)).unwrap_or_default();
+        let cell = CONTEXT.try_with(|context| Arc::clone(&context.hardened)).unwrap_or_default();
         let salt = (id.0 >> 32).to_be_bytes();
         let internal = |text: String| ApiError::new(Code::Internal, text);
         let harden = async || {
@@ -200,7 +202,7 @@ mod tests {
     async fn digest(head: &str, body: impl FnOnce()) -> Hash {
         let said = async {
             body();
-            plain().expect("a request is served")
+            plain_digest().expect("a request is served")
         };
         serve(&[head.as_bytes()], None, said).await
     }
@@ -221,8 +223,8 @@ mod tests {
     #[tokio::test]
     async fn a_wait_ends_before_its_caller_gives_up() {
         let longest = Duration::from_secs(10);
-        assert_eq!(within(longest), longest);
-        let left = serve(&[], Some(Duration::from_secs(5)), async { within(longest) }).await;
+        assert_eq!(cap_timeout(longest), longest);
+        let left = serve(&[], Some(Duration::from_secs(5)), async { cap_timeout(longest) }).await;
         assert!(left > Duration::from_secs(4) && left <= Duration::from_millis(4_800), "{left:?}");
     }
 }
