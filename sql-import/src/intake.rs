@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::fields::{self, FIELDS, Field, Type};
+use crate::fields::{self, CellType, FIELDS, Field};
 use crate::mapping::{Mapping, Rule};
-use crate::row::{Bound, Mapper, Outcome, Row};
+use crate::row::{BoundField, Mapper, Outcome, Row};
 use crate::unused::UnusedColumn;
 use crate::value::{keys, number};
 
@@ -24,9 +24,9 @@ pub struct Layout {
 
 /// The error that none of these columns is known to hold the user names.
 #[derive(Debug)]
-pub(crate) struct NoNames(pub Vec<String>);
+pub(crate) struct MissingUsernameColumn(pub Vec<String>);
 
-impl std::fmt::Display for NoNames {
+impl std::fmt::Display for MissingUsernameColumn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "which column holds the names? Say --field username=COLUMN, with one of: {}", self.0.join(", "))
     }
@@ -48,11 +48,11 @@ impl<'a> Intake<'a> {
     /// mapping overrides.
     pub fn begin(&mut self, columns: &[impl AsRef<str>], known: Mapping) -> Result<()> {
         let columns: Vec<String> = columns.iter().map(|column| column.as_ref().to_owned()).collect();
-        let mut mapping = std::mem::take(&mut self.layout.mapping).over(known);
+        let mut mapping = std::mem::take(&mut self.layout.mapping).with_defaults(known);
         if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
             bail!("{unknown:?} is not a field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
-        check_left_behind(&mapping, &columns)?;
+        check_exclusions(&mapping, &columns)?;
         mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
         let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
         let free: Vec<String> = columns
@@ -60,20 +60,20 @@ impl<'a> Intake<'a> {
             .filter(|column| !is_named(column) && !is_listed(&mapping.without, column))
             .cloned()
             .collect();
-        for field in FIELDS.iter().filter(|field| !mapping.leaves_behind(field.name)) {
-            let Some(rule) = completed(field, mapping.fields.get(field.name), &free) else { continue };
+        for field in FIELDS.iter().filter(|field| !mapping.excludes(field.name)) {
+            let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
             let at = rule.column.as_ref().map(|name| position(&columns, name).context(field.name)).transpose()?;
-            self.mapper.fields.push(Bound { field, rule, at });
+            self.mapper.fields.push(BoundField { field, rule, at });
         }
         mapping.fields =
             self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
-        ensure!(mapping.fields.contains_key("username"), NoNames(columns));
-        let unserved = mapping.unserved.iter().filter(|name| !mapping.leaves_behind(name));
+        ensure!(mapping.fields.contains_key("username"), MissingUsernameColumn(columns));
+        let unserved = mapping.unserved.iter().filter(|name| !mapping.excludes(name));
         self.mapper.unserved =
             unserved.filter_map(|name| Some((name.clone(), position(&columns, name).ok()?))).collect();
         for (at, name) in columns.iter().enumerate().filter(|(at, name)| !self.mapper.reads(*at) && !name.is_empty()) {
             self.layout.unused_columns.push(name.clone());
-            self.unused.extend(UnusedColumn::new(at, name).filter(|_| !is_left_on_purpose(&mapping, &columns, name)));
+            self.unused.extend(UnusedColumn::new(at, name).filter(|_| !is_excluded(&mapping, &columns, name)));
         }
         self.layout.mapping = mapping;
         Ok(())
@@ -94,7 +94,7 @@ impl<'a> Intake<'a> {
     }
 
     /// Forwards a row that the source has already refused or skipped. Only its name is read, if it has one.
-    pub fn left(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
+    pub fn exclude_row(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
         // A line without separators may contain a password, so it is not shown as a name.
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
         (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
@@ -102,13 +102,13 @@ impl<'a> Intake<'a> {
 }
 
 fn is_listed(names: &[String], column: &str) -> bool {
-    names.iter().any(|name| fields::plain(name) == fields::plain(column))
+    names.iter().any(|name| fields::normalize(name) == fields::normalize(column))
 }
 
 /// Returns whether the mapping names the column, or drops or sets the field that it would fill.
-fn is_left_on_purpose(mapping: &Mapping, columns: &[String], column: &String) -> bool {
+fn is_excluded(mapping: &Mapping, columns: &[String], column: &String) -> bool {
     let is_replaced = |field: &&Field| {
-        mapping.leaves_behind(field.name) || mapping.fields.get(field.name).is_some_and(|rule| rule.column.is_none())
+        mapping.excludes(field.name) || mapping.fields.get(field.name).is_some_and(|rule| rule.column.is_none())
     };
     is_listed(&mapping.without, column)
         || is_listed(&mapping.harmless, column)
@@ -116,7 +116,7 @@ fn is_left_on_purpose(mapping: &Mapping, columns: &[String], column: &String) ->
 }
 
 /// Validates the names in `without`. A misspelt one would import data that was meant to be excluded.
-fn check_left_behind(mapping: &Mapping, columns: &[String]) -> Result<()> {
+fn check_exclusions(mapping: &Mapping, columns: &[String]) -> Result<()> {
     let known =
         Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));
     match mapping
@@ -130,12 +130,12 @@ fn check_left_behind(mapping: &Mapping, columns: &[String]) -> Result<()> {
 }
 
 /// Completes a field's rule by guessing its column and unit. Returns `None` if the source has nothing for the field.
-fn completed(field: &Field, said: Option<&Rule>, columns: &[String]) -> Option<Rule> {
-    let mut rule = said.cloned().unwrap_or_default();
+fn complete_rule(field: &Field, explicit: Option<&Rule>, columns: &[String]) -> Option<Rule> {
+    let mut rule = explicit.cloned().unwrap_or_default();
     if rule.column.is_none() && rule.value.is_none() {
-        rule.column = Some(field.guess(columns).filter(|_| said.is_some() || !field.is_never_guessed())?.clone());
+        rule.column = Some(field.guess(columns).filter(|_| explicit.is_some() || !field.is_never_guessed())?.clone());
     }
-    if field.read_as == Type::Size && rule.unit.is_none() {
+    if field.read_as == CellType::Size && rule.unit.is_none() {
         rule.unit = rule.column.as_deref().and_then(fields::unit_in).map(Into::into);
     }
     Some(rule)
@@ -143,7 +143,7 @@ fn completed(field: &Field, said: Option<&Rule>, columns: &[String]) -> Option<R
 
 fn position(columns: &[String], name: &str) -> Result<usize> {
     let found: Vec<usize> =
-        (0..columns.len()).filter(|at| fields::plain(&columns[*at]) == fields::plain(name)).collect();
+        (0..columns.len()).filter(|at| fields::normalize(&columns[*at]) == fields::normalize(name)).collect();
     match found[..] {
         [at] => Ok(at),
         [] => bail!("there is no column {name:?}, only: {}", columns.join(", ")),

@@ -87,27 +87,27 @@ impl Mapping {
     }
 
     /// Merges two mappings. The settings of `self` take precedence, and lists are joined.
-    pub fn over(self, below: Mapping) -> Mapping {
+    pub fn with_defaults(self, defaults: Mapping) -> Mapping {
         let names_rows = self.table.is_some() || self.query.is_some();
-        let (table, query) = if names_rows { (self.table, self.query) } else { (below.table, below.query) };
+        let (table, query) = if names_rows { (self.table, self.query) } else { (defaults.table, defaults.query) };
         Mapping {
             table,
             query,
-            encoding: self.encoding.or(below.encoding),
-            date_order: self.date_order.or(below.date_order),
-            keys: self.keys.or(below.keys),
-            password_formats: [below.password_formats, self.password_formats].concat(),
-            no_password_for_unknown: self.no_password_for_unknown || below.no_password_for_unknown,
-            unserved: [below.unserved, self.unserved].concat(),
-            harmless: [below.harmless, self.harmless].concat(),
-            without: [below.without, self.without].concat(),
-            fields: below.fields.into_iter().chain(self.fields).collect(),
-            homes: below.homes.into_iter().chain(self.homes).collect(),
+            encoding: self.encoding.or(defaults.encoding),
+            date_order: self.date_order.or(defaults.date_order),
+            keys: self.keys.or(defaults.keys),
+            password_formats: [defaults.password_formats, self.password_formats].concat(),
+            no_password_for_unknown: self.no_password_for_unknown || defaults.no_password_for_unknown,
+            unserved: [defaults.unserved, self.unserved].concat(),
+            harmless: [defaults.harmless, self.harmless].concat(),
+            without: [defaults.without, self.without].concat(),
+            fields: defaults.fields.into_iter().chain(self.fields).collect(),
+            homes: defaults.homes.into_iter().chain(self.homes).collect(),
         }
     }
 
     /// Returns whether a user's field comes from the source or is explicitly excluded.
-    pub fn speaks_of(&self, field: &str) -> bool {
+    pub fn covers(&self, field: &str) -> bool {
         let feeding = match field {
             "filters" => &["filters", "allowed_ip", "denied_ip"][..],
             "permissions" => &["permissions", "writable", "read_only"],
@@ -115,18 +115,18 @@ impl Mapping {
             "status" => &["status", "disabled", "shell"],
             _ => &[field],
         };
-        let is_said = |name: &&str| self.fields.contains_key(*name) || self.leaves_behind(name);
-        feeding.iter().any(is_said) || field == "public_keys" && self.keys.is_some()
+        let is_covered = |name: &&str| self.fields.contains_key(*name) || self.excludes(name);
+        feeding.iter().any(is_covered) || field == "public_keys" && self.keys.is_some()
     }
 
-    pub(crate) fn leaves_behind(&self, name: &str) -> bool {
+    pub(crate) fn excludes(&self, name: &str) -> bool {
         self.without.iter().any(|left| left == name)
     }
 }
 
 /// Deserializes the field rules. `field = "name"` is short for `field = { column = "name" }`.
 fn columns_or_rules<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, Rule>, D::Error> {
-    let rule = |(field, said): (String, toml::Value)| match said {
+    let rule = |(field, value): (String, toml::Value)| match value {
         toml::Value::String(column) => Ok((field, Rule { column: Some(column), ..Rule::default() })),
         rule => match rule.try_into() {
             Ok(rule) => Ok((field, rule)),

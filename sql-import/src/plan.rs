@@ -16,13 +16,13 @@ use tempfile::NamedTempFile;
 use crate::summary::Summary;
 
 /// The first line, which holds the format version.
-const MARK: &str = "{\"flotilla_plan\":1}\n";
+const MAGIC_LINE: &str = "{\"flotilla_plan\":1}\n";
 /// The prefix of an entry's line.
-const ENTRY: &str = "{\"row\":";
+const ENTRY_PREFIX: &str = "{\"row\":";
 
 /// Identifies the cluster, source and point in time for which the plan is valid.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Head {
+pub struct PlanHeader {
     pub source: String,
     pub cluster_id: String,
     pub follows: u64,
@@ -87,15 +87,15 @@ pub struct Writer {
 
 impl Writer {
     /// Starts a plan file. It may replace an earlier plan or an empty file, but no other file.
-    pub fn create(path: &Path, head: &Head) -> Result<Writer> {
-        let may_go = |found: std::fs::Metadata| found.is_file() && (found.len() == 0 || behind_mark(path).is_ok());
+    pub fn create(path: &Path, head: &PlanHeader) -> Result<Writer> {
+        let may_go = |found: std::fs::Metadata| found.is_file() && (found.len() == 0 || open_after_magic(path).is_ok());
         ensure!(
             path.metadata().ok().is_none_or(may_go),
             "{} exists and is not a plan: give another --plan",
             path.display()
         );
         let mut out = BufWriter::new(NamedTempFile::with_prefix_in(".plan-", folder_of(path))?);
-        out.write_all(MARK.as_bytes())?;
+        out.write_all(MAGIC_LINE.as_bytes())?;
         let digest = Sha256::new_with_prefix(write_line(&mut out, head)?);
         Ok(Writer { out, digest, path: path.to_owned() })
     }
@@ -117,7 +117,7 @@ impl Writer {
 
 /// A plan whose checksum has been verified. It holds its file open, so replacing the file does not affect it.
 pub struct Plan {
-    pub head: Head,
+    pub head: PlanHeader,
     pub summary: Summary,
     pub digest: [u8; 32],
     file: File,
@@ -125,7 +125,7 @@ pub struct Plan {
 
 impl Plan {
     pub fn open(path: &Path) -> Result<Plan> {
-        behind_mark(path).and_then(Plan::read).with_context(|| path.display().to_string())
+        open_after_magic(path).and_then(Plan::read).with_context(|| path.display().to_string())
     }
 
     fn read(file: File) -> Result<Plan> {
@@ -136,7 +136,7 @@ impl Plan {
                 digest.update(&line);
                 digest.update("\n");
             }
-            if others.len() < 4 && (others.len() != 1 || !line.starts_with(ENTRY)) {
+            if others.len() < 4 && (others.len() != 1 || !line.starts_with(ENTRY_PREFIX)) {
                 others.push(line);
             }
         }
@@ -155,7 +155,7 @@ impl Plan {
         (&self.file).rewind()?;
         let wanted = |line: std::io::Result<String>| {
             let entry: Option<Entry> = Some(line?)
-                .filter(|line| line.starts_with(ENTRY))
+                .filter(|line| line.starts_with(ENTRY_PREFIX))
                 .map(|line| serde_json::from_str(&line))
                 .transpose()?;
             Ok(entry.filter(|entry| verdicts.is_empty() || verdicts.contains(&entry.verdict)))
@@ -164,10 +164,10 @@ impl Plan {
     }
 }
 
-fn behind_mark(path: &Path) -> Result<File> {
-    let (mut file, mut mark) = (File::open(path)?, [0; MARK.len()]);
+fn open_after_magic(path: &Path) -> Result<File> {
+    let (mut file, mut mark) = (File::open(path)?, [0; MAGIC_LINE.len()]);
     ensure!(
-        file.read_exact(&mut mark).is_ok() && mark == MARK.as_bytes(),
+        file.read_exact(&mut mark).is_ok() && mark == MAGIC_LINE.as_bytes(),
         "it is not a plan of this version of `flotilla import`"
     );
     Ok(file)

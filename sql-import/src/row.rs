@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::fields::{Field, Type};
+use crate::fields::{CellType, Field};
 use crate::mapping::{Mapping, Rule};
 use crate::value::{self, date, home, keys, number, password, sftpgo};
 
 pub use self::access::Access;
 
 /// The maximum size of a cell and of a user. Several users must fit into one message to a node.
-pub(crate) const MOST_BYTES: usize = 256 << 10;
+pub(crate) const MAX_USER_BYTES: usize = 256 << 10;
 
 /// A row of the source, with the result of its conversion.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -96,13 +96,13 @@ impl Row {
 }
 
 /// A field bound to its column.
-pub(crate) struct Bound {
+pub(crate) struct BoundField {
     pub field: &'static Field,
     pub rule: Rule,
     pub at: Option<usize>,
 }
 
-impl Bound {
+impl BoundField {
     fn cell<'a>(&'a self, cells: &[&'a [u8]]) -> &'a [u8] {
         let own = self.at.map(|at| cells[at]).filter(|cell| !cell.trim_ascii().is_empty());
         own.unwrap_or_else(|| self.rule.value.as_deref().unwrap_or_default().as_bytes())
@@ -112,7 +112,7 @@ impl Bound {
 #[derive(Default)]
 pub(crate) struct Mapper {
     /// The mapped fields. The user name comes first.
-    pub fields: Vec<Bound>,
+    pub fields: Vec<BoundField>,
     pub unserved: Vec<(String, usize)>,
 }
 
@@ -129,14 +129,21 @@ impl Mapper {
 
     /// Returns the cell of the quota, unless its column has a unit.
     pub fn quota_without_unit<'a>(&self, cells: &[&'a [u8]]) -> Option<&'a str> {
-        let bound = self.fields.iter().find(|bound| bound.field.read_as == Type::Size && bound.rule.unit.is_none())?;
+        let bound =
+            self.fields.iter().find(|bound| bound.field.read_as == CellType::Size && bound.rule.unit.is_none())?;
         str::from_utf8(cells[bound.at?]).ok().map(str::trim)
     }
 
     fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {
         let record = json!({"permissions": {"/": ["*"]}});
-        let mut draft =
-            Draft { mapping, name: String::new(), record, keys: Vec::new(), is_deleted: false, user: User::default() };
+        let mut draft = UserBuilder {
+            mapping,
+            name: String::new(),
+            record,
+            keys: Vec::new(),
+            is_deleted: false,
+            user: User::default(),
+        };
         for bound in &self.fields {
             draft.take(bound, bound.cell(cells)).context(bound.field.name)?;
             if draft.is_deleted {
@@ -157,7 +164,7 @@ fn shortened(mut reason: String) -> String {
     reason
 }
 
-struct Draft<'a> {
+struct UserBuilder<'a> {
     mapping: &'a Mapping,
     name: String,
     record: Value,
@@ -166,30 +173,32 @@ struct Draft<'a> {
     user: User,
 }
 
-impl Draft<'_> {
-    fn take(&mut self, bound @ Bound { field, rule, .. }: &Bound, cell: &[u8]) -> Result<()> {
-        ensure!(cell.len() <= MOST_BYTES, "it is longer than 256 KiB");
+impl UserBuilder<'_> {
+    fn take(&mut self, bound @ BoundField { field, rule, .. }: &BoundField, cell: &[u8]) -> Result<()> {
+        ensure!(cell.len() <= MAX_USER_BYTES, "it is longer than 256 KiB");
         let text = || std::str::from_utf8(cell).map(str::trim).ok().context("it is not UTF-8");
         let unit = rule.unit.as_deref();
         match field.read_as {
-            Type::Name => self.name = name::username(text()?).map_err(|error| anyhow::anyhow!(error.reason))?.into(),
-            Type::Deleted if rule.yes.is_empty() => self.is_deleted = value::is_set(text()?),
-            Type::Deleted => self.is_deleted = value::is_yes(text()?, &rule.yes)?,
-            Type::Password => self.password(cell)?,
-            Type::Keys => self.keys = keys::of_cell(text()?)?,
-            Type::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
-            Type::Enabled | Type::Disabled | Type::Shell => self.disable_if(bound.disables(text()?)?),
-            Type::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
-            Type::Count => self.set(field, number::count(text()?)?),
-            Type::Size => self.set(field, number::size(text()?, unit)?),
-            Type::Rate => self.set(field, number::rate(text()?, unit)?),
-            Type::Permissions => self.set(field, sftpgo::permissions(text()?)?),
-            Type::Writable => self.read_only_if(!value::is_yes(text()?, &rule.yes)?),
-            Type::ReadOnly => self.read_only_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
-            Type::Filesystem => sftpgo::local_only(text()?)?,
-            Type::Filters => self.set(field, sftpgo::filters(text()?, self.mapping)?),
-            Type::Addresses => self.addresses(field, value::words(text()?)?),
-            Type::Text => self.set(field, text()?),
+            CellType::Name => {
+                self.name = name::username(text()?).map_err(|error| anyhow::anyhow!(error.reason))?.into()
+            }
+            CellType::Deleted if rule.yes.is_empty() => self.is_deleted = value::is_set(text()?),
+            CellType::Deleted => self.is_deleted = value::is_yes(text()?, &rule.yes)?,
+            CellType::Password => self.password(cell)?,
+            CellType::Keys => self.keys = keys::split_cell(text()?)?,
+            CellType::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
+            CellType::Enabled | CellType::Disabled | CellType::Shell => self.disable_if(bound.disables(text()?)?),
+            CellType::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
+            CellType::Count => self.set(field, number::count(text()?)?),
+            CellType::Size => self.set(field, number::size(text()?, unit)?),
+            CellType::Rate => self.set(field, number::rate(text()?, unit)?),
+            CellType::Permissions => self.set(field, sftpgo::permissions(text()?)?),
+            CellType::Writable => self.read_only_if(!value::is_yes(text()?, &rule.yes)?),
+            CellType::ReadOnly => self.read_only_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
+            CellType::Filesystem => sftpgo::local_only(text()?)?,
+            CellType::Filters => self.set(field, sftpgo::filters(text()?, self.mapping)?),
+            CellType::Addresses => self.addresses(field, value::words(text()?)?),
+            CellType::Text => self.set(field, text()?),
         }
         Ok(())
     }
@@ -241,9 +250,9 @@ impl Draft<'_> {
     }
 
     fn finish(self) -> Result<User> {
-        let Draft { mapping, name, mut record, mut keys, mut user, .. } = self;
+        let UserBuilder { mapping, name, mut record, mut keys, mut user, .. } = self;
         if let Some(template) = &mapping.keys {
-            keys.extend(keys::at(template.replace("%username%", &name).as_ref())?);
+            keys.extend(keys::read_path(template.replace("%username%", &name).as_ref())?);
         }
         let keys = keys::usable(&keys, &mut user.notes);
         if !keys.is_empty() {
@@ -256,7 +265,7 @@ impl Draft<'_> {
         }
         record["username"] = name.into();
         let json = record.to_string();
-        ensure!(json.len() <= MOST_BYTES, "the user is longer than 256 KiB");
+        ensure!(json.len() <= MAX_USER_BYTES, "the user is longer than 256 KiB");
         let has_quota = record.get("quota_size").or(record.get("quota_files")).is_some();
         user.is_limited = has_quota
             || ["max_sessions", "upload_bandwidth", "download_bandwidth"]

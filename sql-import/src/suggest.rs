@@ -5,38 +5,38 @@ use std::fmt::Write;
 
 use anyhow::Result;
 
-use crate::fields::plain;
-use crate::intake::NoNames;
+use crate::fields::normalize;
+use crate::intake::MissingUsernameColumn;
 use crate::mapping::{Mapping, Rule};
 use crate::row::{Outcome, Row, User};
 use crate::source::Source;
 use crate::summary::Summary;
 
-const MOST_REASONS: usize = 20;
+const MAX_REASONS: usize = 20;
 
 /// Returns the suggested mapping as TOML, for `--map`.
-pub async fn mapping(source: &Source, mut said: Mapping) -> Result<String> {
-    let error = match tried(source, said.clone()).await {
+pub async fn mapping(source: &Source, mut explicit: Mapping) -> Result<String> {
+    let error = match try_mapping(source, explicit.clone()).await {
         Ok(text) => return Ok(text),
         Err(error) => error,
     };
-    let is_number = |column: &&String| ["id", "nr", "no", "number"].iter().any(|end| plain(column).ends_with(end));
-    let columns = error.downcast_ref().map_or(&[][..], |NoNames(columns)| columns);
+    let is_number = |column: &&String| ["id", "nr", "no", "number"].iter().any(|end| normalize(column).ends_with(end));
+    let columns = error.downcast_ref().map_or(&[][..], |MissingUsernameColumn(columns)| columns);
     let Some(first) = columns.iter().find(|column| !is_number(column)).or(columns.first()) else { return Err(error) };
-    said.fields.insert("username".into(), Rule { column: Some(first.clone()), ..Rule::default() });
+    explicit.fields.insert("username".into(), Rule { column: Some(first.clone()), ..Rule::default() });
     Ok(comment(&format!("No column has a usual name for `username`, so {first} is a guess."))
-        + &tried(source, said).await?)
+        + &try_mapping(source, explicit).await?)
 }
 
-async fn tried(source: &Source, said: Mapping) -> Result<String> {
+async fn try_mapping(source: &Source, explicit: Mapping) -> Result<String> {
     let (mut seen, mut reasons) = (Summary::default(), BTreeMap::<String, (u64, String)>::new());
-    let mut look = |row: Row| {
+    let mut inspect = |row: Row| {
         seen.rows_read += 1;
         match row.outcome {
             Outcome::User(User { home: Some(home), .. }) => seen.note_home(&home),
             Outcome::Refused(why) => {
                 let without_values: String = why.split('"').step_by(2).collect();
-                if reasons.len() < MOST_REASONS || reasons.contains_key(&without_values) {
+                if reasons.len() < MAX_REASONS || reasons.contains_key(&without_values) {
                     reasons.entry(without_values).or_insert((0, why)).0 += 1;
                 }
             }
@@ -44,7 +44,7 @@ async fn tried(source: &Source, said: Mapping) -> Result<String> {
         }
         Ok(())
     };
-    let layout = source.read(said, &mut look).await?;
+    let layout = source.read(explicit, &mut inspect).await?;
     let mut text = comment(&format!(
         "Guessed from the names of the columns, and tried on {} rows. Check it, then give it as --map FILE.",
         seen.rows_read

@@ -7,13 +7,13 @@ use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{self, HashKind, PasswordForm};
 use serde::{Deserialize, Serialize};
 
-use crate::fields::plain;
+use crate::fields::normalize;
 use crate::mapping::Mapping;
 use crate::plan::Verdict;
 use crate::row::{Password, User};
 
 /// The maximum number of parent folders listed. Beyond it, homes are grouped by higher ancestors.
-const MOST_PARENTS: usize = 50;
+const MAX_PARENTS: usize = 50;
 /// The time to compute one argon2id hash with our parameters.
 const UPGRADE_SECONDS: f64 = 0.02;
 /// The description of each field's default, which applies if no column provides the field.
@@ -134,7 +134,7 @@ impl Summary {
 
     pub fn note_home(&mut self, home: &str) {
         self.count_homes(Path::new(home).parent().unwrap_or(Path::new("/")), 1);
-        while self.homes.len() > MOST_PARENTS {
+        while self.homes.len() > MAX_PARENTS {
             self.depth = self.homes.keys().map(|parent| Path::new(parent).components().count() - 1).max();
             for (parent, homes) in std::mem::take(&mut self.homes) {
                 self.count_homes(Path::new(&parent), homes.users);
@@ -150,12 +150,12 @@ impl Summary {
 
 fn assumed(layout: &crate::Layout) -> Vec<String> {
     let taken = Mapping { without: Vec::new(), ..layout.mapping.clone() };
-    let defaults = DEFAULTS.iter().filter(|(field, _)| !taken.speaks_of(field));
+    let defaults = DEFAULTS.iter().filter(|(field, _)| !taken.covers(field));
     let units = UNITS.iter().filter(|(field, _)| taken.fields.get(*field).is_some_and(|rule| rule.unit.is_none()));
     let shells = layout
         .unused_columns
         .iter()
-        .any(|column| plain(column).ends_with("shell"))
+        .any(|column| normalize(column).ends_with("shell"))
         .then_some("no shell closes an account");
     defaults.chain(units).map(|(_, text)| *text).chain(shells).map(Into::into).collect()
 }

@@ -18,42 +18,42 @@ use flotilla_auth::name;
 use crate::Layout;
 use crate::plan::write_line;
 use crate::row::{Outcome, Password, Row, User};
-use crate::value::number::SAY_UNIT;
+use crate::value::number::UNIT_HINT;
 
 /// The maximum number of rows. That is more users than fit into a node's memory.
-const MOST_ROWS: u64 = 20_000_000;
+const MAX_ROWS: u64 = 20_000_000;
 
 /// The first pass over a source, which spools and indexes its rows.
 pub struct Survey {
     spool: BufWriter<File>,
     clear_passwords: VecDeque<String>,
     default_parent: String,
-    seen: Seen,
+    index: RowIndex,
 }
 
 /// An index of the names and homes of all rows.
 #[derive(Default)]
-pub struct Seen {
+pub struct RowIndex {
     pub rows: u64,
     digests: RandomState,
     /// The digests of names, with their rows. Sorted after the last row.
-    names: Vec<Named>,
+    names: Vec<NameDigest>,
     /// The digests of homes, with their rows. Sorted after the last row.
     homes: Vec<(u64, u32)>,
     doubtful_quota: Option<u64>,
     /// Maps the digest of each ancestor of a home to one row below it.
-    below: HashMap<u64, Below>,
+    below: HashMap<u64, NestedHome>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Named {
+struct NameDigest {
     folded: u64,
     row: u32,
     exact: u32,
 }
 
 /// A row whose home lies below a folder. A row with a quota is preferred.
-struct Below {
+struct NestedHome {
     row: u32,
     has_quota: bool,
 }
@@ -66,30 +66,30 @@ impl Survey {
             spool: BufWriter::new(spool),
             clear_passwords: VecDeque::new(),
             default_parent,
-            seen: Seen::default(),
+            index: RowIndex::default(),
         })
     }
 
     /// Adds a row, and returns the number of rows so far.
     pub fn take(&mut self, mut row: Row) -> Result<u64> {
-        ensure!(row.number <= MOST_ROWS, "more than {MOST_ROWS} rows");
+        ensure!(row.number <= MAX_ROWS, "more than {MAX_ROWS} rows");
         if let Outcome::User(user) = &mut row.outcome {
             user.home.get_or_insert_with(|| format!("{}/{}", self.default_parent, row.username));
             if let Some(Password::Clear(text)) = &mut user.password {
                 self.clear_passwords.push_back(std::mem::take(text));
             }
         }
-        self.seen.note(&row);
+        self.index.note(&row);
         write_line(&mut self.spool, &row)?;
-        Ok(self.seen.rows)
+        Ok(self.index.rows)
     }
 
     /// Returns the index, and the rows in their original order.
-    pub fn finish(self, layout: &Layout) -> Result<(Seen, impl Iterator<Item = Result<Row>> + use<>)> {
-        let Survey { spool, mut clear_passwords, mut seen, .. } = self;
-        seen.names.sort_unstable();
-        seen.homes.sort_unstable();
-        seen.doubtful_quota = layout.doubtful_quota;
+    pub fn finish(self, layout: &Layout) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
+        let Survey { spool, mut clear_passwords, mut index, .. } = self;
+        index.names.sort_unstable();
+        index.homes.sort_unstable();
+        index.doubtful_quota = layout.doubtful_quota;
         let mut spool = spool.into_inner()?;
         spool.rewind()?;
         let rows = BufReader::new(spool).lines().map(move |line| {
@@ -99,36 +99,36 @@ impl Survey {
             }
             Ok(row)
         });
-        Ok((seen, rows))
+        Ok((index, rows))
     }
 }
 
-impl Seen {
+impl RowIndex {
     fn note(&mut self, Row { number, username, outcome, .. }: &Row) {
         self.rows += 1;
         let row = *number as u32;
         if !matches!(outcome, Outcome::Skipped(_)) {
-            self.names.push(self.named(username, row));
+            self.names.push(self.name_digest(username, row));
         }
         let Outcome::User(User { home: Some(home), has_quota, .. }) = outcome else { return };
         self.homes.push((self.digests.hash_one(Path::new(home)), row));
         for above in Path::new(home).ancestors().skip(1) {
-            let below = self.below.entry(self.digests.hash_one(above)).or_insert(Below { row, has_quota: false });
+            let below = self.below.entry(self.digests.hash_one(above)).or_insert(NestedHome { row, has_quota: false });
             if *has_quota && !below.has_quota {
-                *below = Below { row, has_quota: true };
+                *below = NestedHome { row, has_quota: true };
             }
         }
     }
 
-    fn named(&self, username: &str, row: u32) -> Named {
-        Named {
+    fn name_digest(&self, username: &str, row: u32) -> NameDigest {
+        NameDigest {
             folded: self.digests.hash_one(name::folded(username)),
             row,
             exact: self.digests.hash_one(username) as u32,
         }
     }
 
-    fn alike(&self, folded: u64) -> impl Iterator<Item = &Named> {
+    fn alike(&self, folded: u64) -> impl Iterator<Item = &NameDigest> {
         self.names[self.names.partition_point(|other| other.folded < folded)..]
             .iter()
             .take_while(move |other| other.folded == folded)
@@ -143,7 +143,7 @@ impl Seen {
 
     /// Returns whether the source has a user with this name, even in a refused row.
     pub fn has(&self, username: &str) -> bool {
-        let own = self.named(username, 0);
+        let own = self.name_digest(username, 0);
         self.alike(own.folded).any(|other| other.exact == own.exact)
     }
 
@@ -151,14 +151,14 @@ impl Seen {
     ///
     /// All rows with the same name are refused. Of two conflicting homes, the outer one is refused. Otherwise one
     /// supervisor's home would exclude every user below it.
-    pub fn judged(&self, mut row: Row) -> Row {
+    pub fn check_conflicts(&self, mut row: Row) -> Row {
         let Outcome::User(user) = &mut row.outcome else { return row };
         if let Some(home) = &user.home
             && let Some(other) = self.sharing(home, row.number)
         {
             user.notes.push(format!("shares the home {home} with row {other}"));
         }
-        let own = self.named(&row.username, row.number as u32);
+        let own = self.name_digest(&row.username, row.number as u32);
         let twin = self.alike(own.folded).find(|other| other.row != own.row);
         let below = user.home.as_ref().and_then(|home| self.below.get(&self.digests.hash_one(Path::new(home))));
         let why = match (twin, below) {
@@ -167,7 +167,7 @@ impl Seen {
             _ if user.has_bare_quota
                 && let Some(other) = self.doubtful_quota =>
             {
-                format!("quota_size: row {other} shows that the column {SAY_UNIT}")
+                format!("quota_size: row {other} shows that the column {UNIT_HINT}")
             }
             (_, Some(below)) if user.has_quota => {
                 format!("home_dir: it has a quota and contains the home of row {}", below.row)

@@ -1,10 +1,10 @@
 //! Finds unused columns that look like a status, an expiry or a limit, by their names or by their values.
 
-use crate::fields::plain;
+use crate::fields::normalize;
 use crate::value::{self, date, number};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum RestrictionKind {
     Shell,
     Ageing,
     Expiry,
@@ -16,21 +16,28 @@ enum Look {
 
 /// The name fragments that suggest each kind of restriction. A fragment of up to five letters must begin a word, and
 /// one of up to three must be a whole word.
-const NAMES: [(Look, &str); 7] = [
-    (Look::Shell, "shell loginshell"),
-    (Look::Ageing, "passwordexpir"),
-    (Look::Expiry, "expir expire expiry exp valid until end ends enddate deadline bis ablauf gueltig gültig caduc"),
-    (Look::Limit, "limit quota diskquota max maxlogin maxsize maxconn maximum bandwidth rate loadrate speed hours"),
-    (Look::Addresses, "ip ips cidr whitelist allowlist blacklist"),
-    (Look::Permission, "perm permission rights readonly write ro rw acl can"),
+const NAMES: [(RestrictionKind, &str); 7] = [
+    (RestrictionKind::Shell, "shell loginshell"),
+    (RestrictionKind::Ageing, "passwordexpir"),
     (
-        Look::Status,
+        RestrictionKind::Expiry,
+        "expir expire expiry exp valid until end ends enddate deadline bis ablauf gueltig gültig caduc",
+    ),
+    (
+        RestrictionKind::Limit,
+        "limit quota diskquota max maxlogin maxsize maxconn maximum bandwidth rate loadrate speed hours",
+    ),
+    (RestrictionKind::Addresses, "ip ips cidr whitelist allowlist blacklist"),
+    (RestrictionKind::Permission, "perm permission rights readonly write ro rw acl can"),
+    (
+        RestrictionKind::Status,
         "status state enable disable activ active aktiv actif lock locked block suspend ban banned gesperrt sperr \
                     delete removed revoke closed archived approved allow denied deny frozen terminated",
     ),
 ];
 /// The words that mark a column as history or statistics.
-const RECORDS: [&str; 9] = ["last", "first", "used", "count", "created", "updated", "modified", "accessed", "joined"];
+const HISTORY_WORDS: [&str; 9] =
+    ["last", "first", "used", "count", "created", "updated", "modified", "accessed", "joined"];
 const STATES: [&str; 17] = [
     "0.0", "1.0", "-1", "x", "j", "ja", "nein", "oui", "non", "si", "aktiv", "gesperrt", "open", "closed", "expired",
     "deleted", "banned",
@@ -43,8 +50,8 @@ const MAX_VALUE_BYTES: usize = 40;
 pub(crate) struct UnusedColumn {
     pub at: usize,
     name: String,
-    by_name: Option<Look>,
-    by_value: Option<Look>,
+    by_name: Option<RestrictionKind>,
+    by_value: Option<RestrictionKind>,
     first: Option<String>,
     varies: bool,
     has_other_than_flags: bool,
@@ -54,19 +61,20 @@ pub(crate) struct UnusedColumn {
 impl UnusedColumn {
     /// Starts tracking a column. Returns `None` if its name shows that it is not a restriction.
     pub fn new(at: usize, name: &str) -> Option<UnusedColumn> {
-        let (words, whole) = (words(name), plain(name));
+        let (words, whole) = (words(name), normalize(name));
         let has = |part: &str| match part.len() {
             ..=3 => words.iter().any(|word| word == part),
             4..=5 => words.iter().any(|word| word.starts_with(part)),
             _ => whole.contains(part),
         };
-        let by_name = NAMES.iter().find(|(_, parts)| parts.split(' ').any(has)).map(|(look, _)| *look);
+        let by_name = NAMES.iter().find(|(_, parts)| parts.split(' ').any(has)).map(|(kind, _)| *kind);
         // `max_file_count` is a limit, but `used_quota` is not.
         let is_record = match by_name {
             Some(_) => {
-                words.iter().any(|word| word == "used") || whole.starts_with("last") && by_name != Some(Look::Expiry)
+                words.iter().any(|word| word == "used")
+                    || whole.starts_with("last") && by_name != Some(RestrictionKind::Expiry)
             }
-            None => words.iter().any(|word| word == "id" || RECORDS.contains(&word.as_str())),
+            None => words.iter().any(|word| word == "id" || HISTORY_WORDS.contains(&word.as_str())),
         };
         (!is_record).then(|| UnusedColumn { at, name: name.into(), by_name, ..UnusedColumn::default() })
     }
@@ -75,21 +83,21 @@ impl UnusedColumn {
         let cell = cell.trim_ascii();
         let text = &*String::from_utf8_lossy(&cell[..cell.len().min(MAX_VALUE_BYTES)]).to_lowercase();
         self.varies |= self.first.get_or_insert_with(|| text.into()) != text;
-        self.has_login_shell |= self.by_name == Some(Look::Shell) && value::is_login_shell(text, &[]);
+        self.has_login_shell |= self.by_name == Some(RestrictionKind::Shell) && value::is_login_shell(text, &[]);
         if text.is_empty() || self.by_value.is_some() {
             return;
         }
         self.has_other_than_flags =
             self.has_other_than_flags || !STATES.contains(&text) && value::is_enabled(text, &[]).is_err();
         self.by_value = match self.by_name {
-            Some(Look::Status | Look::Permission) => self.by_name,
-            Some(Look::Shell) => self.by_name.filter(|_| !value::is_login_shell(text, &[])),
+            Some(RestrictionKind::Status | RestrictionKind::Permission) => self.by_name,
+            Some(RestrictionKind::Shell) => self.by_name.filter(|_| !value::is_login_shell(text, &[])),
             Some(_) => self.by_name.filter(|_| value::is_set(text) && !["-1", "*"].contains(&text)),
             None if ["disabled", "inactive", "locked", "blocked", "suspended", "expired"].contains(&text) => {
-                Some(Look::Status)
+                Some(RestrictionKind::Status)
             }
-            None if date::is_in_future(text) => Some(Look::Expiry),
-            None if is_size(text) => Some(Look::Limit),
+            None if date::is_in_future(text) => Some(RestrictionKind::Expiry),
+            None if is_size(text) => Some(RestrictionKind::Limit),
             None => None,
         };
     }
@@ -97,16 +105,18 @@ impl UnusedColumn {
     /// Returns a question for the operator if the column looks like a restriction.
     pub fn question(&self) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
-        let (what, fields) = match self.by_value.or(is_flag.then_some(Look::Status))? {
+        let (what, fields) = match self.by_value.or(is_flag.then_some(RestrictionKind::Status))? {
             // If no user has a real shell, the old server does not require one.
-            Look::Shell if !self.has_login_shell => return None,
-            Look::Shell => ("shells that may close accounts", "shell"),
-            Look::Ageing => ("password ageing", "password_expires"),
-            Look::Expiry => ("an expiry", "expiration_date"),
-            Look::Limit => ("a limit", "quota_size, quota_files, max_sessions, upload_bandwidth or download_bandwidth"),
-            Look::Addresses => ("a list of addresses", "allowed_ip or denied_ip"),
-            Look::Permission => ("a permission", "permissions, writable or read_only"),
-            Look::Status => ("a status", "status, disabled or deleted"),
+            RestrictionKind::Shell if !self.has_login_shell => return None,
+            RestrictionKind::Shell => ("shells that may close accounts", "shell"),
+            RestrictionKind::Ageing => ("password ageing", "password_expires"),
+            RestrictionKind::Expiry => ("an expiry", "expiration_date"),
+            RestrictionKind::Limit => {
+                ("a limit", "quota_size, quota_files, max_sessions, upload_bandwidth or download_bandwidth")
+            }
+            RestrictionKind::Addresses => ("a list of addresses", "allowed_ip or denied_ip"),
+            RestrictionKind::Permission => ("a permission", "permissions, writable or read_only"),
+            RestrictionKind::Status => ("a status", "status, disabled or deleted"),
         };
         Some(format!(
             "column {0:?} looks like {what}: say --field FIELD={0:?} with {fields}, or --without {0:?}",

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use super::{Bound, Mapper};
-use crate::fields::Type;
+use super::{BoundField, Mapper};
+use crate::fields::CellType;
 use crate::mapping::Mapping;
 use crate::value::{self, date, password};
 
@@ -21,14 +21,14 @@ pub enum Access {
 impl Mapper {
     pub(super) fn access(&self, mapping: &Mapping, cells: &[&[u8]]) -> Access {
         let has_keys = mapping.keys.is_some()
-            || self.fields.iter().any(|bound| bound.field.read_as == Type::Keys && !bound.cell(cells).is_empty());
-        let of_field = |bound: &Bound| {
+            || self.fields.iter().any(|bound| bound.field.read_as == CellType::Keys && !bound.cell(cells).is_empty());
+        let of_field = |bound: &BoundField| {
             let text = String::from_utf8_lossy(bound.cell(cells));
             let closes = match bound.field.read_as {
-                Type::Date => {
+                CellType::Date => {
                     date::read(text.trim(), bound.rule.unit.as_deref(), mapping.date_order).map(date::has_passed)
                 }
-                Type::Password => Ok(!has_keys && password::is_locked(&text)),
+                CellType::Password => Ok(!has_keys && password::is_locked(&text)),
                 _ => bound.disables(text.trim()),
             };
             closes.map_or(Access::Unknown, |closes| if closes { Access::Closed } else { Access::Open })
@@ -37,12 +37,12 @@ impl Mapper {
     }
 }
 
-impl Bound {
+impl BoundField {
     pub(super) fn disables(&self, text: &str) -> Result<bool> {
         Ok(match self.field.read_as {
-            Type::Enabled => !value::is_enabled(text, &self.rule.yes)?,
-            Type::Disabled => !text.is_empty() && value::is_yes(text, &self.rule.yes)?,
-            Type::Shell => !value::is_login_shell(text, &self.rule.yes),
+            CellType::Enabled => !value::is_enabled(text, &self.rule.yes)?,
+            CellType::Disabled => !text.is_empty() && value::is_yes(text, &self.rule.yes)?,
+            CellType::Shell => !value::is_login_shell(text, &self.rule.yes),
             _ => false,
         })
     }

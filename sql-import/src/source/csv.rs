@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Context, Result, bail, ensure};
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 
-use super::file::{self, MOST_BYTES};
-use crate::fields::{FIELDS, plain};
+use super::file::{self, MAX_RECORD_BYTES};
+use crate::fields::{FIELDS, normalize};
 use crate::intake::Intake;
 use crate::mapping::Mapping;
 use crate::row::Outcome;
@@ -14,7 +14,7 @@ use crate::row::Outcome;
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of leading lines that are searched for the header.
 const HEAD_LINES: usize = 20;
-const MOST_COLUMNS: usize = 20_000;
+const MAX_COLUMNS: usize = 20_000;
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let mut lines = file::lines(path, &intake.layout.mapping)?
@@ -34,7 +34,7 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             intake.row(number, &cells)?;
         } else {
             let why = format!("{} cells, where the header has {}", cells.len(), header.len());
-            intake.left(number, &cells, Outcome::Refused(why))?;
+            intake.exclude_row(number, &cells, Outcome::Refused(why))?;
         }
     }
     Ok(())
@@ -49,13 +49,13 @@ fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<S
         Some((at, separator, cells))
     });
     split.min_by_key(|(at, _, cells)| {
-        let said = mapping.fields.values().filter_map(|rule| rule.column.as_deref());
-        let said = said.filter(|column| cells.iter().any(|cell| plain(cell) == plain(column))).count();
+        let mapped = mapping.fields.values().filter_map(|rule| rule.column.as_deref());
+        let mapped = mapped.filter(|column| cells.iter().any(|cell| normalize(cell) == normalize(column))).count();
         let known = FIELDS.iter().filter(|field| field.guess(cells).is_some()).count();
         // A data row with "active" is not a header. Without a user name column, choose the first line, so that the
         // error does not show a line with a password.
-        let has_names = said > 0 || FIELDS[0].guess(cells).is_some();
-        (std::cmp::Reverse(if has_names { said + known } else { 0 }), *at, std::cmp::Reverse(cells.len()))
+        let has_names = mapped > 0 || FIELDS[0].guess(cells).is_some();
+        (std::cmp::Reverse(if has_names { mapped + known } else { 0 }), *at, std::cmp::Reverse(cells.len()))
     })
 }
 
@@ -71,8 +71,8 @@ impl Records {
     fn new(separator: u8) -> Records {
         Records {
             reader: ReaderBuilder::new().delimiter(separator).build(),
-            bytes: vec![0; MOST_BYTES],
-            ends: vec![0; MOST_COLUMNS],
+            bytes: vec![0; MAX_RECORD_BYTES],
+            ends: vec![0; MAX_COLUMNS],
         }
     }
 
@@ -92,7 +92,7 @@ impl Records {
             }
             ensure!(
                 result == ReadRecordResult::InputEmpty,
-                "line {first}: more than 1 MiB or {MOST_COLUMNS} cells; is a quote not closed?"
+                "line {first}: more than 1 MiB or {MAX_COLUMNS} cells; is a quote not closed?"
             );
         }
         first.map_or(Ok(None), |first| bail!("line {first}: a quote is not closed"))

@@ -15,7 +15,7 @@ use crate::fields::FIELDS;
 use crate::intake::Intake;
 
 /// The mapping fields that SFTPGo does not have.
-const OURS: [&str; 8] =
+const NON_SFTPGO_FIELDS: [&str; 8] =
     ["deleted", "disabled", "shell", "password_expires", "writable", "read_only", "allowed_ip", "denied_ip"];
 const MAX_USER_BYTES: usize = 16 << 20;
 const OTHER_RECORDS: [&str; 4] = ["admins", "roles", "groups", "folders"];
@@ -24,35 +24,37 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let mut known = Preset::Sftpgo.mapping();
     // When SFTPGo loads a dump, it treats a value that is not a hash as a clear-text password.
     known.password_formats.push(crate::mapping::PasswordFormat::Clear);
-    let fields = FIELDS.iter().map(|field| field.name).filter(|name| !OURS.contains(name)).chain(["deleted_at"]);
+    let fields =
+        FIELDS.iter().map(|field| field.name).filter(|name| !NON_SFTPGO_FIELDS.contains(name)).chain(["deleted_at"]);
     let columns: Vec<String> = fields.map(Into::into).chain(known.unserved.clone()).collect();
     intake.begin(&columns, known)?;
-    let room = Rc::new(Cell::new(usize::MAX));
-    let file = Bounded { inner: file::open(path, &intake.layout.mapping)?, room: room.clone() };
+    let remaining = Rc::new(Cell::new(usize::MAX));
+    let file = BoundedReader { inner: file::open(path, &intake.layout.mapping)?, remaining: remaining.clone() };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(file));
-    let mut dump = Dump { intake, columns, has_users: false, room };
+    let mut dump = Dump { intake, columns, has_users: false, remaining };
     dump.deserialize(&mut json)?;
     ensure!(dump.has_users, "it has no list \"users\": is it a dump of SFTPGo?");
     Ok(json.end()?)
 }
 
 /// A reader that fails when one user exceeds the size limit, before all of that user is in memory.
-struct Bounded<R> {
+struct BoundedReader<R> {
     inner: R,
-    room: Rc<Cell<usize>>,
+    remaining: Rc<Cell<usize>>,
 }
 
-impl<R: Read> Read for Bounded<R> {
+impl<R: Read> Read for BoundedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
-        self.room
-            .set(self.room.get().checked_sub(count).ok_or_else(|| io::Error::other("a user is longer than 16 MiB"))?);
+        self.remaining.set(
+            self.remaining.get().checked_sub(count).ok_or_else(|| io::Error::other("a user is longer than 16 MiB"))?,
+        );
         Ok(count)
     }
 }
 
 struct Dump<'a, 'b> {
-    room: Rc<Cell<usize>>,
+    remaining: Rc<Cell<usize>>,
     intake: &'a mut Intake<'b>,
     columns: Vec<String>,
     has_users: bool,
@@ -92,10 +94,10 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut users: A) -> Result<(), A::Error> {
         self.has_users = true;
         let mut number = 0;
-        self.room.set(MAX_USER_BYTES);
+        self.remaining.set(MAX_USER_BYTES);
         while let Some(mut user) = users.next_element::<Map<String, Value>>()? {
             number += 1;
-            self.room.set(MAX_USER_BYTES);
+            self.remaining.set(MAX_USER_BYTES);
             // The first versions had no status.
             user.entry("status").or_insert(1.into());
             let cells = self.columns.iter().map(|column| match user.remove(column) {
@@ -105,7 +107,7 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
             });
             self.intake.row(number, &Vec::from_iter(cells)).map_err(A::Error::custom)?;
         }
-        self.room.set(usize::MAX);
+        self.remaining.set(usize::MAX);
         Ok(())
     }
 }

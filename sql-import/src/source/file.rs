@@ -12,7 +12,7 @@ use flotilla_auth::text;
 use crate::mapping::Mapping;
 
 /// The maximum size of a line, or of a record that spans several lines.
-pub(super) const MOST_BYTES: usize = 1 << 20;
+pub(super) const MAX_RECORD_BYTES: usize = 1 << 20;
 
 /// Opens a file and decodes it to UTF-8. UTF-8 input passes unchanged, so invalid bytes are detected and not replaced.
 pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<>> {
@@ -45,7 +45,7 @@ pub(super) fn lines(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item
                 bytes.next_if(|next| byte == b'\r' && matches!(next, Ok(b'\n')));
                 return Ok(Some((number, line)));
             }
-            ensure!(line.len() < MOST_BYTES, "line {number} is longer than 1 MiB");
+            ensure!(line.len() < MAX_RECORD_BYTES, "line {number} is longer than 1 MiB");
             line.push(byte);
         }
         Ok((!line.is_empty()).then_some((number, line)))
@@ -55,9 +55,9 @@ pub(super) fn lines(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item
 
 /// Returns the lines of an account file that are neither blank nor comments.
 pub(super) fn entries(path: &Path, mapping: &Mapping) -> Result<impl Iterator<Item = Result<(u64, String)>> + use<>> {
-    let says_nothing = |(_, line): &(u64, Vec<u8>)| matches!(line.trim_ascii(), [] | [b'#', ..]);
-    let said = lines(path, mapping)?.filter(move |line| !line.as_ref().is_ok_and(says_nothing));
-    Ok(said.map(|line| line.and_then(|(number, line)| Ok((number, utf8(number, line)?.trim().to_owned())))))
+    let is_ignored = |(_, line): &(u64, Vec<u8>)| matches!(line.trim_ascii(), [] | [b'#', ..]);
+    let content = lines(path, mapping)?.filter(move |line| !line.as_ref().is_ok_and(is_ignored));
+    Ok(content.map(|line| line.and_then(|(number, line)| Ok((number, utf8(number, line)?.trim().to_owned())))))
 }
 
 pub(super) fn utf8(number: u64, line: Vec<u8>) -> Result<String> {

@@ -19,19 +19,23 @@ pub(super) fn read(folder: &Path, intake: &mut Intake<'_>) -> Result<()> {
         let name = entry.file_name().unwrap_or_default().as_bytes();
         let name = name.strip_suffix(b".pub").unwrap_or(name);
         let places = if entry.is_dir() { PLACES.map(|place| entry.join(place)).into() } else { vec![entry.clone()] };
-        let left =
-            match places.iter().map(|place| keys::at(place)).collect::<Result<Vec<_>>>().map(|texts| texts.concat()) {
-                _ if name.starts_with(b".") || name.ends_with(b"~") => {
-                    Outcome::Skipped("a hidden file or an editor's copy".into())
-                }
-                Err(error) => Outcome::Refused(format!("{error:#}")),
-                Ok(texts) if texts.is_empty() => Outcome::Skipped("no file of keys".into()),
-                Ok(texts) => {
-                    intake.row(number, &[name, &serde_json::to_vec(&texts)?])?;
-                    continue;
-                }
-            };
-        intake.left(number, &[name, &[]], left)?;
+        let left = match places
+            .iter()
+            .map(|place| keys::read_path(place))
+            .collect::<Result<Vec<_>>>()
+            .map(|texts| texts.concat())
+        {
+            _ if name.starts_with(b".") || name.ends_with(b"~") => {
+                Outcome::Skipped("a hidden file or an editor's copy".into())
+            }
+            Err(error) => Outcome::Refused(format!("{error:#}")),
+            Ok(texts) if texts.is_empty() => Outcome::Skipped("no file of keys".into()),
+            Ok(texts) => {
+                intake.row(number, &[name, &serde_json::to_vec(&texts)?])?;
+                continue;
+            }
+        };
+        intake.exclude_row(number, &[name, &[]], left)?;
     }
     Ok(())
 }

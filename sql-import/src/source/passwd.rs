@@ -11,11 +11,11 @@ use crate::intake::Intake;
 use crate::mapping::Mapping;
 use crate::row::Outcome;
 
-const OF_SYSTEM: &str = "username password uid gid gecos home shell";
-const OF_SHADOW: [&str; 2] = ["expires", "password_expires"];
-const OF_PURE_FTPD: &str = "username password uid gid gecos home upload_bandwidth download_bandwidth upload_ratio download_ratio \
+const PASSWD_COLUMNS: &str = "username password uid gid gecos home shell";
+const SHADOW_COLUMNS: [&str; 2] = ["expires", "password_expires"];
+const PURE_FTPD_COLUMNS: &str = "username password uid gid gecos home upload_bandwidth download_bandwidth upload_ratio download_ratio \
     max_sessions quota_files quota_bytes allowed_local_ip denied_local_ip allowed_ip denied_ip hours";
-const KNOWN: &str = r#"
+const DEFAULT_MAPPING: &str = r#"
     harmless = ["upload_ratio", "download_ratio"]
 unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
     fields = { expiration_date.unit = "days", upload_bandwidth.unit = "B", download_bandwidth.unit = "B" }
@@ -25,26 +25,29 @@ const NOBODY: u32 = 65_534;
 /// The maximum password age, in days, from which `chage` treats it as unlimited.
 const NO_MAX_AGE: i64 = 10_000;
 
-/// The password hash and the cells of [`OF_SHADOW`], by user name.
+/// The password hash and the cells of [`SHADOW_COLUMNS`], by user name.
 type Shadow = HashMap<String, [String; 3]>;
 
 pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mut Intake<'_>) -> Result<()> {
     let mapping = &intake.layout.mapping;
-    let takes_passwords = !mapping.leaves_behind("password");
+    let takes_passwords = !mapping.excludes("password");
     let shadow = shadow
         .map(|path| read_shadow(path, mapping).with_context(|| path.display().to_string()))
         .transpose()?
         .unwrap_or_default();
     let mut entries = file::entries(path, mapping)?.peekable();
     let is_pure_ftpd = matches!(entries.peek(), Some(Ok((_, line))) if line.split(':').count() == 18);
-    let columns: Vec<&str> = if is_pure_ftpd { OF_PURE_FTPD } else { OF_SYSTEM }.split(' ').collect();
-    intake.begin(&[&columns[..], if is_pure_ftpd { &[] } else { &OF_SHADOW }].concat(), Mapping::built_in(KNOWN))?;
+    let columns: Vec<&str> = if is_pure_ftpd { PURE_FTPD_COLUMNS } else { PASSWD_COLUMNS }.split(' ').collect();
+    intake.begin(
+        &[&columns[..], if is_pure_ftpd { &[] } else { &SHADOW_COLUMNS }].concat(),
+        Mapping::built_in(DEFAULT_MAPPING),
+    )?;
     for entry in entries {
         let (number, line) = entry?;
         let mut cells: Vec<&str> = line.split(':').collect();
         let lacks_shadow = takes_passwords && !shadow.contains_key(cells[0]);
-        if let Some(outcome) = no_user(&cells, columns.len(), min_uid, lacks_shadow) {
-            intake.left(number, &cells, outcome)?;
+        if let Some(outcome) = exclusion(&cells, columns.len(), min_uid, lacks_shadow) {
+            intake.exclude_row(number, &cells, outcome)?;
             continue;
         }
         if !is_pure_ftpd {
@@ -53,7 +56,7 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
             cells[1] = hash;
             cells.extend(dates);
         }
-        if is_no_hash(cells[1]) && stored::read(cells[1]) != PasswordForm::Lock {
+        if is_unusable_hash(cells[1]) && stored::read(cells[1]) != PasswordForm::Lock {
             cells[1] = "";
         }
         cells[4] = cells[4].trim_end_matches(',');
@@ -64,11 +67,11 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
 
 /// Returns whether no password can match this value. These files never hold clear text, and a leading `!` or `*` locks
 /// a hash.
-fn is_no_hash(text: &str) -> bool {
+fn is_unusable_hash(text: &str) -> bool {
     text.starts_with(['!', '*']) || stored::read(text) == PasswordForm::Clear && stored::kind_by_prefix(text).is_none()
 }
 
-fn no_user(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) -> Option<Outcome> {
+fn exclusion(cells: &[&str], expected: usize, min_uid: u32, lacks_shadow: bool) -> Option<Outcome> {
     let is_of_system = |uid: &str| uid.parse().is_ok_and(|uid: u32| uid < min_uid || uid == NOBODY);
     Some(match cells {
         [name, ..] if name.starts_with(['+', '-']) => Outcome::Skipped("a line for NIS".into()),

@@ -8,7 +8,7 @@ mod preset;
 use anyhow::{Context, Result, bail, ensure};
 use futures::TryStreamExt;
 
-use self::database::{Database, in_time};
+use self::database::{Database, with_timeout};
 pub use self::preset::Preset;
 use crate::intake::Intake;
 
@@ -18,7 +18,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<
     let query = match (mapping.query.take(), mapping.table.take(), preset) {
         (Some(query), ..) => query,
         (None, table, Some(preset)) => preset.query(&mut database, table.as_deref()).await?,
-        (None, Some(table), None) => format!("SELECT * FROM {}", database.needed(&[&table]).await?.quoted),
+        (None, Some(table), None) => format!("SELECT * FROM {}", database.require_table(&[&table]).await?.quoted),
         (None, None, None) => bail!("say --preset, --table or --query; {}", database.tables().await?),
     };
     let columns = database.columns(&query).await?.context("the database refuses the query")?;
@@ -34,7 +34,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<
             "reading ended with an error after {number} rows, so nothing is planned: run it again once that is fixed"
         )
     };
-    while let Some(cells) = in_time(rows.try_next()).await?.with_context(|| broke(number))? {
+    while let Some(cells) = with_timeout(rows.try_next()).await?.with_context(|| broke(number))? {
         number += 1;
         ensure!(cells.len() == columns.len(), "row {number} has other columns than the first: give one statement");
         intake.row(number, &cells)?;

@@ -33,7 +33,7 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let is_key = words.len() > 3 && ["ssh-", "ecdsa-", "sk-"].iter().any(|head| words[1].starts_with(head));
         if !(is_key || words.len() == 3) || !words[words.len() - 1].starts_with("URI:") {
-            intake.left(
+            intake.exclude_row(
                 line,
                 &words,
                 Outcome::Refused("expected NAME PASSWORD ROOTCAP, or NAME KEYTYPE KEY ROOTCAP".into()),

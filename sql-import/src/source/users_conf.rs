@@ -22,7 +22,11 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             cells.remove(2);
         }
         if cells.len() > COLUMNS.len() || cells[0].contains(char::is_whitespace) {
-            intake.left(number, &cells, Outcome::Refused("expected name:password[:e][:uid[:gid[:folders]]]".into()))?;
+            intake.exclude_row(
+                number,
+                &cells,
+                Outcome::Refused("expected name:password[:e][:uid[:gid[:folders]]]".into()),
+            )?;
             continue;
         }
         cells.resize(COLUMNS.len(), "");

@@ -34,9 +34,9 @@ pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> 
     }
     let ms = match text.parse::<f64>() {
         Ok(number) if number.is_finite() && (unit.is_some() || text.len() != "20270131".len()) => {
-            counted(number, unit)?
+            from_number(number, unit)?
         }
-        _ => written(text, order)?,
+        _ => from_text(text, order)?,
     };
     // A date before 1970 has expired too.
     Ok(u64::try_from(ms).unwrap_or(1))
@@ -59,7 +59,7 @@ pub(crate) fn is_in_future(text: &str) -> bool {
         && [DateOrder::Dmy, DateOrder::Mdy].into_iter().filter_map(is_ahead).min() == Some(true)
 }
 
-fn counted(number: f64, unit: Option<&str>) -> Result<i64> {
+fn from_number(number: f64, unit: Option<&str>) -> Result<i64> {
     let days = |days: f64| (days * DAY_MS as f64).round() as i64;
     Ok(match unit {
         Some("ms") => number as i64,
@@ -75,7 +75,7 @@ fn counted(number: f64, unit: Option<&str>) -> Result<i64> {
     })
 }
 
-fn written(text: &str, order: Option<DateOrder>) -> Result<i64> {
+fn from_text(text: &str, order: Option<DateOrder>) -> Result<i64> {
     let as_any = |days: &[&str]| days.iter().find_map(|day| as_format(text.trim_end_matches(" UTC"), day));
     let found = match (as_any(&DAYS), order) {
         (Some(ms), _) => Some(ms),

@@ -8,17 +8,17 @@ use flotilla_auth::key::file::{self, KeyFileError};
 use flotilla_auth::{PublicKey, text};
 
 /// The maximum number of notes about one user's keys.
-const MOST_NOTES: usize = 8;
+const MAX_NOTES: usize = 8;
 
 /// Splits a cell into texts, each with any number of keys.
-pub(crate) fn of_cell(text: &str) -> Result<Vec<String>> {
+pub(crate) fn split_cell(text: &str) -> Result<Vec<String>> {
     // A damaged RFC 4716 block must not invalidate the next one.
     let blocks = || text.split_inclusive("---- END SSH2 PUBLIC KEY ----").map(Into::into).collect();
     Ok(super::items(text)?.unwrap_or_else(blocks))
 }
 
 /// Reads the key texts from a file, or from all files in a folder. A missing path has no keys.
-pub(crate) fn at(path: &Path) -> Result<Vec<String>> {
+pub(crate) fn read_path(path: &Path) -> Result<Vec<String>> {
     let read = || {
         let files = if path.try_exists()? && path.is_dir() { sorted_entries(path)? } else { vec![path.to_owned()] };
         files.iter().filter(|file| file.is_file()).map(|file| text::read_small(file)).collect::<std::io::Result<_>>()
@@ -57,7 +57,7 @@ pub(crate) fn usable(texts: &[String], notes: &mut Vec<String>) -> Vec<String> {
     for (number, key) in (1..).zip(all) {
         match key {
             Ok(line) => keys.push(line),
-            Err(error) if notes.len() < MOST_NOTES => notes.push(format!("key {number} left behind: {error}")),
+            Err(error) if notes.len() < MAX_NOTES => notes.push(format!("key {number} left behind: {error}")),
             Err(_) => {}
         }
     }

@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, bail, ensure};
 
 /// The smallest quota without a unit that is read as bytes. A smaller one is more likely in megabytes.
-const LEAST_BYTES: f64 = 100_000.0;
-pub(crate) const SAY_UNIT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
+const MIN_BARE_BYTES: f64 = 100_000.0;
+pub(crate) const UNIT_HINT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
 /// Returns the bytes in a unit. `M`, `MB` and `MiB` all mean 1024 × 1024, as in other servers, so no quota shrinks.
 fn bytes_of_unit(unit: &str) -> Option<u64> {
@@ -28,7 +28,7 @@ pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
         bytes_of_unit(unit).with_context(|| format!("{unit:?} is not a unit: B, KiB, MiB, GiB, TiB"))
     })?;
     let number = limit(digits, factor == 1)?;
-    ensure!(unit.is_some() || !is_doubtful_size(text), "{text:?} {SAY_UNIT}");
+    ensure!(unit.is_some() || !is_doubtful_size(text), "{text:?} {UNIT_HINT}");
     whole(number * factor as f64)
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn bare(text: &str) -> Option<f64> {
 }
 
 pub(crate) fn is_doubtful_size(text: &str) -> bool {
-    bare(text).is_some_and(|number| number < LEAST_BYTES)
+    bare(text).is_some_and(|number| number < MIN_BARE_BYTES)
 }
 
 /// Parses a rate into KiB per second, which is also the default unit.
@@ -68,8 +68,8 @@ fn limit(text: &str, is_whole: bool) -> Result<f64> {
 fn ungrouped(text: &str, is_whole: bool) -> Result<String> {
     let bare = text.replace([' ', '\'', '’', '\u{a0}', '\u{202f}'], "").replace('−', "-");
     let marks: Vec<&str> = bare.matches([',', '.']).collect();
-    let Some((before, behind)) = bare.rsplit_once([',', '.']) else { return Ok(bare) };
-    let may_group = behind.len() == 3 && behind.bytes().all(|digit| digit.is_ascii_digit());
+    let Some((before, after)) = bare.rsplit_once([',', '.']) else { return Ok(bare) };
+    let may_group = after.len() == 3 && after.bytes().all(|digit| digit.is_ascii_digit());
     let last_groups = match marks[..] {
         [.., one, last] if one == last && !may_group => bail!("{text:?} is not a number"),
         [.., one, last] => one == last,
@@ -80,5 +80,5 @@ fn ungrouped(text: &str, is_whole: bool) -> Result<String> {
             "{text:?} may have thousands or a fraction: write it without a separator, or with other than three places"
         ),
     };
-    Ok([&before.replace([',', '.'], ""), behind].join(if last_groups { "" } else { "." }))
+    Ok([&before.replace([',', '.'], ""), after].join(if last_groups { "" } else { "." }))
 }

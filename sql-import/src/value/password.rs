@@ -36,7 +36,7 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
         _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
         _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
         _ if stored::kind_by_prefix(bare).is_some() => hash(bare)?,
-        PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", named(bare)),
+        PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", scheme_hint(bare)),
         _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats)) => digest?,
         PasswordForm::Ambiguous => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
         PasswordForm::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
@@ -77,7 +77,7 @@ fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Passwo
 }
 
 /// Returns the scheme prefix of a hash, formatted for an error message.
-fn named(hash: &str) -> String {
+fn scheme_hint(hash: &str) -> String {
     let end = hash[1..].find(['$', '}', ':', ',']).filter(|end| *end < 16);
     end.map_or_else(String::new, |end| format!(": {}", &hash[..end + 2]))
 }

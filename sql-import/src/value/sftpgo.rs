@@ -32,7 +32,7 @@ pub(crate) fn allow_changes(permissions: &Value) -> bool {
 /// Parses the filters and removes the excluded ones. A node later refuses unsupported filters by name.
 pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String, Value>>> {
     let mut filters = object(text)?;
-    filters.retain(|name, _| !mapping.leaves_behind(&format!("filters.{name}")));
+    filters.retain(|name, _| !mapping.excludes(&format!("filters.{name}")));
     Ok(Some(filters).filter(|filters| !filters.is_empty()))
 }
 

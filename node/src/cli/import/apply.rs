@@ -7,7 +7,7 @@ use std::path::Path;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
-use flotilla_sql_import::plan::{Entry, Head, Plan, Verdict};
+use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
 use super::link::{Link, batch};
 use super::{report, undo};
@@ -22,7 +22,7 @@ const MOST_NAMED: usize = 10;
 
 pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Result<Output, Failure> {
     check_refused(plan, skip_refused)?;
-    let Head { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
+    let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
     if to_create + to_change == 0 {
         // Start no run, so that the previous one can still be undone.

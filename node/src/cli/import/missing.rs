@@ -1,7 +1,7 @@
 //! Handles imported users that the source no longer has. An empty or wrong table must not disable them all.
 
 use flotilla_sql_import::plan::{Entry, Verdict};
-use flotilla_sql_import::survey::Seen;
+use flotilla_sql_import::survey::RowIndex;
 
 use super::link::Link;
 use super::options::{Missing, Options};
@@ -13,7 +13,7 @@ const FEW: u64 = 100;
 pub(super) async fn plan(
     link: &mut Link,
     source: &str,
-    seen: &Seen,
+    seen: &RowIndex,
     in_doubt: u64,
     options: &Options,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,

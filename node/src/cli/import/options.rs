@@ -128,7 +128,7 @@ impl Options {
             homes: self.home.iter().cloned().collect(),
             ..of_source
         };
-        let mut mapping = said.over(of_file.unwrap_or_default());
+        let mut mapping = said.with_defaults(of_file.unwrap_or_default());
         for (field, value) in self.set.iter().cloned() {
             let rule = mapping.fields.entry(field).or_default();
             (rule.column, rule.value) = (None, Some(value));

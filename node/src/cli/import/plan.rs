@@ -6,7 +6,7 @@ use anyhow::Context;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use flotilla_sql_import::mapping::Mapping;
-use flotilla_sql_import::plan::{Entry, Head, Plan, Verdict, Writer, folder_of};
+use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict, Writer, folder_of};
 use flotilla_sql_import::row::{Outcome, Password, Row, User};
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
@@ -46,11 +46,13 @@ pub(super) async fn make(
     let (seen, rows) = survey.finish(&layout)?;
 
     let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
-    let mut file =
-        Writer::create(path, &Head { source, cluster_id, follows, sealed_key, skip_refused: options.skip_refused })?;
+    let mut file = Writer::create(
+        path,
+        &PlanHeader { source, cluster_id, follows, sealed_key, skip_refused: options.skip_refused },
+    )?;
     let mapping = layout.mapping.clone();
     let mut summary = Summary::of(layout, seen.rows);
-    let mut rows = rows.map(|row| row.map(|row| seen.judged(row)));
+    let mut rows = rows.map(|row| row.map(|row| seen.check_conflicts(row)));
     while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
         rows.iter().for_each(|row| trials.note(row));
         let judged = judge(link, &base, rows, options).await?;
@@ -108,7 +110,7 @@ impl Judged {
     /// Fails if a changed field has no column, since a column renamed at the source would clear its field for all
     /// users. `status` is exempt, because a user who reappears is enabled without a column.
     fn check_columns(&self, mapping: &Mapping, options: &Options) -> Result<(), Failure> {
-        let is_lost = |field: &&String| *field != "status" && !mapping.speaks_of(field);
+        let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
             return Ok(());
         };

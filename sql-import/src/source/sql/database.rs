@@ -13,9 +13,9 @@ use sqlx::{
 
 use super::dialect::{self, Dialect};
 
-const CONNECT: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for each row. It is long because the first row may need a join or sort of the whole table.
-const ANSWER: Duration = Duration::from_secs(600);
+const ROW_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) struct Database {
     driver: Driver,
@@ -35,9 +35,9 @@ pub(super) struct Table {
 
 /// A driver's error without its chain of causes, which only repeats the message.
 #[derive(Debug)]
-pub(super) struct Said(sqlx::Error);
+pub(super) struct DriverError(sqlx::Error);
 
-impl std::fmt::Display for Said {
+impl std::fmt::Display for DriverError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0.as_database_error() {
             Some(error) => f.write_str(error.message()),
@@ -46,17 +46,19 @@ impl std::fmt::Display for Said {
     }
 }
 
-impl std::error::Error for Said {}
+impl std::error::Error for DriverError {}
 
-impl Said {
+impl DriverError {
     fn is_missing_table(&self) -> bool {
         let code = self.0.as_database_error().and_then(|error| error.code());
         matches!(code.as_deref(), Some("42P01" | "42S02")) || self.to_string().starts_with("no such table")
     }
 }
 
-pub(super) async fn in_time<T>(answer: impl Future<Output = T>) -> Result<T> {
-    tokio::time::timeout(ANSWER, answer).await.map_err(|_| anyhow!("the database has not responded for {ANSWER:?}"))
+pub(super) async fn with_timeout<T>(answer: impl Future<Output = T>) -> Result<T> {
+    tokio::time::timeout(ROW_TIMEOUT, answer)
+        .await
+        .map_err(|_| anyhow!("the database has not responded for {ROW_TIMEOUT:?}"))
 }
 
 impl Database {
@@ -83,12 +85,12 @@ impl Database {
         if url.split_once('?').is_some_and(|(_, pairs)| !pairs.split('&').all(is_known)) {
             bail!("a parameter of the URL is none of: {}. A ? in a password is written %3F", dialect.parameters);
         }
-        let driver = tokio::time::timeout(CONNECT, connect)
+        let driver = tokio::time::timeout(CONNECT_TIMEOUT, connect)
             .await
             .ok()
             .context("the database does not answer: check host, port and firewall")?;
         let driver = driver
-            .map_err(Said)
+            .map_err(DriverError)
             .context("no connection to the database; check the URL, where @ / # % in a password are percent-encoded")?;
         Ok(Database { driver, dialect })
     }
@@ -121,7 +123,7 @@ impl Database {
         Ok(None)
     }
 
-    pub async fn needed(&mut self, names: &[&str]) -> Result<Table> {
+    pub async fn require_table(&mut self, names: &[&str]) -> Result<Table> {
         match self.find(names).await? {
             Some(table) => Ok(table),
             None => bail!("there is no table {}: say --table NAME; {}", names.join(" or "), self.tables().await?),
@@ -134,7 +136,7 @@ impl Database {
         let types = self.describe(query).await??.into_iter().map(|(_, kind)| kind);
         let cell = |(at, kind): (usize, String)| {
             let name = format!("c{at}");
-            ((self.dialect.cut)(&name, &kind, crate::row::MOST_BYTES + 1).unwrap_or(name.clone()), name)
+            ((self.dialect.truncate)(&name, &kind, crate::row::MAX_USER_BYTES + 1).unwrap_or(name.clone()), name)
         };
         let (cells, names): (Vec<String>, Vec<String>) = types.enumerate().map(cell).unzip();
         let inner = query.trim_end().trim_end_matches(';');
@@ -146,26 +148,26 @@ impl Database {
         Ok(if cells != names && self.describe(&nested).await?.is_ok() { nested } else { query.into() })
     }
 
-    pub async fn columns(&mut self, query: &str) -> Result<Result<Vec<String>, Said>> {
+    pub async fn columns(&mut self, query: &str) -> Result<Result<Vec<String>, DriverError>> {
         Ok(self.describe(query).await?.map(|columns| columns.into_iter().map(|(name, _)| name).collect()))
     }
 
     /// Returns each column's name and type without running the query. Servers prepare one statement only, so none can
     /// end the read-only transaction and go on.
-    async fn describe(&mut self, query: &str) -> Result<Result<Vec<(String, String)>, Said>> {
+    async fn describe(&mut self, query: &str) -> Result<Result<Vec<(String, String)>, DriverError>> {
         fn names(statement: impl Statement) -> Vec<(String, String)> {
             statement.columns().iter().map(|column| (column.name().into(), column.type_info().name().into())).collect()
         }
         let query = AssertSqlSafe(query).into_sql_str();
         let columns = match &mut self.driver {
-            Driver::Postgres(connection) => in_time(connection.prepare(query)).await?.map(names),
-            Driver::MySql(connection) => in_time(connection.prepare(query)).await?.map(names),
-            Driver::Sqlite(connection) => in_time(connection.prepare(query)).await?.map(names),
+            Driver::Postgres(connection) => with_timeout(connection.prepare(query)).await?.map(names),
+            Driver::MySql(connection) => with_timeout(connection.prepare(query)).await?.map(names),
+            Driver::Sqlite(connection) => with_timeout(connection.prepare(query)).await?.map(names),
         };
-        Ok(columns.map_err(Said))
+        Ok(columns.map_err(DriverError))
     }
 
-    pub fn rows(&mut self, query: &str) -> BoxStream<'_, Result<Vec<Vec<u8>>, Said>> {
+    pub fn rows(&mut self, query: &str) -> BoxStream<'_, Result<Vec<Vec<u8>>, DriverError>> {
         let query = sqlx::raw_sql(AssertSqlSafe(query));
         match &mut self.driver {
             Driver::Postgres(connection) => {
@@ -192,7 +194,7 @@ impl Database {
     }
 
     async fn first_cells(&mut self, query: &str) -> Result<Vec<String>> {
-        Ok(in_time(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
+        Ok(with_timeout(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
             .await??)
     }
 }
@@ -215,7 +217,7 @@ type Cell = sqlx::Result<Option<Vec<u8>>>;
 fn cells<R: Row>(
     rows: BoxStream<'_, sqlx::Result<R>>,
     cell: fn(&R, usize) -> Cell,
-) -> BoxStream<'_, Result<Vec<Vec<u8>>, Said>> {
+) -> BoxStream<'_, Result<Vec<Vec<u8>>, DriverError>> {
     let all = move |row: R| (0..row.len()).map(|at| Ok(cell(&row, at)?.unwrap_or_default())).collect();
-    rows.map(move |row| row.and_then(all).map_err(Said)).boxed()
+    rows.map(move |row| row.and_then(all).map_err(DriverError)).boxed()
 }

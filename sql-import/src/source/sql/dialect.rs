@@ -8,7 +8,7 @@ pub(super) struct Dialect {
     /// The aggregate that joins a group's values with newlines. `{}` stands for the column.
     lines_of: &'static str,
     /// Returns the expression that truncates a cell of this type, or `None` if the type is always short.
-    pub cut: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
+    pub truncate: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
     /// The URL parameters that the driver supports. It ignores others, so a misspelt `sslmode` would disable
     /// verification.
     pub parameters: &'static str,
@@ -20,7 +20,7 @@ pub(super) const POSTGRES: Dialect = Dialect {
     tables: "SELECT table_schema || '.' || table_name FROM information_schema.tables \
         WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1 LIMIT 50",
     lines_of: "string_agg({}, chr(10))",
-    cut: |cell, kind, length| match kind {
+    truncate: |cell, kind, length| match kind {
         "BYTEA" => Some(format!("substr({cell}, 1, {length})")),
         "TEXT" | "VARCHAR" | "JSON" | "JSONB" | "TEXT[]" | "VARCHAR[]" | "xml" | "citext" => {
             Some(format!("substr({cell}::text, 1, {length})"))
@@ -37,7 +37,7 @@ pub(super) const MYSQL: Dialect = Dialect {
         START TRANSACTION WITH CONSISTENT SNAPSHOT",
     tables: "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() ORDER BY 1 LIMIT 50",
     lines_of: "GROUP_CONCAT({} SEPARATOR '\n')",
-    cut: |cell, kind, length| {
+    truncate: |cell, kind, length| {
         ["TEXT", "BLOB", "JSON"].iter().any(|long| kind.ends_with(long)).then(|| format!("LEFT({cell}, {length})"))
     },
     parameters: "ssl-mode ssl-ca ssl-cert ssl-key sslmode sslca sslcert sslkey socket charset collation timezone",
@@ -49,7 +49,7 @@ pub(super) const SQLITE: Dialect = Dialect {
     tables: "SELECT name FROM sqlite_master WHERE type IN ('table', 'view') ORDER BY 1 LIMIT 50",
     lines_of: "group_concat({}, char(10))",
     // SQLite runs in this process. `octet_length` does not load the cell, and `substr` would.
-    cut: |cell, _, length| Some(format!("iif(octet_length({cell}) > {length}, zeroblob({length}), {cell})")),
+    truncate: |cell, _, length| Some(format!("iif(octet_length({cell}) > {length}, zeroblob({length}), {cell})")),
     parameters: "immutable mode",
 };
 

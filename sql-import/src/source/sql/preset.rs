@@ -79,14 +79,14 @@ impl Preset {
 
     /// Builds the query that joins the users with those of the product's other tables that exist.
     pub(super) async fn query(self, database: &mut Database, table: Option<&str>) -> Result<String> {
-        let users = database.needed(table.as_ref().map_or(self.tables(), std::slice::from_ref)).await?;
+        let users = database.require_table(table.as_ref().map_or(self.tables(), std::slice::from_ref)).await?;
         // The other tables have the same schema, and SFTPGo's the same prefix.
         let table = table.unwrap_or_default();
         let schema = table.rfind('.').map_or("", |dot| &table[..=dot]);
         let joins = match self {
-            Preset::Proftpd => of_proftpd(database, &users, schema).await?,
-            Preset::Froxlor => Vec::from_iter(of_froxlor(database, schema).await?),
-            Preset::Sftpgo => of_sftpgo(database, &users, table.strip_suffix("users").unwrap_or(schema)).await?,
+            Preset::Proftpd => proftpd_joins(database, &users, schema).await?,
+            Preset::Froxlor => Vec::from_iter(froxlor_join(database, schema).await?),
+            Preset::Sftpgo => sftpgo_joins(database, &users, table.strip_suffix("users").unwrap_or(schema)).await?,
             _ => Vec::new(),
         };
         let (columns, tables): (String, String) = joins
@@ -102,7 +102,7 @@ struct Join {
     table: String,
 }
 
-async fn of_proftpd(database: &mut Database, users: &Table, schema: &str) -> Result<Vec<Join>> {
+async fn proftpd_joins(database: &mut Database, users: &Table, schema: &str) -> Result<Vec<Join>> {
     let dialect = database.dialect;
     let unknown = |table: &Table| format!("the columns of {} are not the usual ones: give a --query", table.quoted);
     let name_in = |table: &Table| {
@@ -146,7 +146,7 @@ async fn of_proftpd(database: &mut Database, users: &Table, schema: &str) -> Res
 }
 
 /// Gives each account its customer's disk space, which is in KiB.
-async fn of_froxlor(database: &mut Database, schema: &str) -> Result<Option<Join>> {
+async fn froxlor_join(database: &mut Database, schema: &str) -> Result<Option<Join>> {
     Ok(database.find(&[[schema, "panel_customers"].concat()]).await?.map(|customers| Join {
         columns: "CASE WHEN c.diskspace > 0 THEN c.diskspace END AS quota_kb, COALESCE(c.deactivated, 1) AS disabled"
             .into(),
@@ -154,10 +154,10 @@ async fn of_froxlor(database: &mut Database, schema: &str) -> Result<Option<Join
     }))
 }
 
-async fn of_sftpgo(database: &mut Database, users: &Table, prefix: &str) -> Result<Vec<Join>> {
+async fn sftpgo_joins(database: &mut Database, users: &Table, prefix: &str) -> Result<Vec<Join>> {
     let mut joins = Vec::new();
     if users.columns.iter().any(|column| column == "role_id") {
-        let roles = database.needed(&[&[prefix, "roles"].concat()]).await?;
+        let roles = database.require_table(&[&[prefix, "roles"].concat()]).await?;
         joins.push(Join { columns: "r.name AS role".into(), table: format!("{} r ON r.id = u.role_id", roles.quoted) });
     }
     let mappings = [
