@@ -35,13 +35,13 @@ pub fn load(config: &Config) -> Result<Option<TlsMaterial>> {
 /// configuration can stay in effect. The node's certificate is not checked, because it renews automatically.
 pub fn load_valid(config: &Config) -> Result<Option<TlsMaterial>> {
     let material = load(config)?;
-    if let (Some(material), Some(file)) = (&material, own_file(config)) {
+    if let (Some(material), Some(file)) = (&material, operator_certificate_file(config)) {
         material.check_validity().with_context(|| format!("admin.tls.certificate_file = {}", file.display()))?;
     }
     Ok(material)
 }
 
-fn own_file(config: &Config) -> Option<&Path> {
+fn operator_certificate_file(config: &Config) -> Option<&Path> {
     config.admin.tls.as_ref()?.certificate_file.as_deref()
 }
 

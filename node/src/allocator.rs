@@ -7,16 +7,16 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The interval between dummy allocations. mimalloc retains freed memory for a second, for reuse by running transfers.
 /// It releases the memory only on a later allocation, which an idle node may never make.
-const ASK: Duration = Duration::from_secs(1);
+const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 /// The size of a dummy allocation. It exceeds any block that a thread has cached.
-const FRESH: usize = 1 << 20;
+const DUMMY_ALLOCATION_BYTES: usize = 1 << 20;
 
 /// Starts a thread that allocates periodically, so that freed memory is released.
-pub fn give_back() -> std::io::Result<()> {
+pub fn start_purge_thread() -> std::io::Result<()> {
     let ask = || {
         loop {
-            std::thread::sleep(ASK);
-            drop(std::hint::black_box(Vec::<u8>::with_capacity(FRESH)));
+            std::thread::sleep(PURGE_INTERVAL);
+            drop(std::hint::black_box(Vec::<u8>::with_capacity(DUMMY_ALLOCATION_BYTES)));
         }
     };
     std::thread::Builder::new().name("memory".to_owned()).spawn(ask).map(drop)

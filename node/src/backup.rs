@@ -11,14 +11,14 @@ use flotilla_model::State;
 use flotilla_model::snapshot::Restore;
 
 use self::file::FileReader;
-use crate::cli::progress::Bar;
+use crate::cli::progress::ProgressBar;
 
 /// Reads a whole backup and verifies its state against the manifest.
 pub fn read_state(reader: &mut FileReader) -> Result<State> {
     let mut restore = Restore::default();
-    let (mut bar, size) = (Bar::new("backup"), reader.size());
+    let (mut bar, size) = (ProgressBar::new("backup"), reader.size());
     while let Some(chunk) = reader.chunk()? {
-        bar.bytes("reading", reader.read(), size);
+        bar.bytes("reading", reader.bytes_read(), size);
         restore.chunk(&chunk)?;
     }
     let state = restore.finish()?;

@@ -25,9 +25,9 @@ const JOIN_TOKEN_MS: u64 = 10 * 60 * 1_000;
 pub const FIRST_TOKEN: &str = "admin";
 
 /// The timeout for one command or read barrier.
-const LIMIT: Duration = Duration::from_secs(60);
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before a failed read barrier is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The initial contents of a cluster. `init` and `dev` write this file into the first node's identity folder.
 #[derive(Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub struct Bootstrap {
     pub token_name: String,
     /// SHA-256 of the admin token's text, hexadecimal.
     pub token_sha256: String,
-    pub demo: Option<Demo>,
+    pub demo: Option<DemoUser>,
     /// The hexadecimal SHA-256 hashes of the join tokens that `dev` uses for its other nodes.
     #[serde(default)]
     pub join_tokens: Vec<String>,
@@ -47,7 +47,7 @@ pub struct Bootstrap {
 /// The demo user of `flotilla dev`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Demo {
+pub struct DemoUser {
     pub username: String,
     pub password_hash: String,
     pub public_key: String,
@@ -64,7 +64,7 @@ impl Bootstrap {
     }
 
     /// Applies the bootstrap file, if it exists. Then removes it, so that later starts do not wait for a quorum here.
-    pub async fn once(file: &Path, cluster: &Arc<dyn Cluster>) -> Result<()> {
+    pub async fn apply_once(file: &Path, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let Some(bootstrap) = Bootstrap::load(file)? else { return Ok(()) };
         bootstrap.apply(cluster).await?;
         if let Err(error) = std::fs::remove_file(file) {
@@ -85,10 +85,10 @@ impl Bootstrap {
             }
             if cluster.state().settings().is_none() {
                 applied.changed().await.context("consensus ended")?;
-            } else if cluster.barrier(LIMIT).await.is_ok() {
+            } else if cluster.barrier(SUBMIT_TIMEOUT).await.is_ok() {
                 break;
             } else {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
         if cluster.state().secret(HOST_KEYS).is_some() {
@@ -119,7 +119,7 @@ impl Bootstrap {
     }
 }
 
-impl Demo {
+impl DemoUser {
     fn command(&self) -> Result<CreateUser> {
         let spec = UserSpec {
             password_hash: Some(self.password_hash.clone()),
@@ -132,7 +132,7 @@ impl Demo {
 }
 
 async fn submit(cluster: &Arc<dyn Cluster>, command: Command) -> Result<()> {
-    let submitted = cluster.submit(CommandId::Request(new_request_id()), "bootstrap", command, LIMIT).await?;
+    let submitted = cluster.submit(CommandId::Request(new_request_id()), "bootstrap", command, SUBMIT_TIMEOUT).await?;
     match submitted.reply {
         Ok(_) | Err(Refusal::UserExists { .. } | Refusal::NameExists { .. } | Refusal::RevisionMismatch { .. }) => {
             Ok(())

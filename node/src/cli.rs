@@ -33,37 +33,37 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use self::connect::Client;
-use self::failure::Failure;
+use self::failure::CliError;
 pub(crate) use self::output::Output;
 
-const CONNECTION: &str = "Connection";
-const EVERY: &str = "Global options";
+const CONNECTION_HEADING: &str = "Connection";
+const GLOBAL_HEADING: &str = "Global options";
 
 /// Options shared by all admin commands.
 #[derive(Args, Clone, Debug)]
 pub struct Globals {
     /// Admin addresses of nodes, separated by commas. The first reachable one is used. unix:DATA/admin.sock is the
     /// socket in a node's data folder, which needs no token. Default: the local node, through its socket if possible.
-    #[arg(long, global = true, env = "FLOTILLA_ENDPOINT", help_heading = CONNECTION)]
+    #[arg(long, global = true, env = "FLOTILLA_ENDPOINT", help_heading = CONNECTION_HEADING)]
     pub endpoint: Option<String>,
     /// File that holds the admin token. Default: the token in the environment variable FLOTILLA_TOKEN.
-    #[arg(long, global = true, help_heading = CONNECTION)]
+    #[arg(long, global = true, help_heading = CONNECTION_HEADING)]
     pub token_file: Option<PathBuf>,
     /// PEM file of the CAs to trust for https endpoints: the cluster's CA, or your own.
-    #[arg(long, global = true, env = "FLOTILLA_CA_FILE", help_heading = CONNECTION)]
+    #[arg(long, global = true, env = "FLOTILLA_CA_FILE", help_heading = CONNECTION_HEADING)]
     pub ca_file: Option<PathBuf>,
     /// PEM chain of a client certificate that authenticates an admin.
-    #[arg(long, global = true, env = "FLOTILLA_CERT", requires = "key", help_heading = CONNECTION)]
+    #[arg(long, global = true, env = "FLOTILLA_CERT", requires = "key", help_heading = CONNECTION_HEADING)]
     pub cert: Option<PathBuf>,
     /// PEM key of the client certificate.
-    #[arg(long, global = true, env = "FLOTILLA_KEY", help_heading = CONNECTION)]
+    #[arg(long, global = true, env = "FLOTILLA_KEY", help_heading = CONNECTION_HEADING)]
     pub key: Option<PathBuf>,
     /// Output format.
-    #[arg(short, long, global = true, value_enum, default_value_t, help_heading = EVERY)]
+    #[arg(short, long, global = true, value_enum, default_value_t, help_heading = GLOBAL_HEADING)]
     pub output: output::Format,
     /// Request id (UUIDv7) for retrying a change whose outcome is unknown. A retry with the same id returns the same
     /// result and is not applied twice.
-    #[arg(long, global = true, help_heading = EVERY)]
+    #[arg(long, global = true, help_heading = GLOBAL_HEADING)]
     pub request_id: Option<String>,
 }
 
@@ -148,17 +148,17 @@ pub async fn run(command: AdminCommand, globals: Globals) -> ExitCode {
     }
 }
 
-async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, Failure> {
+async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliError> {
     let format = globals.output;
     if globals.request_id.is_some() && command.makes_secret() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "--request-id: not allowed with a command that generates a secret. If the first call succeeded, the \
              cluster keeps the first secret. Delete anything that call created, and run the command again without \
              --request-id",
         ));
     }
     if globals.key.is_some() && globals.cert.is_none() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "--key is the key of an admin's client certificate and needs --cert; for a user's public keys, use \
              --key-file FILE",
         ));

@@ -5,10 +5,9 @@
 mod actions;
 mod check;
 pub mod command;
-mod kind;
 mod layers;
-mod look;
 mod parse;
+mod preflight;
 mod problem;
 mod quota;
 pub mod secret_file;
@@ -18,6 +17,7 @@ mod show;
 mod storage;
 #[cfg(test)]
 mod tests;
+mod type_errors;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -39,7 +39,7 @@ pub use self::show::flat;
 pub use self::storage::{StorageSection, StoresSection};
 
 /// The default configuration path, used by the package and by `init`.
-pub const INSTALLED: &str = "/etc/flotilla/flotilla.toml";
+pub const DEFAULT_CONFIG_PATH: &str = "/etc/flotilla/flotilla.toml";
 
 /// The configuration of a node.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -228,7 +228,7 @@ impl Default for LogSection {
 
 /// A configuration with the origin of each value.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub config: Config,
     pub layers: Layers,
 }
@@ -251,13 +251,13 @@ impl ConfigArgs {
     }
 
     /// Merges all layers and validates the values. Files that the configuration names are not checked.
-    pub fn load(&self) -> Result<Loaded> {
+    pub fn load(&self) -> Result<LoadedConfig> {
         let environment = std::env::vars().filter(|(name, _)| name.starts_with("FLOTILLA_") && name.contains("__"));
         load(&self.config, environment, &self.set)
     }
 }
 
-fn load(file: &Path, environment: impl Iterator<Item = (String, String)>, flags: &[String]) -> Result<Loaded> {
+fn load(file: &Path, environment: impl Iterator<Item = (String, String)>, flags: &[String]) -> Result<LoadedConfig> {
     let mut layers = Layers::default();
     layers.file(file)?;
     for extra in layers::conf_d(file)? {
@@ -269,5 +269,5 @@ fn load(file: &Path, environment: impl Iterator<Item = (String, String)>, flags:
     for flag in flags {
         layers.flag(flag)?;
     }
-    Ok(Loaded { config: parse::parse(&layers)?, layers })
+    Ok(LoadedConfig { config: parse::parse(&layers)?, layers })
 }

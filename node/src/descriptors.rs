@@ -4,12 +4,12 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The descriptors per connection: its socket, its root folder, and sometimes an open file.
 const PER_CONNECTION: u64 = 3;
-const OWN: u64 = 256;
+const PER_NODE: u64 = 256;
 
 /// Raises the soft limit as far as `connections` needs, up to the hard limit.
 pub fn raise(connections: u64) {
     let limit = getrlimit(Resource::Nofile);
-    let wanted = connections.saturating_mul(PER_CONNECTION).saturating_add(OWN);
+    let wanted = connections.saturating_mul(PER_CONNECTION).saturating_add(PER_NODE);
     let raised = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
     if limit.current.is_some_and(|current| current < raised)
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit })

@@ -12,12 +12,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::bootstrap::{Demo, FIRST_TOKEN};
+use crate::bootstrap::{DemoUser, FIRST_TOKEN};
 use crate::config::{
     AdminSection, Config, Durability, HealthSection, Listen, LogSection, NodeSection, PeersSection, RaftSection,
     SftpSection, StorageSection,
 };
-use crate::init::{First, found, join_folder};
+use crate::init::{InitialCredentials, create_cluster, join_folder};
 use crate::join_token::JoinToken;
 use crate::secrets::{random_text, write_secret};
 use ports::Ports;
@@ -25,13 +25,13 @@ use ports::Ports;
 /// The file with the other nodes' join tokens. It is removed once all have joined.
 const JOIN_TOKENS: &str = "join.tokens";
 /// The shell script that points `flotilla` at this cluster when sourced.
-const SHELL: &str = "env";
+const SHELL_ENV_FILE: &str = "env";
 /// How long the nodes may take to become ready.
-const START: Duration = Duration::from_secs(45);
+const START_TIMEOUT: Duration = Duration::from_secs(45);
 /// The drain time in seconds. It is short, so that the demo stops quickly.
-const DRAIN: u32 = 4;
+const DRAIN_SECONDS: u32 = 4;
 /// How long a node may take to exit before it is killed.
-const STOP: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(clap::Args)]
 pub struct DevArgs {
@@ -136,7 +136,7 @@ fn node_config(dir: &Path, node: u16) -> PathBuf {
 }
 
 /// Locks the folder against other `flotilla dev` processes until the returned file is dropped.
-fn take_folder(dir: &Path) -> Result<File> {
+fn lock_folder(dir: &Path) -> Result<File> {
     let folder = File::open(dir)?;
     match folder.try_lock() {
         Ok(()) => Ok(folder),
@@ -155,13 +155,13 @@ fn prepare_folder(arguments: &DevArgs) -> Result<(PathBuf, File)> {
             "--fresh: {} was not made by flotilla dev; nothing was deleted",
             arguments.dir.display()
         );
-        let _in_use = take_folder(&arguments.dir)?;
+        let _in_use = lock_folder(&arguments.dir)?;
         std::fs::remove_dir_all(&arguments.dir).with_context(|| format!("deleting {}", arguments.dir.display()))?;
     }
     std::fs::create_dir_all(arguments.dir.join("files"))
         .with_context(|| format!("making {}", arguments.dir.display()))?;
     let dir = std::fs::canonicalize(&arguments.dir)?;
-    let in_use = take_folder(&dir)?;
+    let in_use = lock_folder(&dir)?;
     let id_file = dir.join("cluster.id");
     if !id_file.exists() {
         ensure!(
@@ -209,7 +209,7 @@ fn make_cluster(arguments: &DevArgs, dir: &Path) -> Result<()> {
     let private = private.first().context("an ed25519 key was just made")?;
     write_secret(&dir.join("demo.key"), private.pem.expose())?;
     let public_key = user_key.public_lines().into_iter().next().context("an ed25519 key was just made")?;
-    let demo = Demo {
+    let demo = DemoUser {
         username: "demo".into(),
         password_hash: flotilla_auth::hash_password(password.as_bytes())?,
         public_key,
@@ -219,8 +219,8 @@ fn make_cluster(arguments: &DevArgs, dir: &Path) -> Result<()> {
     let mut tokens: Vec<JoinToken> =
         (1..arguments.nodes).map(|_| JoinToken::new(cluster_id.clone(), [0; 32], contact.clone())).collect();
     let join_tokens = tokens.iter().map(JoinToken::hash).collect();
-    let first = First { token_name: FIRST_TOKEN.into(), token, demo: Some(demo), join_tokens };
-    let ca_pem = found(&config(arguments, dir, 1, &cluster_id)?, &cluster_id, first)?;
+    let first = InitialCredentials { token_name: FIRST_TOKEN.into(), token, demo: Some(demo), join_tokens };
+    let ca_pem = create_cluster(&config(arguments, dir, 1, &cluster_id)?, &cluster_id, first)?;
     let fingerprint = flotilla_raft::pki::fingerprint(&ca_pem)?;
     tokens.iter_mut().for_each(|token| token.ca_fingerprint = fingerprint);
     let text: String = tokens.iter().map(|token| format!("{}\n", token.text())).collect();
@@ -252,7 +252,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
         sftp: SftpSection {
             listen: vec![Listen { address: local(own.sftp), proxy_protocol: Default::default() }],
             durability: durability(arguments)?,
-            drain_seconds: DRAIN,
+            drain_seconds: DRAIN_SECONDS,
             ..SftpSection::default()
         },
         admin: AdminSection { listen: local(own.admin), ..AdminSection::default() },
@@ -282,7 +282,7 @@ fn start_node(binary: &Path, dir: &Path, node: u16) -> Result<Child> {
 }
 
 async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> Result<()> {
-    let end = tokio::time::Instant::now() + START;
+    let end = tokio::time::Instant::now() + START_TIMEOUT;
     let mut every = tokio::time::interval(Duration::from_millis(50));
     for (number, child) in (1..).zip(children) {
         let port = arguments.ports(number).admin;
@@ -295,7 +295,7 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
             }
             ensure!(
                 tokio::time::Instant::now() < end,
-                "node {number} is not ready after {START:?}; see {}/node.log",
+                "node {number} is not ready after {START_TIMEOUT:?}; see {}/node.log",
                 folder.display()
             );
         }
@@ -305,7 +305,7 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
     let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MAX_VOTERS);
     while voters(arguments.ports(1).admin, token.trim()).await < wanted {
         every.tick().await;
-        ensure!(tokio::time::Instant::now() < end, "fewer than {wanted} nodes have a vote after {START:?}");
+        ensure!(tokio::time::Instant::now() < end, "fewer than {wanted} nodes have a vote after {START_TIMEOUT:?}");
     }
     Ok(())
 }
@@ -347,7 +347,7 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
         dir.display()
     );
     println!("files:    {}/files/demo", dir.display());
-    println!("shell:    . {}   (`flotilla` and its settings, in another terminal)", quoted(&dir.join(SHELL)));
+    println!("shell:    . {}   (`flotilla` and its settings, in another terminal)", quoted(&dir.join(SHELL_ENV_FILE)));
 }
 
 /// Writes the shell settings that the documentation's commands assume.
@@ -359,7 +359,7 @@ fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Resul
         arguments.ports(1).admin,
         quoted(&dir.join("admin.token")),
     );
-    Ok(std::fs::write(dir.join(SHELL), text)?)
+    Ok(std::fs::write(dir.join(SHELL_ENV_FILE), text)?)
 }
 
 /// Quotes a path as one shell word.
@@ -391,7 +391,7 @@ async fn until_stopped([terminate, interrupt]: &mut [Signal; 2], children: &mut 
     }
 }
 
-/// Sends SIGTERM to all nodes, and SIGKILL after [`STOP`].
+/// Sends SIGTERM to all nodes, and SIGKILL after [`STOP_TIMEOUT`].
 async fn stop_all(mut children: Vec<Child>) {
     for child in &children {
         if let Some(pid) = child.id().and_then(|pid| rustix::process::Pid::from_raw(pid as i32)) {
@@ -403,7 +403,7 @@ async fn stop_all(mut children: Vec<Child>) {
             let _ = child.wait().await;
         }
     };
-    if tokio::time::timeout(STOP, all).await.is_err() {
+    if tokio::time::timeout(STOP_TIMEOUT, all).await.is_err() {
         for child in &mut children {
             let _ = child.kill().await;
         }

@@ -12,16 +12,16 @@ use crate::config::Config;
 use crate::readiness::NodeReadiness;
 
 /// The polling interval, shorter than any usual scrape interval.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The polling interval for expensive gauges, such as those that visit all accounts.
-const COUNT: Duration = Duration::from_secs(30);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Starts the polling tasks. They end with the runtime.
 pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) {
     gauge!("flotilla_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
-    let look = Arc::clone(&cluster);
-    every(LOOK, move || node(&*look, &readiness));
-    every(COUNT, move || accounts(&*cluster));
+    let poll = Arc::clone(&cluster);
+    every(POLL_INTERVAL, move || node(&*poll, &readiness));
+    every(SLOW_POLL_INTERVAL, move || accounts(&*cluster));
     let mut folders = vec![("data".to_owned(), config.node.data.clone())];
     folders.extend(
         config
@@ -32,22 +32,22 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
     );
     // One task per folder, so that a hung share blocks only one thread and its own gauges.
     for (name, path) in folders {
-        every(LOOK, move || space(&name, &path));
+        every(POLL_INTERVAL, move || space(&name, &path));
     }
     let certificate = crate::identity::certificate_file(&config.node.data);
-    every(COUNT, move || peer_certificate(&certificate));
+    every(SLOW_POLL_INTERVAL, move || peer_certificate(&certificate));
 }
 
 /// Runs the closure periodically on the blocking pool. Runs never overlap.
-fn every(interval: Duration, look: impl Fn() + Send + Sync + 'static) {
-    let look = Arc::new(look);
+fn every(interval: Duration, poll: impl Fn() + Send + Sync + 'static) {
+    let poll = Arc::new(poll);
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let look = Arc::clone(&look);
-            if tokio::task::spawn_blocking(move || look()).await.is_err() {
+            let poll = Arc::clone(&poll);
+            if tokio::task::spawn_blocking(move || poll()).await.is_err() {
                 return;
             }
         }

@@ -1,7 +1,7 @@
 //! Calls the operator's hook, a program or a URL, with an SFTPGo-compatible payload.
 
-mod facts;
-mod places;
+mod locator;
+mod payload;
 mod program;
 mod url;
 
@@ -13,52 +13,52 @@ use flotilla_session::actions::{Actions, Hook, HookCall, HookError};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;
-use facts::Facts;
+use payload::HookPayload;
 
-pub use self::places::Places;
+pub use self::locator::FileLocator;
 
 /// The maximum number of concurrent synchronous calls. The wait for a permit counts towards the timeout.
-const AT_ONCE: usize = 128;
+const MAX_SYNC_CALLS: usize = 128;
 /// The delays between retries of an asynchronous action that did not reach the hook.
-const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
+const RETRY_DELAYS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
 
 #[derive(Debug)]
-struct Caller {
+struct HookCaller {
     program: String,
     url: Option<url::Endpoint>,
-    files: Places,
+    files: FileLocator,
     timeout: Duration,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 /// An error context that marks failures in which the hook certainly did not act.
 #[derive(Debug)]
-struct Unreached;
+struct DeliveryFailure;
 
-impl std::fmt::Display for Unreached {
+impl std::fmt::Display for DeliveryFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("the hook was not reached")
     }
 }
 
-pub fn actions(section: &ActionsSection, files: Places) -> Result<Option<Arc<Actions>>> {
+pub fn actions(section: &ActionsSection, files: FileLocator) -> Result<Option<Arc<Actions>>> {
     if section.execute_on.is_empty() {
         return Ok(None);
     }
-    let caller = Caller {
+    let caller = HookCaller {
         program: section.hook.clone(),
         url: section.url().map(|url| url::Endpoint::new(url, section)).transpose()?,
         files,
         timeout: Duration::from_secs(section.timeout_seconds),
-        places: Semaphore::new(AT_ONCE),
+        permits: Semaphore::new(MAX_SYNC_CALLS),
     };
     Ok(Some(Actions::new(Box::new(caller), section.execute_on.clone(), section.execute_sync.clone())))
 }
 
-impl Caller {
+impl HookCaller {
     async fn attempt(&self, call: &HookCall<'_>) -> Result<()> {
-        let _place = self.places.acquire_many(call.id.is_none().into()).await?;
-        let facts = Facts::of(call, &self.files);
+        let _place = self.permits.acquire_many(call.id.is_none().into()).await?;
+        let facts = HookPayload::of(call, &self.files);
         match &self.url {
             Some(url) => url.post(&facts).await,
             None => program::run(&self.program, &facts).await,
@@ -67,13 +67,13 @@ impl Caller {
 }
 
 #[async_trait::async_trait]
-impl Hook for Caller {
+impl Hook for HookCaller {
     async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError> {
-        let mut pauses = PAUSES.into_iter();
+        let mut pauses = RETRY_DELAYS.into_iter();
         loop {
             let error = match tokio::time::timeout(self.timeout, self.attempt(call)).await {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) if error.is::<Unreached>() => HookError::Unreachable(format!("{error:#}")),
+                Ok(Err(error)) if error.is::<DeliveryFailure>() => HookError::Unreachable(format!("{error:#}")),
                 Ok(Err(error)) => HookError::Failed(format!("{error:#}")),
                 Err(_) => HookError::TimedOut(self.timeout),
             };

@@ -93,9 +93,9 @@ impl Identity {
 
     /// Writes all files into a temporary folder, then renames it into place.
     pub fn write(data: &Path, new: &NewIdentity) -> Result<()> {
-        let aside = data.join("identity.new");
-        let _ = std::fs::remove_dir_all(&aside);
-        std::fs::create_dir_all(&aside).with_context(|| format!("making {}", aside.display()))?;
+        let temporary = data.join("identity.new");
+        let _ = std::fs::remove_dir_all(&temporary);
+        std::fs::create_dir_all(&temporary).with_context(|| format!("making {}", temporary.display()))?;
         let member = serde_json::to_string_pretty(&new.member)?;
         let mut files = vec![
             (MEMBER, &member),
@@ -106,10 +106,10 @@ impl Identity {
         ];
         files.extend(new.bootstrap.as_ref().map(|bootstrap| (BOOTSTRAP, bootstrap)));
         for (name, content) in files {
-            replace_private(&aside.join(name), content.as_bytes())?;
+            replace_private(&temporary.join(name), content.as_bytes())?;
         }
         let folder = data.join(FOLDER);
-        std::fs::rename(&aside, &folder).with_context(|| format!("making {}", folder.display()))?;
+        std::fs::rename(&temporary, &folder).with_context(|| format!("making {}", folder.display()))?;
         std::fs::File::open(data).and_then(|dir| dir.sync_all()).with_context(|| format!("syncing {}", data.display()))
     }
 
@@ -122,7 +122,7 @@ impl Identity {
     }
 
     /// Stores a renewed certificate.
-    pub fn keep_certificate(&self, certificate_pem: &str) -> Result<()> {
+    pub fn store_certificate(&self, certificate_pem: &str) -> Result<()> {
         replace_private(&self.folder.join(CERTIFICATE), certificate_pem.as_bytes())
     }
 }
@@ -138,13 +138,13 @@ pub fn certificate_file(data: &Path) -> PathBuf {
 
 /// Replaces a file atomically and durably, with mode 0600.
 pub fn replace_private(file: &Path, content: &[u8]) -> Result<()> {
-    let aside = file.with_extension("new");
+    let temporary = file.with_extension("new");
     let write = || -> std::io::Result<()> {
-        let _ = std::fs::remove_file(&aside);
-        let mut out = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&aside)?;
+        let _ = std::fs::remove_file(&temporary);
+        let mut out = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
         out.write_all(content)?;
         out.sync_all()?;
-        std::fs::rename(&aside, file)?;
+        std::fs::rename(&temporary, file)?;
         std::fs::File::open(file.parent().unwrap_or(Path::new("/")))?.sync_all()
     };
     write().with_context(|| format!("writing {}", file.display()))

@@ -12,8 +12,10 @@ use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome,
 use sha2::{Digest, Sha256};
 
 use crate::addresses;
-use crate::bootstrap::{Bootstrap, CA_KEY, Demo, FIRST_TOKEN, HOST_KEYS};
-use crate::config::{AdminSection, Config, ConfigArgs, INSTALLED, Listen, NodeSection, PeersSection, StorageSection};
+use crate::bootstrap::{Bootstrap, CA_KEY, DemoUser, FIRST_TOKEN, HOST_KEYS};
+use crate::config::{
+    AdminSection, Config, ConfigArgs, DEFAULT_CONFIG_PATH, Listen, NodeSection, PeersSection, StorageSection,
+};
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
 use crate::join_token::JoinToken;
 use crate::owner;
@@ -24,16 +26,16 @@ const JOINING_KEY: &str = "joining.key";
 /// The example configuration that the package installs.
 const EXAMPLE: &str = "/usr/share/doc/flotilla/examples/flotilla.toml";
 /// The free space required before a token is used, for the first log segments and snapshots.
-const ROOM: usize = 4 << 20;
+const MIN_FREE_BYTES: usize = 4 << 20;
 /// How long a join retries its contacts in turn. An election takes a second or two.
-const JOIN_WITHIN: Duration = Duration::from_secs(30);
-const JOIN_AGAIN: Duration = Duration::from_millis(500);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Options shared by `init` and `join`.
 #[derive(clap::Args)]
 pub struct MachineArgs {
     /// The node's configuration file. If it does not exist, it is written from the options below.
-    #[arg(long, default_value = INSTALLED)]
+    #[arg(long, default_value = DEFAULT_CONFIG_PATH)]
     config: PathBuf,
     /// Data folder for the identity, the log and snapshots. It must be empty or absent, and on a local file system.
     #[arg(long)]
@@ -107,7 +109,7 @@ impl MachineArgs {
             return Ok((ConfigArgs::of(&self.config).load()?.config, false));
         }
         let text = toml::to_string_pretty(&self.new_config()?)?;
-        let aside = self.aside();
+        let aside = self.temporary_config();
         if let Some(folder) = self.config.parent().filter(|folder| !folder.as_os_str().is_empty()) {
             std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
         }
@@ -119,7 +121,7 @@ impl MachineArgs {
     }
 
     /// Returns the temporary path that a new configuration has until the data folder is ready.
-    fn aside(&self) -> PathBuf {
+    fn temporary_config(&self) -> PathBuf {
         self.config.with_extension("toml.new")
     }
 
@@ -162,11 +164,12 @@ impl MachineArgs {
         })
     }
 
-    fn keep_config(&self, is_new: bool) -> Result<()> {
+    fn commit_config(&self, is_new: bool) -> Result<()> {
         if !is_new {
             return Ok(());
         }
-        std::fs::rename(self.aside(), &self.config).with_context(|| format!("writing {}", self.config.display()))
+        std::fs::rename(self.temporary_config(), &self.config)
+            .with_context(|| format!("writing {}", self.config.display()))
     }
 }
 
@@ -188,21 +191,26 @@ pub fn init(arguments: InitArgs) -> Result<()> {
     let (config, is_new) = arguments.machine.config()?;
     let token = random_text(40);
     let data = &config.node.data;
-    let first = First { token_name: FIRST_TOKEN.to_owned(), token: token.clone(), demo: None, join_tokens: Vec::new() };
+    let first = InitialCredentials {
+        token_name: FIRST_TOKEN.to_owned(),
+        token: token.clone(),
+        demo: None,
+        join_tokens: Vec::new(),
+    };
     let cluster_id = uuid::Uuid::new_v4().to_string();
-    owner::act(data, || {
+    owner::run(data, || {
         Identity::refuse_used(data)?;
         make_private_folder(data)
     })?;
     let token_file = match &arguments.token_out {
         Some(file) => new_secret(file, &token).map(|()| file.clone()),
-        None => owner::act(data, || {
+        None => owner::run(data, || {
             let file = data.join("admin.token");
             new_secret(&file, &token).map(|()| file)
         }),
     }?;
-    let founded = owner::act(data, || found(&config, &cluster_id, first));
-    if let Err(error) = founded.and_then(|_| arguments.machine.keep_config(is_new)) {
+    let founded = owner::run(data, || create_cluster(&config, &cluster_id, first));
+    if let Err(error) = founded.and_then(|_| arguments.machine.commit_config(is_new)) {
         let _ = std::fs::remove_file(&token_file);
         return Err(error);
     }
@@ -215,7 +223,7 @@ pub fn init(arguments: InitArgs) -> Result<()> {
 
 /// Returns the command that starts a node with this configuration on this machine.
 pub fn how_to_start(config: &Path) -> String {
-    if config == Path::new(INSTALLED) && Path::new("/run/systemd/system").exists() {
+    if config == Path::new(DEFAULT_CONFIG_PATH) && Path::new("/run/systemd/system").exists() {
         return "systemctl enable --now flotilla (returns when the node serves; `systemctl status flotilla` says what it waits for)"
             .to_owned();
     }
@@ -223,16 +231,16 @@ pub fn how_to_start(config: &Path) -> String {
 }
 
 /// The initial credentials of a new cluster.
-pub struct First {
+pub struct InitialCredentials {
     pub token_name: String,
     pub token: String,
-    pub demo: Option<Demo>,
+    pub demo: Option<DemoUser>,
     /// SHA-256 of join tokens' secrets.
     pub join_tokens: Vec<[u8; 32]>,
 }
 
 /// Creates a cluster's CA, cluster key and host keys in an empty data folder. Returns the CA's certificate.
-pub fn found(config: &Config, cluster_id: &str, first: First) -> Result<String> {
+pub fn create_cluster(config: &Config, cluster_id: &str, first: InitialCredentials) -> Result<String> {
     let authority = pki::make_ca(cluster_id)?;
     let identity = pki::make_node(&authority, cluster_id, 1)?;
     let cluster_keys = new_cluster_key();
@@ -269,8 +277,8 @@ pub async fn join(arguments: JoinArgs) -> Result<()> {
     let (config, is_new) = arguments.machine.config()?;
     addresses::check_own(&config)?;
     let contacts = if arguments.contact.is_empty() { token.addresses.clone() } else { arguments.contact.clone() };
-    let welcome = owner::act_awaiting(&config.node.data, join_folder(&config, &token, &contacts))?;
-    arguments.machine.keep_config(is_new)?;
+    let welcome = owner::block_on(&config.node.data, join_folder(&config, &token, &contacts))?;
+    arguments.machine.commit_config(is_new)?;
     eprintln!("joined cluster {} as node {}", token.cluster_id, welcome.node);
     for note in &welcome.notes {
         eprintln!("note: {note}");
@@ -284,7 +292,7 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
     let data = &config.node.data;
     Identity::refuse_used(data)?;
     make_private_folder(data)?;
-    check_room(data)?;
+    check_free_space(data)?;
     let key_pem = joining_key(data)?;
     let admin = config.admin.listen.to_string();
     let sftp = config.sftp.listen.first().map(|listen| listen.address.to_string()).unwrap_or_default();
@@ -297,10 +305,10 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
         peer_address: config.peers.address(),
         admin_address: admin,
         sftp_address: sftp,
-        wall_ms: crate::desk::wall_ms(),
+        wall_ms: crate::authority::wall_ms(),
         program: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let welcome = ask(token, contacts, request).await?;
+    let welcome = request_join(token, contacts, request).await?;
     let member = Member {
         cluster_id: token.cluster_id.clone(),
         node: welcome.node.0,
@@ -324,14 +332,14 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
 }
 
 /// Sends the request to each contact in turn, until one admits the node or refuses it definitively.
-async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Result<Welcome> {
+async fn request_join(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Result<Welcome> {
     ensure!(!contacts.is_empty(), "the token names no address: give one with --contact HOST:PORT");
-    let end = tokio::time::Instant::now() + JOIN_WITHIN;
+    let end = tokio::time::Instant::now() + JOIN_TIMEOUT;
     let mut failures = BTreeMap::new();
     loop {
         let mut other_clusters = 0;
         for contact in contacts {
-            let request = JoinRequest { wall_ms: crate::desk::wall_ms(), ..request.clone() };
+            let request = JoinRequest { wall_ms: crate::authority::wall_ms(), ..request.clone() };
             match flotilla_raft::join(contact, token.ca_fingerprint, &request).await {
                 Ok(JoinResponse::Welcome(welcome)) => return Ok(*welcome),
                 Ok(JoinResponse::Refused { why, again: false }) => bail!("{contact} refuses: {why}"),
@@ -344,7 +352,7 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
                 }
             }
         }
-        if other_clusters == contacts.len() || tokio::time::Instant::now() + JOIN_AGAIN > end {
+        if other_clusters == contacts.len() || tokio::time::Instant::now() + JOIN_RETRY_DELAY > end {
             let all: Vec<String> = failures.into_values().collect();
             // An answer may have been lost after the cluster had decided.
             let advice = match other_clusters == contacts.len() {
@@ -356,7 +364,7 @@ async fn ask(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Re
             };
             bail!("no node let this machine in; {advice}. {}", all.join("; "));
         }
-        tokio::time::sleep(JOIN_AGAIN).await;
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
@@ -375,15 +383,15 @@ fn joining_key(data: &Path) -> Result<String> {
 }
 
 /// Checks for free disk space, so that a full disk does not waste a token.
-fn check_room(data: &Path) -> Result<()> {
+fn check_free_space(data: &Path) -> Result<()> {
     let file = data.join("room.tmp");
     let written = std::fs::File::create(&file).and_then(|mut out| {
-        out.write_all(&vec![0; ROOM])?;
+        out.write_all(&vec![0; MIN_FREE_BYTES])?;
         out.sync_all()
     });
     let _ = std::fs::remove_file(&file);
     written.with_context(|| {
-        format!("data folder {}: no room for {ROOM} bytes; nothing was asked of the cluster", data.display())
+        format!("data folder {}: no room for {MIN_FREE_BYTES} bytes; nothing was asked of the cluster", data.display())
     })
 }
 

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 const PREFIX: &str = "flotilla-join-";
 const VERSION: u8 = 1;
 /// The read limit for a token file. A token has a few hundred bytes.
-const LONGEST: u64 = 64 * 1024;
+const MAX_FILE_BYTES: u64 = 64 * 1024;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
@@ -72,13 +72,13 @@ impl JoinToken {
 fn bytes(file: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if file != Path::new("-") {
-        std::fs::File::open(file)?.take(LONGEST).read_to_end(&mut bytes)?;
+        std::fs::File::open(file)?.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
         return Ok(bytes);
     }
     let input = std::io::stdin().lock();
     // On a terminal, a pasted token ends with a newline rather than EOF.
     let by_hand = input.is_terminal();
-    let mut input = input.take(LONGEST);
+    let mut input = input.take(MAX_FILE_BYTES);
     if by_hand {
         input.read_until(b'\n', &mut bytes)?
     } else {
@@ -103,8 +103,8 @@ mod tests {
         std::fs::write(file.path(), format!("{text}\n")).unwrap();
         assert!(JoinToken::read(file.path()).unwrap() == token);
         std::fs::write(file.path(), cut).unwrap();
-        let said = format!("{:#}", JoinToken::read(file.path()).err().unwrap());
-        assert!(said.contains("damaged") && said.contains(&*file.path().to_string_lossy()), "{said}");
-        assert!(!said.contains(cut), "the token is a secret");
+        let message = format!("{:#}", JoinToken::read(file.path()).err().unwrap());
+        assert!(message.contains("damaged") && message.contains(&*file.path().to_string_lossy()), "{message}");
+        assert!(!message.contains(cut), "the token is a secret");
     }
 }

@@ -3,6 +3,7 @@
 mod addresses;
 mod admin_tls;
 mod allocator;
+mod authority;
 mod backup;
 mod bootstrap;
 mod cli;
@@ -10,7 +11,6 @@ mod config;
 mod confirm;
 mod decrypt;
 mod descriptors;
-mod desk;
 mod dev;
 mod gauges;
 mod hook;
@@ -36,7 +36,7 @@ use std::time::Duration;
 use clap::{CommandFactory, Parser, Subcommand};
 
 /// How long the runtime's shutdown waits for blocking tasks.
-const HUNG: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// SFTP that survives its servers.
 #[derive(Parser)]
@@ -100,8 +100,8 @@ fn main() -> ExitCode {
         Command::Init(arguments) => outcome(init::init(arguments)),
         Command::Join(join) => outcome(runtime().and_then(|runtime| runtime.block_on(init::join(join)))),
         Command::Serve(serve) => {
-            let started = allocator::give_back().map_err(Into::into).and_then(|()| runtime());
-            outcome(started.and_then(|runtime| serve::log_exit(to_the_end(runtime, serve::run(serve)))))
+            let started = allocator::start_purge_thread().map_err(Into::into).and_then(|()| runtime());
+            outcome(started.and_then(|runtime| serve::log_exit(run_and_shut_down(runtime, serve::run(serve)))))
         }
         Command::Subsystem(arguments) => outcome(subsystem::command::run(&arguments)),
         Command::Config(command) => match config::command::run(command) {
@@ -134,9 +134,9 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 /// Runs the future, then shuts the runtime down with a timeout, so that a hung storage call cannot block the exit.
-fn to_the_end<T>(runtime: tokio::runtime::Runtime, run: impl Future<Output = T>) -> T {
+fn run_and_shut_down<T>(runtime: tokio::runtime::Runtime, run: impl Future<Output = T>) -> T {
     let ended = runtime.block_on(run);
-    runtime.shutdown_timeout(HUNG);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ended
 }
 
@@ -159,7 +159,7 @@ mod tests {
             tokio::task::spawn_blocking(move || hangs.recv());
             7
         };
-        assert_eq!(super::to_the_end(super::runtime().expect("a runtime"), run), 7);
+        assert_eq!(super::run_and_shut_down(super::runtime().expect("a runtime"), run), 7);
         drop(holds);
     }
 }

@@ -12,31 +12,31 @@ use tokio::time::Instant;
 use crate::readiness::NodeReadiness;
 
 /// The interval for polling the node's readiness.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A status is logged once it has lasted this long.
-const LASTING: Duration = Duration::from_secs(3);
+const LOG_DELAY: Duration = Duration::from_secs(3);
 
 /// Whether READY was sent. It is global because a process has one notification socket.
-static SERVED: AtomicBool = AtomicBool::new(false);
+static READY_SENT: AtomicBool = AtomicBool::new(false);
 
 /// Reports the node's readiness to systemd and the log, until the task is aborted.
-pub async fn follow(readiness: Arc<NodeReadiness>) {
-    let mut ticks = tokio::time::interval(LOOK);
+pub async fn report_readiness(readiness: Arc<NodeReadiness>) {
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut told, mut since, mut logged) = (String::new(), Instant::now(), None);
+    let (mut reported, mut since, mut logged) = (String::new(), Instant::now(), None);
     loop {
         ticks.tick().await;
         let waits_for = readiness.waits_for();
-        if waits_for.is_none() && !SERVED.swap(true, Ordering::AcqRel) {
-            tell(&[NotifyState::Ready]);
+        if waits_for.is_none() && !READY_SENT.swap(true, Ordering::AcqRel) {
+            send(&[NotifyState::Ready]);
         }
         let status = waits_for.as_deref().unwrap_or("serving");
-        if told != status {
-            tell(&[NotifyState::Status(status)]);
-            status.clone_into(&mut told);
+        if reported != status {
+            send(&[NotifyState::Status(status)]);
+            status.clone_into(&mut reported);
             since = Instant::now();
         }
-        if logged != waits_for && since.elapsed() > LASTING {
+        if logged != waits_for && since.elapsed() > LOG_DELAY {
             match &waits_for {
                 Some(why) => tracing::warn!(sender = "node", why, "not ready"),
                 None => tracing::info!(sender = "node", "ready"),
@@ -49,18 +49,18 @@ pub async fn follow(readiness: Arc<NodeReadiness>) {
 /// Reports the start of a reload. Must be followed by [`reloaded`].
 pub fn reloading() {
     // During startup, systemd would take the READY that ends a reload as the end of the startup.
-    if !SERVED.load(Ordering::Acquire) {
+    if !READY_SENT.load(Ordering::Acquire) {
         return;
     }
     match NotifyState::monotonic_usec_now() {
-        Ok(now) => tell(&[NotifyState::Reloading, now]),
+        Ok(now) => send(&[NotifyState::Reloading, now]),
         Err(error) => tracing::warn!(%error, "no monotonic clock for systemd"),
     }
 }
 
 pub fn reloaded() {
-    if SERVED.load(Ordering::Acquire) {
-        tell(&[NotifyState::Ready]);
+    if READY_SENT.load(Ordering::Acquire) {
+        send(&[NotifyState::Ready]);
     }
 }
 
@@ -68,15 +68,15 @@ pub fn reloaded() {
 pub fn stopping(within: Duration) {
     let within = u32::try_from(within.as_micros()).unwrap_or(u32::MAX);
     let status = NotifyState::Status("draining: transfers that run may end");
-    tell(&[NotifyState::Stopping, NotifyState::ExtendTimeoutUsec(within), status]);
+    send(&[NotifyState::Stopping, NotifyState::ExtendTimeoutUsec(within), status]);
 }
 
-pub fn beat() {
-    tell(&[NotifyState::Watchdog]);
+pub fn ping_watchdog() {
+    send(&[NotifyState::Watchdog]);
 }
 
 /// Sends a notification. A failure is only logged, because the node can serve without systemd.
-fn tell(states: &[NotifyState<'_>]) {
+fn send(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "systemd could not be told");
     }

@@ -7,15 +7,15 @@ use anyhow::Result;
 use crate::config::service_user;
 
 /// Runs `work`. For root, it runs as the owner of the folder, or of its nearest existing ancestor.
-pub fn act<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+pub fn run<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let there = data.ancestors().find(|folder| folder.exists()).unwrap_or(data);
-    service_user::look(there, work)?
+    service_user::run_as_owner(there, work)?
 }
 
-/// Like [`act`], for a future. It runs on a new runtime whose threads also belong to the owner.
-pub fn act_awaiting<T: Send>(data: &Path, work: impl Future<Output = Result<T>> + Send) -> Result<T> {
+/// Like [`run`], for a future. It runs on a new runtime whose threads also belong to the owner.
+pub fn block_on<T: Send>(data: &Path, work: impl Future<Output = Result<T>> + Send) -> Result<T> {
     std::thread::scope(|threads| {
-        let acting = threads.spawn(|| act(data, || crate::runtime()?.block_on(work)));
+        let acting = threads.spawn(|| run(data, || crate::runtime()?.block_on(work)));
         acting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
@@ -36,8 +36,8 @@ mod tests {
         chown(folder.path(), Some(4242), Some(4243)).expect("root gives it away");
         let data = folder.path().join("data/below");
         let made = |name: &str| std::fs::create_dir_all(&data).and_then(|()| std::fs::write(data.join(name), "x"));
-        act(&data, || Ok(made("one")?)).expect("made");
-        act_awaiting(&data, async {
+        run(&data, || Ok(made("one")?)).expect("made");
+        block_on(&data, async {
             tokio::task::yield_now().await;
             Ok(made("two")?)
         })

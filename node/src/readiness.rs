@@ -9,9 +9,9 @@ use flotilla_cluster::lease::TTL_MS;
 use flotilla_session::Core;
 
 /// The lease time that a ready node must have left. With less, renewals are overdue.
-const LEAST_MS: u64 = TTL_MS / 3;
+const MIN_LEASE_MS: u64 = TTL_MS / 3;
 /// The maximum number of unapplied log entries on a ready node.
-const LAG_ENTRIES: u64 = 5_000;
+const MAX_LAG_ENTRIES: u64 = 5_000;
 
 /// Checks the readiness of the node's components. It must be cheap, because every health check calls it.
 pub struct NodeReadiness {
@@ -30,7 +30,7 @@ impl NodeReadiness {
             return None;
         }
         let status = self.cluster.status();
-        let has_lease = self.cluster.lease().is_some_and(|lease| lease.remaining_ns() / 1_000_000 >= LEAST_MS);
+        let has_lease = self.cluster.lease().is_some_and(|lease| lease.remaining_ns() / 1_000_000 >= MIN_LEASE_MS);
         let refused = self.core.storages().into_iter().filter_map(|storage| Some((storage.name, storage.refused?)));
         let storages = refused.map(|(name, why)| format!("storage {name}: {why}"));
         let lines: Vec<String> = if self.draining.load(Ordering::Acquire) {
@@ -63,12 +63,12 @@ impl Readiness for NodeReadiness {
         if !status.caught_up {
             reasons.push("has not caught up with the cluster since its start".to_owned());
         }
-        if status.last_log_index > status.applied_index + LAG_ENTRIES {
+        if status.last_log_index > status.applied_index + MAX_LAG_ENTRIES {
             reasons.push(format!("lags: applied {} of {}", status.applied_index, status.last_log_index));
         }
         match self.cluster.lease().map(|lease| lease.remaining_ns() / 1_000_000) {
             None => reasons.push("has no lease yet".to_owned()),
-            Some(left) if left < LEAST_MS => reasons.push(format!("lease has {left} ms left: no quorum?")),
+            Some(left) if left < MIN_LEASE_MS => reasons.push(format!("lease has {left} ms left: no quorum?")),
             Some(_) => {}
         }
         for storage in self.core.storages() {

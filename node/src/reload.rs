@@ -10,7 +10,7 @@ use crate::config::{Config, ConfigArgs, flat};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
-/// The keys that can change without a restart, apart from those under [`TLS`].
+/// The keys that can change without a restart, apart from those under [`TLS_PREFIX`].
 pub const RELOADABLE: [&str; 7] = [
     "log.level",
     "log.file",
@@ -22,21 +22,21 @@ pub const RELOADABLE: [&str; 7] = [
 ];
 /// The prefix of the keys that are reloadable if TLS was on at startup. Their files are reread even if the paths are
 /// unchanged.
-const TLS: &str = "admin.tls.";
+const TLS_PREFIX: &str = "admin.tls.";
 
 /// The configuration currently in effect.
-pub struct Running {
+pub struct RunningConfig {
     config: Mutex<Config>,
     /// Serializes reloads and certificate renewals, including their file reads.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    apply_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Running {
-    pub fn new(config: Config) -> Running {
-        Running { config: Mutex::new(config), turn: Arc::default() }
+impl RunningConfig {
+    pub fn new(config: Config) -> RunningConfig {
+        RunningConfig { config: Mutex::new(config), apply_lock: Arc::default() }
     }
 
-    pub fn now(&self) -> Config {
+    pub fn current(&self) -> Config {
         self.config.lock().clone()
     }
 
@@ -46,7 +46,7 @@ impl Running {
 
     /// Runs `work` on the blocking pool, excluding reloads and other calls of this method.
     pub async fn apply<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let turn = Arc::clone(&self.apply_lock).lock_owned().await;
         let done = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             work()
@@ -58,7 +58,7 @@ impl Running {
 /// Applies a reloaded configuration to the node's components.
 pub struct Reloader {
     pub arguments: ConfigArgs,
-    pub running: Arc<Running>,
+    pub running: Arc<RunningConfig>,
     pub logs: Logs,
     pub ssh: flotilla_ssh::Handle,
     pub tls: Option<Arc<flotilla_api::Tls>>,
@@ -99,7 +99,7 @@ impl Reloader {
 
     fn reload(&self) -> Result<Changes> {
         let next = self.arguments.load()?.config;
-        let config = self.running.now();
+        let config = self.running.current();
         let changes = compare(&config, &next, self.tls.is_some())?;
         let applied = self.merged(&config, &next);
         // All that can fail comes first.
@@ -137,7 +137,7 @@ fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let mut changes = Changes::default();
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys.into_iter().filter(|key| before.get(*key) != after.get(*key)) {
-        let reloadable = RELOADABLE.contains(&key.as_str()) || (tls && key.starts_with(TLS));
+        let reloadable = RELOADABLE.contains(&key.as_str()) || (tls && key.starts_with(TLS_PREFIX));
         if reloadable { &mut changes.applied } else { &mut changes.needs_restart }.push(key.clone());
     }
     Ok(changes)

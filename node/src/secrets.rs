@@ -26,7 +26,7 @@ pub struct Keyring {
 }
 
 /// The number of keys retained. Each node removal adds one, and the oldest are long out of use when they are dropped.
-const KEPT: usize = 256;
+const MAX_KEYS: usize = 256;
 
 /// Generates a cluster key, in hexadecimal.
 pub fn new_cluster_key() -> String {
@@ -64,7 +64,7 @@ impl Keyring {
             return Ok(());
         }
         all.push(text.trim().to_owned());
-        let kept: String = all[all.len().saturating_sub(KEPT)..].iter().map(|text| format!("{text}\n")).collect();
+        let kept: String = all[all.len().saturating_sub(MAX_KEYS)..].iter().map(|text| format!("{text}\n")).collect();
         let parsed = parse_keys(&kept)?;
         replace_private(&self.file, kept.as_bytes())?;
         *keys = parsed;

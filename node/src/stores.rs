@@ -3,11 +3,11 @@
 //! A user's `filesystem` is a sealed secret, stored separately from the user record. The user's home holds a digest of
 //! its location. Only this module reads the secret. The API and the core use it through `Filesystems` and `UserStorageFactory`.
 
+mod address_filter;
 mod filesystem;
 mod location;
-mod of_users;
-mod reach;
 mod sftpgo_secret;
+mod user_stores;
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -18,7 +18,7 @@ use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 
 use crate::config::{StorageSection, StoresSection, secret_file};
 pub use location::Location;
-pub use of_users::UsersStores;
+pub use user_stores::UserStores;
 
 /// Opens storages that share the node's memory budget and HTTP clients.
 pub struct Stores {
@@ -30,8 +30,8 @@ pub struct Stores {
 
 struct Clients {
     /// The client for stores in the node's configuration. It may connect to any address.
-    anywhere: Http,
-    of_users: Http,
+    unrestricted: Http,
+    restricted: Http,
 }
 
 impl Stores {
@@ -46,8 +46,8 @@ impl Stores {
     fn clients(&self) -> Result<&Clients, String> {
         let make = || {
             Ok(Clients {
-                anywhere: Http::new(|_| true)?,
-                of_users: Http::new(reach::rule(&self.section.allowed_addresses))?,
+                unrestricted: Http::new(|_| true)?,
+                restricted: Http::new(address_filter::rule(&self.section.allowed_addresses))?,
             })
         };
         self.clients
@@ -73,7 +73,7 @@ impl Stores {
     pub fn configured(&self, sections: &[StorageSection]) -> Result<Vec<Arc<dyn Storage>>, String> {
         if let Some(through) = &self.section.pass_through {
             let swift =
-                Swift::new(through.swift.clone(), "", self.clients()?.anywhere.clone()).map_err(within("swift"));
+                Swift::new(through.swift.clone(), "", self.clients()?.unrestricted.clone()).map_err(within("swift"));
             swift.and(part_size(through.upload_part_size)).map_err(within("stores.pass_through"))?;
         }
         each(sections, |_| true, passphrase_of)?;
@@ -83,7 +83,7 @@ impl Stores {
     fn of_section(&self, section: &StorageSection) -> Result<Arc<dyn Storage>, String> {
         let secret = section.secret_file.as_deref().map(secret_in).transpose();
         let secret = secret.map_err(|why| format!("secret_file: {why}"))?.unwrap_or_default();
-        let (secret, for_keys) = (secret.as_str(), &self.clients()?.anywhere);
+        let (secret, for_keys) = (secret.as_str(), &self.clients()?.unrestricted);
         let http = for_keys.trusting(section.ca_file.as_deref())?;
         let store: Box<dyn Store> = match (&section.s3, &section.swift, &section.tahoe) {
             (Some(s3), None, None) => {

@@ -109,7 +109,7 @@ fn escaped(line: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// A validated filter and an opened log file, ready for [`Logs::replace`].
-pub struct NextLog {
+pub struct PreparedLog {
     filter: EnvFilter,
     file: Option<Arc<File>>,
 }
@@ -131,11 +131,11 @@ impl Logs {
     }
 
     /// Parses the level and reopens the file, which allows log rotation. Nothing changes before [`Logs::replace`].
-    pub fn prepare(&self, log: &LogSection) -> Result<NextLog> {
-        Ok(NextLog { filter: filter(log)?, file: Output::open(log.file.as_deref())? })
+    pub fn prepare(&self, log: &LogSection) -> Result<PreparedLog> {
+        Ok(PreparedLog { filter: filter(log)?, file: Output::open(log.file.as_deref())? })
     }
 
-    pub fn replace(&self, next: NextLog) {
+    pub fn replace(&self, next: PreparedLog) {
         self.output.file.store(next.file);
         // Fails only without the subscriber, which lives as long as the process.
         let _ = self.filter.reload(next.filter);
@@ -164,12 +164,12 @@ mod tests {
         let path = folder.path().join("node.log");
         let output = Output::default();
         output.file.store(Output::open(Some(&path)).expect("opened"));
-        let said = "M\u{fc}ller \u{202e}fdp\u{200b} \u{e0041}\u{7f}\u{85}";
-        let line = format!("{}\n", serde_json::json!({"path": said}));
+        let text = "M\u{fc}ller \u{202e}fdp\u{200b} \u{e0041}\u{7f}\u{85}";
+        let line = format!("{}\n", serde_json::json!({"path": text}));
         output.clone().write_all(line.as_bytes()).expect("written");
         let written = std::fs::read_to_string(&path).expect("text");
         assert_eq!(written, "{\"path\":\"M\u{fc}ller \\u202efdp\\u200b \\udb40\\udc41\\u007f\\u0085\"}\n");
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&written).expect("JSON")["path"], said);
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&written).expect("JSON")["path"], text);
         let mode = std::fs::metadata(&path).expect("there").permissions().mode();
         assert_eq!(mode & 0o007, 0, "{mode:o}");
     }

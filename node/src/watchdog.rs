@@ -10,8 +10,8 @@ use crate::notify;
 
 /// Starts the thread if systemd's watchdog is enabled. `stop` ends it, because shutdown has its own timeout.
 pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: CancellationToken) -> std::io::Result<()> {
-    let Some(patience) = sd_notify::watchdog_enabled() else { return Ok(()) };
-    let every = patience / 3;
+    let Some(timeout) = sd_notify::watchdog_enabled() else { return Ok(()) };
+    let every = timeout / 3;
     let runtime = Builder::new_current_thread().enable_time().build()?;
     std::thread::Builder::new().name("flotilla-watch".into()).spawn(move || {
         let rounds = async {
@@ -20,7 +20,7 @@ pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: Cancellation
                 ticks.tick().await;
                 let file_side = async { files.spawn(async {}).await.is_ok() };
                 if progress(every, consensus.is_responsive(), file_side).await {
-                    notify::beat();
+                    notify::ping_watchdog();
                 }
             }
         };

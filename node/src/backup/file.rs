@@ -18,7 +18,7 @@ const MANIFEST: u8 = 1;
 const CHUNK: u8 = 2;
 const END: u8 = 3;
 /// The maximum frame length. Chunks have at most 1 MiB, so a longer frame is corrupt and gets no allocation.
-const LARGEST_FRAME: u32 = 4 << 20;
+const MAX_FRAME_BYTES: u32 = 4 << 20;
 
 /// A backup's metadata, readable without a key. An unknown field means corruption, because a new format version would
 /// have a new magic line.
@@ -43,7 +43,7 @@ pub struct Manifest {
 
 #[derive(Serialize, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
-struct End {
+struct Trailer {
     chunks: u64,
     bytes: u64,
     /// The hexadecimal SHA-256 of the concatenated chunks.
@@ -81,7 +81,7 @@ impl<W: Write> Writer<W> {
     /// Writes the trailer, without which the file counts as truncated. Returns the output and the chunk and byte
     /// counts.
     pub fn finish(mut self) -> Result<(W, u64, u64)> {
-        let end = End { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
+        let end = Trailer { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
         self.frame(END, serde_json::to_vec(&end)?)?;
         self.out.flush()?;
         Ok((self.out, self.chunks, self.bytes))
@@ -128,7 +128,7 @@ impl FileReader {
 
 impl<R: Read> Reader<R> {
     /// Returns the number of content bytes read so far.
-    pub fn read(&self) -> u64 {
+    pub fn bytes_read(&self) -> u64 {
         self.bytes
     }
 
@@ -170,9 +170,12 @@ impl<R: Read> Reader<R> {
                 Ok(Some(bytes))
             }
             END => {
-                let end: End = serde_json::from_slice(&bytes).context("damaged: the end cannot be read")?;
-                let found =
-                    End { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
+                let end: Trailer = serde_json::from_slice(&bytes).context("damaged: the end cannot be read")?;
+                let found = Trailer {
+                    chunks: self.chunks,
+                    bytes: self.bytes,
+                    sha256: hex::encode(self.sum.clone().finalize()),
+                };
                 ensure!(end == found, "damaged: the checksum over its content is wrong");
                 ensure!(self.input.read(&mut [0])? == 0, "damaged: unexpected data after its end");
                 Ok(None)
@@ -183,7 +186,7 @@ impl<R: Read> Reader<R> {
 }
 
 fn write_frame(out: &mut impl Write, kind: u8, bytes: &[u8]) -> Result<()> {
-    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= LARGEST_FRAME);
+    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MAX_FRAME_BYTES);
     out.write_all(&[kind])?;
     out.write_all(&length.context("a chunk is too large")?.to_le_bytes())?;
     Ok(out.write_all(bytes)?)
@@ -194,7 +197,7 @@ fn read_frame(input: &mut impl Read) -> Result<(u8, Vec<u8>)> {
     input.read_exact(&mut head).context("damaged: it is cut off")?;
     let [kind, length @ ..] = head;
     let length = u32::from_le_bytes(length);
-    ensure!(length <= LARGEST_FRAME, "damaged: a frame of {length} bytes");
+    ensure!(length <= MAX_FRAME_BYTES, "damaged: a frame of {length} bytes");
     let mut bytes = vec![0; length as usize];
     input.read_exact(&mut bytes).context("damaged: it is cut off")?;
     Ok((kind, bytes))

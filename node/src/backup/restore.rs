@@ -21,7 +21,7 @@ use crate::secrets::{Keyring, new_cluster_key};
 use crate::upkeep;
 
 /// The new cluster's first node.
-const FIRST: NodeId = NodeId(1);
+const FIRST_NODE: NodeId = NodeId(1);
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct RestoreArgs {
@@ -51,22 +51,23 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
          refused"
     );
     let data = &config.node.data;
-    owner::act(data, || Identity::refuse_used(data))?;
+    owner::run(data, || Identity::refuse_used(data))?;
     let authority = pki::make_ca(&cluster_id)?;
-    let own = pki::make_node(&authority, &cluster_id, FIRST.0)?;
+    let own = pki::make_node(&authority, &cluster_id, FIRST_NODE.0)?;
     let cluster_keys = new_cluster_key();
     let ring = Keyring::of(&cluster_keys)?;
     let (mut secrets, notes) = reseal(arguments, &state, &reader.manifest.cluster_id, &cluster_id, &ring)?;
     secrets.insert(CA_KEY.to_owned(), ring.seal(&cluster_id, CA_KEY, authority.key_pem.as_bytes())?);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is set before 1970")?;
     let wall = WallTime(now.as_millis() as u64);
-    let first = PutNode { node: FIRST, public_key: pki::public_key(&own.key_pem)?, ..upkeep::addresses(&config) };
-    let mut raft = flotilla_raft::Config::new(FIRST, &cluster_id, config.node.data.clone(), config.peers.listen);
+    let first = PutNode { node: FIRST_NODE, public_key: pki::public_key(&own.key_pem)?, ..upkeep::addresses(&config) };
+    let mut raft = flotilla_raft::Config::new(FIRST_NODE, &cluster_id, config.node.data.clone(), config.peers.listen);
     let (name, peer) = (first.name.clone(), first.peer_address.clone());
     let (admin, sftp, public_key) = (String::new(), String::new(), first.public_key.clone());
-    raft.peers.insert(FIRST, flotilla_raft::PeerAddress { name, peer, admin, sftp, public_key });
+    raft.peers.insert(FIRST_NODE, flotilla_raft::PeerAddress { name, peer, admin, sftp, public_key });
     let restored = state.restored(&cluster_id, &secrets, first, wall)?;
-    let member = Member { cluster_id: cluster_id.clone(), node: FIRST.0, founder: true, roster: None, voucher: None };
+    let member =
+        Member { cluster_id: cluster_id.clone(), node: FIRST_NODE.0, founder: true, roster: None, voucher: None };
     let new = NewIdentity {
         member,
         ca_pem: authority.certificate_pem,
@@ -75,7 +76,7 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         cluster_keys,
         bootstrap: None,
     };
-    owner::act(data, || {
+    owner::run(data, || {
         flotilla_raft::restore_folder(&raft, &restored).context("making the data folder")?;
         Identity::write(data, &new)
     })?;
@@ -93,7 +94,7 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
 }
 
 /// Sealed secrets by name.
-type Sealed = BTreeMap<String, Vec<u8>>;
+type SealedSecrets = BTreeMap<String, Vec<u8>>;
 
 /// Seals the saved secrets for the new cluster. Also returns notes for the operator.
 fn reseal(
@@ -102,7 +103,7 @@ fn reseal(
     old_cluster: &str,
     new_cluster: &str,
     new_key: &Keyring,
-) -> Result<(Sealed, Vec<String>)> {
+) -> Result<(SealedSecrets, Vec<String>)> {
     let mut secrets = BTreeMap::new();
     let mut notes = Vec::new();
     match &arguments.old_cluster_key_file {

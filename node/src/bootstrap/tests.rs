@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use super::*;
 
 /// A cluster without a quorum. Submissions and read barriers fail, but other nodes' entries are still applied.
-struct Alone(Arc<LocalCluster>);
+struct NoQuorumCluster(Arc<LocalCluster>);
 
 #[async_trait]
-impl Cluster for Alone {
+impl Cluster for NoQuorumCluster {
     fn node(&self) -> NodeId {
         self.0.node()
     }
@@ -50,7 +50,7 @@ impl Cluster for Alone {
     }
 }
 
-fn first_words() -> (tempfile::TempDir, std::path::PathBuf) {
+fn bootstrap_file() -> (tempfile::TempDir, std::path::PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("bootstrap.json");
     let words = Bootstrap {
@@ -70,32 +70,32 @@ fn host_keys() -> Command {
 
 #[tokio::test]
 async fn a_new_cluster_is_told_once() {
-    let (_folder, file) = first_words();
+    let (_folder, file) = bootstrap_file();
     let cluster: Arc<dyn Cluster> = LocalCluster::start();
-    Bootstrap::once(&file, &cluster).await.unwrap();
+    Bootstrap::apply_once(&file, &cluster).await.unwrap();
     let state = cluster.state();
     assert!(state.token_by_hash(&[7; 32]).is_some_and(|token| token.name == FIRST_TOKEN));
     assert_eq!(state.secret(HOST_KEYS).unwrap().sealed, b"keys");
     assert!(!file.exists(), "what was said is not said again");
-    Bootstrap::once(&file, &cluster).await.unwrap();
+    Bootstrap::apply_once(&file, &cluster).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_founder_that_starts_alone_in_its_own_cluster_waits_for_nobody() {
-    let (_folder, file) = first_words();
+    let (_folder, file) = bootstrap_file();
     let local = LocalCluster::start();
     local.apply(host_keys()).reply.unwrap();
-    let cluster: Arc<dyn Cluster> = Arc::new(Alone(local));
-    Bootstrap::once(&file, &cluster).await.unwrap();
+    let cluster: Arc<dyn Cluster> = Arc::new(NoQuorumCluster(local));
+    Bootstrap::apply_once(&file, &cluster).await.unwrap();
     assert!(!file.exists());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_founder_that_cannot_tell_waits_until_the_others_are_back() {
-    let (_folder, file) = first_words();
+    let (_folder, file) = bootstrap_file();
     let local = LocalCluster::start();
-    let cluster: Arc<dyn Cluster> = Arc::new(Alone(Arc::clone(&local)));
-    let once = Bootstrap::once(&file, &cluster);
+    let cluster: Arc<dyn Cluster> = Arc::new(NoQuorumCluster(Arc::clone(&local)));
+    let once = Bootstrap::apply_once(&file, &cluster);
     tokio::pin!(once);
     let day = tokio::time::timeout(Duration::from_secs(86_400), &mut once).await;
     assert!(day.is_err(), "it neither gives up nor says anything: {day:?}");

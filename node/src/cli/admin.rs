@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::api_key;
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
-use super::user::{PasswordFrom, PasswordKind};
+use super::user::{PasswordKind, PasswordSource};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum AdminsCommand {
@@ -21,7 +21,7 @@ pub enum AdminsCommand {
         #[command(flatten)]
         fields: AdminFields,
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
@@ -60,7 +60,7 @@ pub enum AdminsCommand {
     Passwd {
         username: String,
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
@@ -125,14 +125,14 @@ impl AdminFields {
 
 const COLUMNS: &[&str] = &["username", "status", "permissions", "role", "email", "revision"];
 
-pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Output, CliError> {
     match command {
         AdminsCommand::Add { username, fields, password, password_kind, disabled } => {
             let password_kind = password_kind.wire();
             let mut admin = v1::Admin { username: username.clone(), password_kind, ..Default::default() };
             fields.apply(&mut admin, &mut Vec::new());
             if admin.permissions.is_empty() {
-                return Err(Failure::usage("--permission: none given; \"*\" is all"));
+                return Err(CliError::usage("--permission: none given; \"*\" is all"));
             }
             if disabled {
                 admin.status = v1::UserStatus::Disabled.into();
@@ -147,7 +147,7 @@ pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Outpu
         AdminsCommand::Show { username } => {
             let request = v1::GetAdminRequest { username, consistency: 0 };
             let admin = client.admins().get_admin(request).await?.into_inner().admin;
-            Ok(Output::one(shown(&admin.unwrap_or_default())))
+            Ok(Output::one(to_json(&admin.unwrap_or_default())))
         }
         AdminsCommand::Update { username, fields, enable, disable, expected_revision } => {
             let mut admin = v1::Admin { username: username.clone(), ..Default::default() };
@@ -159,7 +159,7 @@ pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Outpu
                 mask.push("status".to_owned());
             }
             if mask.is_empty() {
-                return Err(Failure::usage("nothing to change: give an option, `--help` lists them"));
+                return Err(CliError::usage("nothing to change: give an option, `--help` lists them"));
             }
             update(client, admin, mask, None, expected_revision, &format!("admin {username} is updated")).await
         }
@@ -171,7 +171,7 @@ pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Outpu
         }
         AdminsCommand::Passwd { username, password, password_kind } => {
             let password = password.read(&username)?;
-            let password = password.ok_or_else(|| Failure::usage("--no-password: disable the admin instead"))?;
+            let password = password.ok_or_else(|| CliError::usage("--no-password: disable the admin instead"))?;
             passwd(client, &username, password, password_kind).await
         }
     }
@@ -184,7 +184,7 @@ async fn update(
     password: Option<String>,
     expected_revision: Option<u64>,
     what: &str,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let request = v1::UpdateAdminRequest {
         admin: Some(admin),
         update_mask: Some(FieldMask { paths }),
@@ -197,7 +197,7 @@ async fn update(
 }
 
 /// Changes the password and lists the admin's API keys, since anyone with the old password could have created some.
-async fn passwd(client: &Client, username: &str, password: String, kind: PasswordKind) -> Result<Output, Failure> {
+async fn passwd(client: &Client, username: &str, password: String, kind: PasswordKind) -> Result<Output, CliError> {
     let admin = v1::Admin { username: username.to_owned(), password_kind: kind.wire(), ..Default::default() };
     let (mask, what) = (vec!["password".to_owned()], format!("password of admin {username} is changed"));
     let mut output = update(client, admin, mask, Some(password), None, &what).await?;
@@ -213,13 +213,13 @@ async fn passwd(client: &Client, username: &str, password: String, kind: Passwor
     Ok(output)
 }
 
-async fn list(client: &Client) -> Result<Output, Failure> {
+async fn list(client: &Client) -> Result<Output, CliError> {
     let mut rows = Vec::new();
     let mut token = String::new();
     loop {
         let page = Some(v1::Page { size: 1000, token, consistency: 0 });
         let page = client.admins().list_admins(v1::ListAdminsRequest { page }).await?.into_inner();
-        rows.extend(page.admins.iter().map(shown));
+        rows.extend(page.admins.iter().map(to_json));
         if page.next_page_token.is_empty() {
             return Ok(Output::many(COLUMNS, rows));
         }
@@ -229,13 +229,13 @@ async fn list(client: &Client) -> Result<Output, Failure> {
 
 fn with_admin(output: Output, admin: Option<v1::Admin>) -> Output {
     match admin {
-        Some(admin) => output.with(Data::Drawn(shown(&admin), String::new())),
+        Some(admin) => output.with(Data::Preformatted(to_json(&admin), String::new())),
         None => output,
     }
 }
 
 /// Converts an admin to JSON, with the REST API's field names.
-fn shown(admin: &v1::Admin) -> Value {
+fn to_json(admin: &v1::Admin) -> Value {
     json!({
         "username": admin.username,
         "status": i32::from(admin.status == i32::from(v1::UserStatus::Enabled)),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
 
 #[derive(Subcommand, Clone, Debug)]
@@ -39,7 +39,7 @@ pub enum ApiKeyCommand {
     Remove { id: String },
 }
 
-pub(super) async fn run(client: &Client, command: ApiKeyCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: ApiKeyCommand) -> Result<Output, CliError> {
     match command {
         ApiKeyCommand::Add { id, admin, name, description, expires_at } => {
             let text = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
@@ -52,12 +52,12 @@ pub(super) async fn run(client: &Client, command: ApiKeyCommand) -> Result<Outpu
             };
             let again = format!("flotilla api-key remove {id}, then run it again");
             let answer = client.tokens().create_api_key(request).await;
-            let answer = answer.map_err(|status| Failure::of_secret(status, &again))?.into_inner();
+            let answer = answer.map_err(|status| CliError::of_secret(status, &again))?.into_inner();
             let output = Output::changed(&format!("API key {id} is created"), answer.result);
             Ok(output.with(Data::Line(format!("{id}.{text}"))))
         }
         ApiKeyCommand::List => {
-            let rows = all(client).await?.iter().map(shown).collect();
+            let rows = all(client).await?.iter().map(to_json).collect();
             Ok(Output::many(&["id", "name", "admin", "expires_at", "revision"], rows))
         }
         ApiKeyCommand::Remove { id } => {
@@ -69,7 +69,7 @@ pub(super) async fn run(client: &Client, command: ApiKeyCommand) -> Result<Outpu
     }
 }
 
-pub(super) async fn all(client: &Client) -> Result<Vec<v1::ApiKey>, Failure> {
+pub(super) async fn all(client: &Client) -> Result<Vec<v1::ApiKey>, CliError> {
     let (mut keys, mut token) = (Vec::new(), String::new());
     loop {
         let page = Some(v1::Page { size: 1000, token, consistency: 0 });
@@ -82,7 +82,7 @@ pub(super) async fn all(client: &Client) -> Result<Vec<v1::ApiKey>, Failure> {
     }
 }
 
-fn shown(key: &v1::ApiKey) -> Value {
+fn to_json(key: &v1::ApiKey) -> Value {
     json!({
         "id": key.id,
         "name": key.name,

@@ -10,16 +10,16 @@ use serde_json::{Value, json};
 
 use super::Globals;
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::Output;
-use super::progress::Bar;
+use super::progress::ProgressBar;
 use crate::backup::file::{self, Manifest};
 use crate::backup::read_state;
 use crate::backup::restore::{self, RestoreArgs};
 use crate::backup::seal::BackupKey;
 
 /// The timeout for each message of the backup stream.
-const PART: std::time::Duration = std::time::Duration::from_secs(60);
+const PART_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupCommand {
@@ -44,23 +44,23 @@ pub enum BackupCommand {
     Restore(RestoreArgs),
 }
 
-pub(super) async fn run(command: BackupCommand, globals: &Globals) -> Result<Output, Failure> {
+pub(super) async fn run(command: BackupCommand, globals: &Globals) -> Result<Output, CliError> {
     match command {
         BackupCommand::Save { file, key_file } => save(&Client::connect(globals).await?, &file, key_file).await,
         BackupCommand::Inspect { file, key_file } => inspect(&file, key_file.as_deref()).map_err(failed),
         BackupCommand::Restore(arguments) => {
             let notes = restore::run(&arguments).map_err(failed)?;
-            Ok(Output::noted(notes))
+            Ok(Output::from_notes(notes))
         }
     }
 }
 
-fn failed(error: anyhow::Error) -> Failure {
-    Failure::other(format!("{error:#}"))
+fn failed(error: anyhow::Error) -> CliError {
+    CliError::other(format!("{error:#}"))
 }
 
 /// Saves a backup to `file`. Removes the file on failure.
-async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result<Output, Failure> {
+async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result<Output, CliError> {
     let key = key_file.as_deref().map(BackupKey::load).transpose().map_err(failed)?;
     let out = file::create(file).map_err(failed)?;
     match receive(client, out, key.as_ref()).await {
@@ -69,7 +69,7 @@ async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result
                 "file": file.display().to_string(), "bytes": bytes, "cluster_id": manifest.cluster_id,
                 "log_index": manifest.log_index, "users": manifest.users, "encrypted": key.is_some(),
             });
-            Ok(Output::one(about).noting(
+            Ok(Output::one(about).with_note(
                 "the cluster key is not in the backup: keep a copy of a node's identity/cluster.key elsewhere, \
                      and copy it again after each `cluster remove`",
             ))
@@ -85,13 +85,13 @@ async fn receive(
     client: &Client,
     out: std::io::BufWriter<std::fs::File>,
     key: Option<&BackupKey>,
-) -> Result<(v1::BackupManifest, u64), Failure> {
+) -> Result<(v1::BackupManifest, u64), CliError> {
     let mut parts = client.backups().save_backup(v1::SaveBackupRequest {}).await?.into_inner();
     let Some(Part::Manifest(manifest)) = next(&mut parts).await? else {
-        return Err(cut_off());
+        return Err(truncated_error());
     };
     let mut writer = file::Writer::new(out, to_manifest(&manifest), key).map_err(failed)?;
-    let (mut bar, mut received) = (Bar::new("backup"), 0);
+    let (mut bar, mut received) = (ProgressBar::new("backup"), 0);
     let end = loop {
         match next(&mut parts).await? {
             Some(Part::Chunk(chunk)) => {
@@ -100,26 +100,26 @@ async fn receive(
                 writer.chunk(&chunk).map_err(failed)?;
             }
             Some(Part::End(end)) => break end,
-            _ => return Err(cut_off()),
+            _ => return Err(truncated_error()),
         }
     };
     let (out, chunks, bytes) = writer.finish().map_err(failed)?;
     if (chunks, bytes) != (end.chunks, end.bytes) {
-        return Err(cut_off());
+        return Err(truncated_error());
     }
     let synced = out.into_inner().map_err(std::io::IntoInnerError::into_error).and_then(|file| file.sync_all());
-    synced.map_err(|error| Failure::other(format!("writing the backup: {error}")))?;
+    synced.map_err(|error| CliError::other(format!("writing the backup: {error}")))?;
     Ok((manifest, bytes))
 }
 
-async fn next(parts: &mut tonic::Streaming<v1::SaveBackupResponse>) -> Result<Option<Part>, Failure> {
-    let message = tokio::time::timeout(PART, parts.message()).await;
-    let message = message.map_err(|_| Failure::other("the node went silent in the middle of the backup"))?;
+async fn next(parts: &mut tonic::Streaming<v1::SaveBackupResponse>) -> Result<Option<Part>, CliError> {
+    let message = tokio::time::timeout(PART_TIMEOUT, parts.message()).await;
+    let message = message.map_err(|_| CliError::other("the node went silent in the middle of the backup"))?;
     Ok(message?.and_then(|message| message.part))
 }
 
-fn cut_off() -> Failure {
-    Failure::other("the node sent an incomplete backup: try again, perhaps through another node")
+fn truncated_error() -> CliError {
+    CliError::other("the node sent an incomplete backup: try again, perhaps through another node")
 }
 
 fn to_manifest(from: &v1::BackupManifest) -> Manifest {
@@ -145,7 +145,7 @@ fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
     if !reader.is_readable() {
         fields.insert("checked".into(), json!(false));
         return Ok(Output::one(about)
-            .noting("only the manifest could be read: give the key with --key-file to check the rest"));
+            .with_note("only the manifest could be read: give the key with --key-file to check the rest"));
     }
     let state = read_state(&mut reader).map_err(|error| error.context(file.display().to_string()))?;
     fields.insert("checked".into(), json!(true));

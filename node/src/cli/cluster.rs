@@ -8,9 +8,9 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::{Failure, is_transport, root_cause};
+use super::failure::{CliError, is_transport, root_cause};
 use super::output::{Data, Format, Output};
-use super::progress::{self, Followed};
+use super::progress::{self, FollowOutcome};
 use crate::join_token::JoinToken;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -72,9 +72,9 @@ pub enum ClusterCommand {
 }
 
 const COLUMNS: &[&str] = &["id", "name", "role", "state", "address", "applied_index", "sftp_address", "version"];
-const WATCH: Duration = Duration::from_secs(1);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format) -> Result<Output, CliError> {
     match command {
         ClusterCommand::Status { watch: false } => status(client).await,
         ClusterCommand::Status { watch: true } => watch(client, format).await,
@@ -95,7 +95,7 @@ pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format
     }
 }
 
-async fn status(client: &Client) -> Result<Output, Failure> {
+async fn status(client: &Client) -> Result<Output, CliError> {
     let status = client.cluster().get_status(v1::GetStatusRequest {}).await?.into_inner();
     let nodes: Vec<Value> = status.nodes.iter().map(node).collect();
     let whole = json!({
@@ -109,7 +109,7 @@ async fn status(client: &Client) -> Result<Output, Failure> {
         "notes": status.notes,
     });
     let table = Data::Many(COLUMNS, nodes).text(Format::Table);
-    let mut output = Output::drawn(whole, table);
+    let mut output = Output::preformatted(whole, table);
     output.notes = status.notes;
     Ok(output)
 }
@@ -117,13 +117,13 @@ async fn status(client: &Client) -> Result<Output, Failure> {
 /// Returns the node names by id, since an id changes when its node is replaced. The map is empty if the caller may not
 /// read the cluster's status.
 pub(super) async fn names(client: &Client) -> BTreeMap<u64, String> {
-    let told = client.cluster().get_status(v1::GetStatusRequest {}).await;
-    let nodes = told.map(|status| status.into_inner().nodes).unwrap_or_default();
+    let response = client.cluster().get_status(v1::GetStatusRequest {}).await;
+    let nodes = response.map(|status| status.into_inner().nodes).unwrap_or_default();
     nodes.into_iter().map(|node| (node.id, node.name)).collect()
 }
 
 /// Prints the status every second until Ctrl-C. Errors are printed and do not end the loop.
-async fn watch(client: &Client, format: Format) -> Result<Output, Failure> {
+async fn watch(client: &Client, format: Format) -> Result<Output, CliError> {
     loop {
         match status(client).await {
             Ok(output) => {
@@ -135,14 +135,14 @@ async fn watch(client: &Client, format: Format) -> Result<Output, Failure> {
             Err(failure) => eprintln!("flotilla: {failure}"),
         }
         tokio::select! {
-            () = tokio::time::sleep(WATCH) => {}
+            () = tokio::time::sleep(WATCH_INTERVAL) => {}
             _ = tokio::signal::ctrl_c() => return Ok(Output::done(String::new())),
         }
     }
 }
 
 /// Generates a join token and prints it once. The cluster receives only its hash.
-async fn token(client: &Client, life: u32) -> Result<Output, Failure> {
+async fn token(client: &Client, life: u32) -> Result<Output, CliError> {
     let mut token = JoinToken::new(String::new(), [0; 32], Vec::new());
     let request = v1::CreateJoinTokenRequest {
         hash: token.hash().to_vec(),
@@ -151,25 +151,25 @@ async fn token(client: &Client, life: u32) -> Result<Output, Failure> {
     };
     let answer = client.membership().create_join_token(request).await;
     let again = "run it again; an unused token expires automatically";
-    let answer = answer.map_err(|status| Failure::of_secret(status, again))?.into_inner();
+    let answer = answer.map_err(|status| CliError::of_secret(status, again))?.into_inner();
     token.cluster_id = answer.cluster_id;
     token.addresses = answer.addresses;
     token.ca_fingerprint = answer
         .ca_fingerprint
         .try_into()
-        .map_err(|_| Failure::other("the node sent no CA fingerprint: does it run another version?"))?;
+        .map_err(|_| CliError::other("the node sent no CA fingerprint: does it run another version?"))?;
     let mut output = Output::changed(&format!("the join token is valid for {life} s and one machine"), answer.result);
     output.notes.push("on that machine: flotilla join --join-token-file FILE, or flotilla join - and paste it (see flotilla join --help)"
             .to_owned());
     Ok(output.with(Data::Line(token.text())))
 }
 
-async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output, Failure> {
-    let asked = client.cluster().get_status(v1::GetStatusRequest {}).await?.into_inner().node;
+async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output, CliError> {
+    let connected_node = client.cluster().get_status(v1::GetStatusRequest {}).await?.into_inner().node;
     match client.membership().drain_node(v1::DrainNodeRequest { node }).await {
         Err(status) if is_transport(&status) => {
             let why = root_cause(&status);
-            return Err(Failure::other(format!(
+            return Err(CliError::other(format!(
                 "node {node} may drain; whether it has ended is not known: the connection broke ({why})"
             )));
         }
@@ -186,22 +186,22 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
                         return;
                     }
                 }
-                Err(status) if asked == node && nobody_listens(&status) => return,
+                Err(status) if connected_node == node && is_not_listening(&status) => return,
                 Err(status) => last = Some(status),
             }
-            tokio::time::sleep(WATCH / 4).await;
+            tokio::time::sleep(WATCH_INTERVAL / 4).await;
         }
     };
     let request = v1::WatchNodeRequest { node, goal: v1::NodeGoal::Gone.into() };
-    let told = client.cluster().watch_node(request).await;
+    let response = client.cluster().watch_node(request).await;
     let down = tokio::time::timeout(Duration::from_secs(within), down);
-    let ended = progress::beside(&format!("node {node}"), told, down).await;
+    let ended = progress::show_during(&format!("node {node}"), response, down).await;
     match (ended, last) {
         (Ok(()), _) => Ok(Output::done(format!("node {node} has drained and ended"))),
-        (Err(_), None) => Err(Failure::other(format!(
+        (Err(_), None) => Err(CliError::other(format!(
             "node {node} is still draining after {within} s: its transfers may run for its sftp.drain_seconds"
         ))),
-        (Err(_), Some(status)) => Err(Failure::other(format!(
+        (Err(_), Some(status)) => Err(CliError::other(format!(
             "node {node} drains; whether it has ended is not known after {within} s: {}",
             status.message()
         ))),
@@ -209,7 +209,7 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
 }
 
 /// Returns whether the connection was refused or the socket is missing. No other error proves that the process exited.
-pub(super) fn nobody_listens(status: &tonic::Status) -> bool {
+pub(super) fn is_not_listening(status: &tonic::Status) -> bool {
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {
         if let Some(error) = error.downcast_ref::<std::io::Error>()
@@ -222,12 +222,12 @@ pub(super) fn nobody_listens(status: &tonic::Status) -> bool {
     false
 }
 
-async fn wait(client: &Client, node: u64, time: Duration) -> Result<Output, Failure> {
+async fn wait(client: &Client, node: u64, time: Duration) -> Result<Output, CliError> {
     let request = v1::WatchNodeRequest { node, goal: v1::NodeGoal::Unspecified.into() };
-    let told = client.cluster().watch_node(request).await?.into_inner();
-    match progress::follow(&format!("node {node}"), told, time).await? {
-        Followed::Ended(progress) => Ok(Output::done(format!("node {node} is {}", progress.stage))),
-        Followed::Goes(progress) => Err(Failure::other(format!(
+    let response = client.cluster().watch_node(request).await?.into_inner();
+    match progress::follow(&format!("node {node}"), response, time).await? {
+        FollowOutcome::Ended(progress) => Ok(Output::done(format!("node {node} is {}", progress.stage))),
+        FollowOutcome::TimedOut(progress) => Err(CliError::other(format!(
             "node {node} is not ready after {} s: {} ({} of {} {})",
             time.as_secs(),
             progress.stage,
@@ -238,10 +238,10 @@ async fn wait(client: &Client, node: u64, time: Duration) -> Result<Output, Fail
     }
 }
 
-async fn remove(client: &Client, node: u64) -> Result<Output, Failure> {
+async fn remove(client: &Client, node: u64) -> Result<Output, CliError> {
     let request = v1::RemoveNodeRequest { node, request_id: client.request_id.clone() };
     let answer = client.membership().remove_node(request).await;
-    let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     let mut output = Output::changed(&format!("node {node} is removed"), answer.result);
     if !answer.gone {
         output.notes.push("its sessions hold their slots until its lease is over, about 7 s".to_owned());
@@ -251,15 +251,15 @@ async fn remove(client: &Client, node: u64) -> Result<Output, Failure> {
 }
 
 /// Runs `cluster recover` directly on the local data folder, since no quorum exists to authorize it.
-pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> Result<Output, Failure> {
+pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> Result<Output, CliError> {
     if !others_are_lost {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "this makes the node a one-node cluster and drops all others FOR GOOD: changes that reached only them \
              are lost. If a quorum can be started again, start it instead. Otherwise wipe the data folders of the \
              lost nodes and repeat with --others-are-lost",
         ));
     }
-    let recovered = crate::serve::consensus::recover(config).map_err(|error| Failure::other(format!("{error:#}")))?;
+    let recovered = crate::serve::consensus::recover(config).map_err(|error| CliError::other(format!("{error:#}")))?;
     let dropped: Vec<String> = recovered.dropped.iter().map(ToString::to_string).collect();
     let mut output = Output::done(format!(
         "this node is a cluster of one now, with everything up to log index {}; dropped for good: nodes {}",
@@ -274,7 +274,7 @@ pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> 
     Ok(output)
 }
 
-pub(super) async fn ping(client: &Client) -> Result<Output, Failure> {
+pub(super) async fn ping(client: &Client) -> Result<Output, CliError> {
     let answer = client.cluster().ping(v1::PingRequest {}).await?.into_inner();
     Ok(Output::one(json!({"node": answer.node, "version": answer.version, "log_index": answer.log_index})))
 }

@@ -16,17 +16,17 @@ use tonic::{Request, Status};
 use tower::{Service, ServiceExt};
 
 use super::Globals;
-use super::failure::{Failure, root_cause};
+use super::failure::{CliError, root_cause};
 use super::tls;
-use crate::config::{ConfigArgs, INSTALLED};
+use crate::config::{ConfigArgs, DEFAULT_CONFIG_PATH};
 
 /// The prefix of an endpoint that is a Unix socket.
-pub(super) const LOCAL: &str = "unix:";
+pub(super) const UNIX_PREFIX: &str = "unix:";
 /// The default endpoint if the local node's socket is not used.
-const HERE: &str = "http://127.0.0.1:8080";
-const CONNECT: Duration = Duration::from_secs(3);
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:8080";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout of a call. The node gives up earlier, after waiting twice for 10 s for a quorum.
-const CALL: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Adds the bearer token to requests. It holds `None` if a client certificate or the local socket authenticates.
 #[derive(Clone)]
@@ -41,7 +41,7 @@ impl Interceptor for Bearer {
     }
 }
 
-pub(super) type Authenticated = InterceptedService<Channel, Bearer>;
+pub(super) type AuthenticatedChannel = InterceptedService<Channel, Bearer>;
 
 /// A connection to a node, from which the gRPC service clients are created.
 pub(super) struct Client {
@@ -52,8 +52,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) async fn connect(globals: &Globals) -> Result<Client, Failure> {
-        let endpoint = globals.endpoint.clone().unwrap_or_else(|| own_node(globals));
+    pub(super) async fn connect(globals: &Globals) -> Result<Client, CliError> {
+        let endpoint = globals.endpoint.clone().unwrap_or_else(|| local_endpoint(globals));
         let bearer = bearer(&endpoint, globals)?;
         let request_id = request_id(globals)?;
         let mut failures = Vec::new();
@@ -63,80 +63,80 @@ impl Client {
                 Err(failure) => failures.push(failure),
             }
         }
-        Err(Failure::of_all(failures).unwrap_or_else(|| Failure::usage("--endpoint: no address given")))
+        Err(CliError::of_all(failures).unwrap_or_else(|| CliError::usage("--endpoint: no address given")))
     }
 
-    pub(super) fn users(&self) -> v1::users_client::UsersClient<Authenticated> {
+    pub(super) fn users(&self) -> v1::users_client::UsersClient<AuthenticatedChannel> {
         v1::users_client::UsersClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn sessions(&self) -> v1::sessions_client::SessionsClient<Authenticated> {
+    pub(super) fn sessions(&self) -> v1::sessions_client::SessionsClient<AuthenticatedChannel> {
         v1::sessions_client::SessionsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn logins(&self) -> v1::logins_client::LoginsClient<Authenticated> {
+    pub(super) fn logins(&self) -> v1::logins_client::LoginsClient<AuthenticatedChannel> {
         v1::logins_client::LoginsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn quotas(&self) -> v1::quotas_client::QuotasClient<Authenticated> {
+    pub(super) fn quotas(&self) -> v1::quotas_client::QuotasClient<AuthenticatedChannel> {
         v1::quotas_client::QuotasClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn moves(&self) -> v1::moves_client::MovesClient<Authenticated> {
+    pub(super) fn moves(&self) -> v1::moves_client::MovesClient<AuthenticatedChannel> {
         v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn cluster(&self) -> v1::cluster_client::ClusterClient<Authenticated> {
+    pub(super) fn cluster(&self) -> v1::cluster_client::ClusterClient<AuthenticatedChannel> {
         v1::cluster_client::ClusterClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn admins(&self) -> v1::admins_client::AdminsClient<Authenticated> {
+    pub(super) fn admins(&self) -> v1::admins_client::AdminsClient<AuthenticatedChannel> {
         v1::admins_client::AdminsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn groups(&self) -> v1::groups_client::GroupsClient<Authenticated> {
+    pub(super) fn groups(&self) -> v1::groups_client::GroupsClient<AuthenticatedChannel> {
         v1::groups_client::GroupsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn folders(&self) -> v1::folders_client::FoldersClient<Authenticated> {
+    pub(super) fn folders(&self) -> v1::folders_client::FoldersClient<AuthenticatedChannel> {
         v1::folders_client::FoldersClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn roles(&self) -> v1::roles_client::RolesClient<Authenticated> {
+    pub(super) fn roles(&self) -> v1::roles_client::RolesClient<AuthenticatedChannel> {
         v1::roles_client::RolesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn events(&self) -> v1::events_client::EventsClient<Authenticated> {
+    pub(super) fn events(&self) -> v1::events_client::EventsClient<AuthenticatedChannel> {
         v1::events_client::EventsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
 
     /// Unwraps the response to a change. If the outcome is unknown, the error explains how to retry.
-    pub(super) fn changed<T>(&self, answer: Result<tonic::Response<T>, Status>) -> Result<T, Failure> {
-        answer.map(tonic::Response::into_inner).map_err(|status| Failure::of_change(status, &self.request_id))
+    pub(super) fn changed<T>(&self, answer: Result<tonic::Response<T>, Status>) -> Result<T, CliError> {
+        answer.map(tonic::Response::into_inner).map_err(|status| CliError::of_change(status, &self.request_id))
     }
 
-    pub(super) fn backups(&self) -> v1::backups_client::BackupsClient<Authenticated> {
+    pub(super) fn backups(&self) -> v1::backups_client::BackupsClient<AuthenticatedChannel> {
         v1::backups_client::BackupsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn membership(&self) -> v1::membership_client::MembershipClient<Authenticated> {
+    pub(super) fn membership(&self) -> v1::membership_client::MembershipClient<AuthenticatedChannel> {
         v1::membership_client::MembershipClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn imports(&self) -> v1::imports_client::ImportsClient<Authenticated> {
+    pub(super) fn imports(&self) -> v1::imports_client::ImportsClient<AuthenticatedChannel> {
         v1::imports_client::ImportsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
-    pub(super) fn tokens(&self) -> v1::tokens_client::TokensClient<Authenticated> {
+    pub(super) fn tokens(&self) -> v1::tokens_client::TokensClient<AuthenticatedChannel> {
         v1::tokens_client::TokensClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
 }
 
 /// Returns the local node's endpoint. Prefers its socket, which needs no token, unless the caller gave credentials.
-fn own_node(globals: &Globals) -> String {
-    let speaks_for_somebody =
+fn local_endpoint(globals: &Globals) -> String {
+    let has_credentials =
         globals.token_file.is_some() || globals.cert.is_some() || std::env::var_os("FLOTILLA_TOKEN").is_some();
-    let installed = || ConfigArgs::of(Path::new(INSTALLED)).load().ok();
+    let installed = || ConfigArgs::of(Path::new(DEFAULT_CONFIG_PATH)).load().ok();
     let socket = || installed().map(|loaded| loaded.config.node.data.join(crate::serve::LOCAL_SOCKET));
-    match socket().filter(|socket| !speaks_for_somebody && std::os::unix::net::UnixStream::connect(socket).is_ok()) {
-        Some(socket) => format!("{LOCAL}{}", socket.display()),
-        None => HERE.to_owned(),
+    match socket().filter(|socket| !has_credentials && std::os::unix::net::UnixStream::connect(socket).is_ok()) {
+        Some(socket) => format!("{UNIX_PREFIX}{}", socket.display()),
+        None => DEFAULT_ENDPOINT.to_owned(),
     }
 }
 
-async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
-    if let Some(path) = address.strip_prefix(LOCAL) {
+async fn channel(address: &str, globals: &Globals) -> Result<Channel, CliError> {
+    if let Some(path) = address.strip_prefix(UNIX_PREFIX) {
         return local_channel(path).await;
     }
     let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-    let invalid = |error: String| Failure::usage(format!("--endpoint {address}: {error}"));
+    let invalid = |error: String| CliError::usage(format!("--endpoint {address}: {error}"));
     let endpoint = Endpoint::from_shared(url).map_err(|error| invalid(error.to_string()))?;
     let secure = match endpoint.uri().scheme_str() {
         Some("http") => false,
@@ -144,20 +144,20 @@ async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
         _ => return Err(invalid("expected http:// or https://".into())),
     };
     let config = if secure { Some(tls::client_config(globals)?) } else { None };
-    let endpoint = endpoint.connect_timeout(CONNECT).timeout(CALL);
+    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(CALL_TIMEOUT);
     let connected = match config {
         None => endpoint.connect().await,
         Some(config) => endpoint.connect_with_connector(tower::service_fn(move |uri| dial(uri, config.clone()))).await,
     };
     let channel =
-        connected.map_err(|error| Failure::other(format!("{address}: cannot be reached: {}", root_cause(&error))))?;
+        connected.map_err(|error| CliError::other(format!("{address}: cannot be reached: {}", root_cause(&error))))?;
     if !secure {
-        let said = tokio::time::timeout(CONNECT, first_answer(channel.clone())).await;
-        let said =
-            said.map_err(|_| Failure::other(format!("{address}: accepts the connection but does not respond")))?;
-        said.map_err(|error| {
+        let response = tokio::time::timeout(CONNECT_TIMEOUT, probe_plaintext(channel.clone())).await;
+        let response =
+            response.map_err(|_| CliError::other(format!("{address}: accepts the connection but does not respond")))?;
+        response.map_err(|error| {
             let cause = root_cause(&*error);
-            Failure::other(format!(
+            CliError::other(format!(
                 "{address}: breaks the connection ({cause}); if it speaks TLS, write https:// before it"
             ))
         })?;
@@ -166,23 +166,23 @@ async fn channel(address: &str, globals: &Globals) -> Result<Channel, Failure> {
 }
 
 /// Checks that the port answers plain HTTP, with any status. Connecting proves little, since a TLS port accepts too.
-async fn first_answer(mut channel: Channel) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+async fn probe_plaintext(mut channel: Channel) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let request = http::Request::get("/livez").body(tonic::body::Body::empty())?;
     channel.ready().await?.call(request).await?;
     Ok(())
 }
 
 /// Connects to the Unix socket in a node's data folder.
-async fn local_channel(path: &str) -> Result<Channel, Failure> {
+async fn local_channel(path: &str) -> Result<Channel, CliError> {
     let path = path.to_owned();
     let cannot = format!("{path}: cannot be reached");
     let dial = tower::service_fn(move |_: http::Uri| {
         let path = path.clone();
         async move { tokio::net::UnixStream::connect(path).await.map(TokioIo::new) }
     });
-    let endpoint = Endpoint::from_static("http://localhost").connect_timeout(CONNECT).timeout(CALL);
+    let endpoint = Endpoint::from_static("http://localhost").connect_timeout(CONNECT_TIMEOUT).timeout(CALL_TIMEOUT);
     let connected = endpoint.connect_with_connector(dial).await;
-    connected.map_err(|error| Failure::other(format!("{cannot}: {}; is the node running?", root_cause(&error))))
+    connected.map_err(|error| CliError::other(format!("{cannot}: {}; is the node running?", root_cause(&error))))
 }
 
 /// Opens a TCP connection and performs the TLS handshake.
@@ -194,18 +194,18 @@ async fn dial(uri: http::Uri, config: Arc<rustls::ClientConfig>) -> std::io::Res
         tcp.set_nodelay(true)?;
         tokio_rustls::TlsConnector::from(config).connect(name, tcp).await
     };
-    let connected = tokio::time::timeout(CONNECT, connect).await;
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
     connected.map_err(|_| std::io::Error::other("no answer in time"))?.map(TokioIo::new)
 }
 
 /// Reads the token from a file or the environment. It is never an argument, because all local users can see those.
-fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, Failure> {
-    if globals.token_file.is_none() && endpoint.starts_with(LOCAL) {
+fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, CliError> {
+    if globals.token_file.is_none() && endpoint.starts_with(UNIX_PREFIX) {
         return Ok(Bearer(None));
     }
     let token = match &globals.token_file {
         Some(path) => {
-            let bad = |why: String| Failure::usage(format!("--token-file {}: {why}", path.display()));
+            let bad = |why: String| CliError::usage(format!("--token-file {}: {why}", path.display()));
             let bytes = std::fs::read(path).map_err(|error| bad(error.to_string()))?;
             flotilla_auth::text::decode(&bytes).map_err(|error| bad(error.to_string()))?.into_owned()
         }
@@ -213,7 +213,7 @@ fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, Failure> {
             Ok(token) => token,
             Err(_) if globals.cert.is_some() => return Ok(Bearer(None)),
             Err(_) => {
-                return Err(Failure::usage(
+                return Err(CliError::usage(
                     "an admin token is needed: --token-file FILE or the variable FLOTILLA_TOKEN; or --cert and \
                      --key if the nodes accept client certificates. On a running node, root and the service's user \
                      need none",
@@ -223,17 +223,17 @@ fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, Failure> {
     };
     let mut value: MetadataValue<Ascii> = format!("Bearer {}", token.trim())
         .parse()
-        .map_err(|_| Failure::usage("the admin token contains invalid characters"))?;
+        .map_err(|_| CliError::usage("the admin token contains invalid characters"))?;
     value.set_sensitive(true);
     Ok(Bearer(Some(value)))
 }
 
-fn request_id(globals: &Globals) -> Result<String, Failure> {
+fn request_id(globals: &Globals) -> Result<String, CliError> {
     match &globals.request_id {
         None => Ok(uuid::Uuid::now_v7().to_string()),
         Some(given) => match uuid::Uuid::try_parse(given) {
             Ok(id) if id.get_version_num() == 7 => Ok(id.to_string()),
-            _ => Err(Failure::usage(format!("--request-id {given}: not a UUIDv7"))),
+            _ => Err(CliError::usage(format!("--request-id {given}: not a UUIDv7"))),
         },
     }
 }

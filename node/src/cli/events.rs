@@ -8,7 +8,7 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Format, Output};
 
 #[derive(Args, Clone, Debug)]
@@ -48,11 +48,11 @@ impl EventsArgs {
 }
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "changes"];
-const LAST: u64 = 100;
+const TAIL_EVENTS: u64 = 100;
 /// A special resume token that selects only admin changes.
 const CHANGES: &str = "changes";
 
-pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, CliError> {
     if arguments.follow {
         return follow(client, arguments, format).await;
     }
@@ -62,19 +62,20 @@ pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) 
     let mut since = match arguments.since {
         Some(since) => since,
         None if token.is_empty() && arguments.search().is_none() => {
-            let asked = v1::ListEventsRequest { page_size: 1, ..Default::default() };
-            let page = client.events().list_events(asked).await?.into_inner();
-            page.compacted_through.max(page.last.saturating_sub(LAST))
+            let list_request = v1::ListEventsRequest { page_size: 1, ..Default::default() };
+            let page = client.events().list_events(list_request).await?.into_inner();
+            page.compacted_through.max(page.last.saturating_sub(TAIL_EVENTS))
         }
         None => 0,
     };
     loop {
-        let asked = v1::ListEventsRequest { since, resume_token: token, page_size: 1000, search: arguments.search() };
-        let page = client.events().list_events(asked).await?.into_inner();
+        let list_request =
+            v1::ListEventsRequest { since, resume_token: token, page_size: 1000, search: arguments.search() };
+        let page = client.events().list_events(list_request).await?.into_inner();
         let done = page.events.len() < 1000;
-        rows.extend(page.events.iter().map(shown));
+        rows.extend(page.events.iter().map(to_json));
         if is_tail {
-            rows.drain(..rows.len().saturating_sub(LAST as usize));
+            rows.drain(..rows.len().saturating_sub(TAIL_EVENTS as usize));
         }
         if done {
             return Ok(Output::many(COLUMNS, rows));
@@ -84,18 +85,18 @@ pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) 
 }
 
 /// Prints events as they arrive, until the stream ends or stdout is closed (`| head`).
-async fn follow(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, Failure> {
+async fn follow(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, CliError> {
     let (mut since, resume_token) = (arguments.since, resume_token(&arguments));
     if arguments.changes && since.is_none() {
-        let asked = v1::ListEventsRequest { page_size: 1, ..Default::default() };
-        since = Some(client.events().list_events(asked).await?.into_inner().last);
+        let list_request = v1::ListEventsRequest { page_size: 1, ..Default::default() };
+        since = Some(client.events().list_events(list_request).await?.into_inner().last);
     }
     let request = v1::WatchEventsRequest { since, resume_token, search: arguments.search() };
     let mut events = client.events().watch_events(request).await?.into_inner();
     while let Some(event) = events.message().await? {
         let line = match format {
             Format::Table => line(&event),
-            Format::Json | Format::Yaml => shown(&event).to_string(),
+            Format::Json | Format::Yaml => to_json(&event).to_string(),
         };
         let mut out = std::io::stdout().lock();
         if writeln!(out, "{line}").and_then(|()| out.flush()).is_err() {
@@ -110,12 +111,12 @@ fn resume_token(arguments: &EventsArgs) -> String {
 }
 
 fn line(event: &v1::Event) -> String {
-    let row = shown(event);
+    let row = to_json(event);
     let texts = ["time", "kind", "object", "actor", "changes"].map(|name| value::cell(name, &row[name]));
     format!("{:>8}  {}", event.number, texts.join("  "))
 }
 
-fn shown(event: &v1::Event) -> Value {
+fn to_json(event: &v1::Event) -> Value {
     let change = |change: &v1::FieldChange| {
         format!("{}: {} -> {}", change.field, or_none(&change.before), or_none(&change.after))
     };

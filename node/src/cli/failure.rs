@@ -6,14 +6,14 @@ use tonic::{Code, Status};
 
 /// An error message with an exit code.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct CliError {
     code: u8,
     /// Whether the outcome is unknown, so that the change may have been applied.
-    pub(super) unknown: bool,
+    pub(super) outcome_unknown: bool,
     text: String,
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for CliError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)
     }
@@ -24,28 +24,28 @@ pub(super) const NOT_FOUND: u8 = 3;
 pub(super) const CONFLICT: u8 = 4;
 pub(super) const NO_QUORUM: u8 = 5;
 
-impl Failure {
-    pub(super) fn usage(text: impl Into<String>) -> Failure {
-        Failure { code: USAGE, unknown: false, text: text.into() }
+impl CliError {
+    pub(super) fn usage(text: impl Into<String>) -> CliError {
+        CliError { code: USAGE, outcome_unknown: false, text: text.into() }
     }
-    pub(super) fn not_found(text: impl Into<String>) -> Failure {
-        Failure { code: NOT_FOUND, unknown: false, text: text.into() }
+    pub(super) fn not_found(text: impl Into<String>) -> CliError {
+        CliError { code: NOT_FOUND, outcome_unknown: false, text: text.into() }
     }
-    pub(super) fn conflict(text: impl Into<String>) -> Failure {
-        Failure { code: CONFLICT, unknown: false, text: text.into() }
+    pub(super) fn conflict(text: impl Into<String>) -> CliError {
+        CliError { code: CONFLICT, outcome_unknown: false, text: text.into() }
     }
     /// Appends advice to the message.
-    pub(super) fn and(self, advice: &str) -> Failure {
-        Failure { text: format!("{}; {advice}", self.text), ..self }
+    pub(super) fn with_advice(self, advice: &str) -> CliError {
+        CliError { text: format!("{}; {advice}", self.text), ..self }
     }
-    pub(super) fn other(text: impl Into<String>) -> Failure {
-        Failure { code: 1, unknown: false, text: text.into() }
+    pub(super) fn other(text: impl Into<String>) -> CliError {
+        CliError { code: 1, outcome_unknown: false, text: text.into() }
     }
     /// Joins the messages of several errors, and uses the last one's exit code.
-    pub(super) fn of_all(mut failures: Vec<Failure>) -> Option<Failure> {
+    pub(super) fn of_all(mut failures: Vec<CliError>) -> Option<CliError> {
         let last = failures.pop()?;
         let texts: Vec<&str> = failures.iter().chain([&last]).map(|failure| failure.text.as_str()).collect();
-        Some(Failure { text: texts.join("; "), ..last })
+        Some(CliError { text: texts.join("; "), ..last })
     }
     #[cfg(test)]
     pub(super) fn code(&self) -> u8 {
@@ -55,16 +55,16 @@ impl Failure {
         ExitCode::from(self.code)
     }
     /// Converts the error of a change. If the outcome is unknown, explains how to retry with the same request id.
-    pub(super) fn of_change(status: Status, request_id: &str) -> Failure {
+    pub(super) fn of_change(status: Status, request_id: &str) -> CliError {
         let again = format!("run it again with --request-id {request_id}, which never applies it twice");
-        Failure::of_secret(status, &again)
+        CliError::of_secret(status, &again)
     }
     /// Converts the error of a change that generates a secret, which cannot be retried by request id. If the outcome is
     /// unknown, appends the advice in `again`.
-    pub(super) fn of_secret(status: Status, again: &str) -> Failure {
+    pub(super) fn of_secret(status: Status, again: &str) -> CliError {
         let unknown = status.code() == Code::DeadlineExceeded || is_transport(&status);
-        let mut failure = Failure::from(status);
-        failure.unknown = unknown;
+        let mut failure = CliError::from(status);
+        failure.outcome_unknown = unknown;
         if unknown {
             failure.text = format!("{}; it may have happened: {again}", failure.text);
         }
@@ -78,19 +78,19 @@ pub(super) fn is_transport(status: &Status) -> bool {
 }
 
 /// Returns whether a retry may succeed, later or on another node.
-pub(super) fn may_pass(status: &Status) -> bool {
+pub(super) fn is_retryable(status: &Status) -> bool {
     is_transport(status) || matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
 }
 
-impl From<anyhow::Error> for Failure {
+impl From<anyhow::Error> for CliError {
     /// Replaces hidden characters, because the message may quote a file that contains terminal escapes.
-    fn from(error: anyhow::Error) -> Failure {
-        Failure::other(format!("{error:#}").replace(|c| c != '\n' && flotilla_auth::text::is_hidden(c), "\u{fffd}"))
+    fn from(error: anyhow::Error) -> CliError {
+        CliError::other(format!("{error:#}").replace(|c| c != '\n' && flotilla_auth::text::is_hidden(c), "\u{fffd}"))
     }
 }
 
-impl From<Status> for Failure {
-    fn from(status: Status) -> Failure {
+impl From<Status> for CliError {
+    fn from(status: Status) -> CliError {
         let code = match status.code() {
             Code::InvalidArgument | Code::OutOfRange => USAGE,
             Code::NotFound => NOT_FOUND,
@@ -103,7 +103,7 @@ impl From<Status> for Failure {
         } else {
             status.message().to_owned()
         };
-        Failure { code, unknown: false, text }
+        CliError { code, outcome_unknown: false, text }
     }
 }
 

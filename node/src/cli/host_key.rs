@@ -8,7 +8,7 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
 
 #[derive(Subcommand, Clone, Debug)]
@@ -38,13 +38,13 @@ pub enum HostKeyCommand {
 
 const COLUMNS: &[&str] = &["algorithm", "fingerprint", "public_key"];
 
-pub(super) async fn run(client: &Client, command: HostKeyCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: HostKeyCommand) -> Result<Output, CliError> {
     match command {
         HostKeyCommand::List => {
             let answer = client.membership().list_host_keys(v1::ListHostKeysRequest {}).await?.into_inner();
-            Ok(Output::many(COLUMNS, answer.host_keys.iter().map(shown).collect()))
+            Ok(Output::many(COLUMNS, answer.host_keys.iter().map(to_json).collect()))
         }
-        HostKeyCommand::Rotate { yes: false } => Err(Failure::usage(
+        HostKeyCommand::Rotate { yes: false } => Err(CliError::usage(
             "every client that knows the present host keys will warn and may refuse to connect: repeat with --yes",
         )),
         HostKeyCommand::Rotate { yes: true } => {
@@ -58,7 +58,7 @@ pub(super) async fn run(client: &Client, command: HostKeyCommand) -> Result<Outp
             let answer = client.changed(client.membership().import_host_keys(request).await)?;
             let risk = answer.host_keys.iter().any(|key| key.algorithm == "ssh-rsa").then_some(flotilla_ssh::RSA_RISK);
             let others = (answer.host_keys.len() > files.len()).then_some(OTHER_TYPES);
-            Ok(risk.into_iter().chain(others).fold(replaced(answer), Output::noting))
+            Ok(risk.into_iter().chain(others).fold(replaced(answer), Output::with_note))
         }
     }
 }
@@ -69,11 +69,11 @@ const OTHER_TYPES: &str =
 fn replaced(answer: v1::RotateHostKeysResponse) -> Output {
     let changed =
         Output::changed("the host keys are replaced, on every node from its next connection on", answer.result);
-    changed.with(Data::Many(COLUMNS, answer.host_keys.iter().map(shown).collect()))
+    changed.with(Data::Many(COLUMNS, answer.host_keys.iter().map(to_json).collect()))
 }
 
-fn private_key(file: &Path) -> Result<String, Failure> {
-    let bad = |why: &dyn std::fmt::Display| Failure::usage(format!("{}: {why}", file.display()));
+fn private_key(file: &Path) -> Result<String, CliError> {
+    let bad = |why: &dyn std::fmt::Display| CliError::usage(format!("{}: {why}", file.display()));
     let pem = text::read_small(file).map_err(|error| bad(&error))?;
     if !pem.contains("PRIVATE KEY") {
         return Err(bad(&"no private key; it is in the file without .pub"));
@@ -81,6 +81,6 @@ fn private_key(file: &Path) -> Result<String, Failure> {
     Ok(text::lines(&pem).map(str::trim).filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect())
 }
 
-fn shown(key: &v1::HostKey) -> Value {
+fn to_json(key: &v1::HostKey) -> Value {
     json!({"algorithm": key.algorithm, "fingerprint": key.fingerprint, "public_key": key.public_key})
 }

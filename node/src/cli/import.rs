@@ -7,7 +7,7 @@ mod missing;
 mod options;
 mod plan;
 mod report;
-mod trials;
+mod spot_checks;
 mod undo;
 
 use std::path::{Path, PathBuf};
@@ -18,20 +18,20 @@ use flotilla_sql_import::plan::{Plan, Verdict};
 use flotilla_sql_import::source::{Format, Source};
 use flotilla_sql_import::suggest;
 
-use self::link::Link;
-use self::options::{FromFile, FromSql, Options};
+use self::link::RetryingClient;
+use self::options::{FileSourceArgs, PlanOptions, SqlSourceArgs};
 use super::Globals;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::Output;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ImportCommand {
     /// Plans an import from PostgreSQL, MySQL, MariaDB or SQLite. Planning writes nothing but a plan file.
-    Sql(FromSql),
+    Sql(SqlSourceArgs),
     /// Plans an import from a CSV file with a header.
-    Csv(FromFile),
+    Csv(FileSourceArgs),
     /// Plans an import from a JSON dump of SFTPGo.
-    Sftpgo(FromFile),
+    Sftpgo(FileSourceArgs),
     /// Plans an import from passwd and shadow, ProFTPD's AuthUserFile or pureftpd.passwd.
     Passwd {
         /// The shadow file with the password hashes.
@@ -41,15 +41,15 @@ pub enum ImportCommand {
         #[arg(long, default_value_t = 1000)]
         min_uid: u32,
         #[command(flatten)]
-        from: FromFile,
+        from: FileSourceArgs,
     },
     /// Plans an import from the users.conf of an SFTP container.
-    UsersConf(FromFile),
+    UsersConf(FileSourceArgs),
     /// Plans an import from a folder with a file of keys, or a home with .ssh/authorized_keys, for each user.
-    Keys(FromFile),
+    Keys(FileSourceArgs),
     /// Plans an import from an account file of Tahoe-LAFS.
     #[command(alias = "tahoe")]
-    Accounts(FromFile),
+    Accounts(FileSourceArgs),
     /// Lists the verdict on every row of a plan.
     Show {
         /// The plan file.
@@ -78,18 +78,18 @@ pub enum ImportCommand {
     List,
 }
 
-pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Output, Failure> {
+pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Output, CliError> {
     let (from, format) = match command {
         ImportCommand::Show { plan, verdict } => {
             return Ok(report::all_rows(&Plan::open(&plan)?, &verdict, globals.output)?);
         }
         ImportCommand::Apply { plan, skip_refused } => {
-            return apply::run(&Plan::open(&plan)?, &mut Link::connect(globals).await?, skip_refused).await;
+            return apply::run(&Plan::open(&plan)?, &mut RetryingClient::connect(globals).await?, skip_refused).await;
         }
         ImportCommand::Undo { source, all } => {
-            return undo::run(&mut Link::connect(globals).await?, &source, all).await;
+            return undo::run(&mut RetryingClient::connect(globals).await?, &source, all).await;
         }
-        ImportCommand::List => return Ok(report::sources(&Link::connect(globals).await?.sources().await?)),
+        ImportCommand::List => return Ok(report::sources(&RetryingClient::connect(globals).await?.sources().await?)),
         ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
         ImportCommand::Csv(from) => (from, Format::Csv),
         ImportCommand::Sftpgo(from) => (from, Format::SftpgoDump),
@@ -103,11 +103,11 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
 }
 
 async fn from_sql(
-    FromSql { url_file, preset, table, query, options }: FromSql,
+    SqlSourceArgs { url_file, preset, table, query, options }: SqlSourceArgs,
     globals: &Globals,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let url =
-        flotilla_auth::text::read_small(&url_file).map_err(|error| Failure::usage(format!("--url-file: {error}")))?;
+        flotilla_auth::text::read_small(&url_file).map_err(|error| CliError::usage(format!("--url-file: {error}")))?;
     let name = preset
         .and_then(|preset| preset.to_possible_value())
         .map_or_else(|| name_of(&url_file), |preset| preset.get_name().into());
@@ -119,22 +119,22 @@ async fn from_source(
     name: String,
     source: Source,
     mapping: Mapping,
-    options: &Options,
+    options: &PlanOptions,
     globals: &Globals,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     if options.suggest {
         return Ok(Output::line(suggest::mapping(&source, mapping).await?.trim_end().to_owned()));
     }
     let name = options.source.clone().unwrap_or(name);
     let path = options.plan.clone().unwrap_or_else(|| format!("{name}.plan").into());
-    let mut link = Link::connect(globals).await?;
+    let mut link = RetryingClient::connect(globals).await?;
     if options.apply {
         apply::finish_open_run(&mut link, &name, &path).await?;
     }
     let plan = plan::make(&mut link, &name, &path, (source, mapping), options).await?;
     report::summary(&plan, &path)?.print(globals.output);
     if options.apply {
-        return Ok(Output::noted(apply::run(&plan, &mut link, false).await?.notes));
+        return Ok(Output::from_notes(apply::run(&plan, &mut link, false).await?.notes));
     }
     apply::check_refused(&plan, false)?;
     Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", path.display())))

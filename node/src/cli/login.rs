@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::cluster;
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::Output;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -40,11 +40,11 @@ pub enum LoginCommand {
     },
 }
 
-const REFUSED: &[&str] =
+const REFUSAL_COLUMNS: &[&str] =
     &["refused_at", "times", "node", "node_name", "username", "address", "method", "client", "reason"];
-const HELD: &[&str] = &["address", "node", "node_name", "door", "ends_at", "reason"];
+const BAN_COLUMNS: &[&str] = &["address", "node", "node_name", "door", "ends_at", "reason"];
 
-pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output, CliError> {
     match command {
         LoginCommand::Refused { user, address, since, limit } => {
             let request = v1::ListRefusedLoginsRequest {
@@ -53,22 +53,26 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
                 since: since.unwrap_or_default(),
                 page_size: limit,
             };
-            let told = client.logins().list_refused_logins(request).await?.into_inner();
-            let left = told.total.saturating_sub(told.logins.len() as u64);
+            let response = client.logins().list_refused_logins(request).await?.into_inner();
+            let left = response.total.saturating_sub(response.logins.len() as u64);
             let names = cluster::names(client).await;
-            let output = Output::many(REFUSED, told.logins.iter().map(|login| refused(login, &names)).collect());
-            let output = silent(output, &told.unanswered_nodes, "its refused logins are missing");
+            let output = Output::many(
+                REFUSAL_COLUMNS,
+                response.logins.iter().map(|login| refusal_json(login, &names)).collect(),
+            );
+            let output = note_unanswered(output, &response.unanswered_nodes, "its refused logins are missing");
             Ok(if left > 0 {
-                output.noting(&format!("{left} older ones are not shown: --limit, --since"))
+                output.with_note(&format!("{left} older ones are not shown: --limit, --since"))
             } else {
                 output
             })
         }
         LoginCommand::Held => {
-            let told = client.logins().list_held_addresses(v1::ListHeldAddressesRequest {}).await?.into_inner();
+            let response = client.logins().list_held_addresses(v1::ListHeldAddressesRequest {}).await?.into_inner();
             let names = cluster::names(client).await;
-            let output = Output::many(HELD, told.addresses.iter().map(|address| held(address, &names)).collect());
-            Ok(silent(output, &told.unanswered_nodes, "its banned addresses are missing"))
+            let output =
+                Output::many(BAN_COLUMNS, response.addresses.iter().map(|address| ban_json(address, &names)).collect());
+            Ok(note_unanswered(output, &response.unanswered_nodes, "its banned addresses are missing"))
         }
         LoginCommand::Release { address } => {
             let request = v1::ReleaseAddressRequest { address: address.clone(), request_id: client.request_id.clone() };
@@ -76,16 +80,16 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
             let silent_nodes = result.unconfirmed_nodes.clone();
             let result = v1::ChangeResult { unconfirmed_nodes: Vec::new(), ..result };
             let output = Output::changed(&format!("{address} is no longer banned"), Some(result));
-            Ok(silent(output, &silent_nodes, "it may still ban the address"))
+            Ok(note_unanswered(output, &silent_nodes, "it may still ban the address"))
         }
     }
 }
 
-fn silent(output: Output, nodes: &[u64], so: &str) -> Output {
-    nodes.iter().fold(output, |output, node| output.noting(&format!("node {node} does not answer: {so}")))
+fn note_unanswered(output: Output, nodes: &[u64], so: &str) -> Output {
+    nodes.iter().fold(output, |output, node| output.with_note(&format!("node {node} does not answer: {so}")))
 }
 
-fn refused(login: &v1::RefusedLogin, names: &BTreeMap<u64, String>) -> Value {
+fn refusal_json(login: &v1::RefusedLogin, names: &BTreeMap<u64, String>) -> Value {
     json!({
         "refused_at": login.refused_at,
         "times": login.times,
@@ -100,7 +104,7 @@ fn refused(login: &v1::RefusedLogin, names: &BTreeMap<u64, String>) -> Value {
     })
 }
 
-fn held(held: &v1::HeldAddress, names: &BTreeMap<u64, String>) -> Value {
+fn ban_json(held: &v1::HeldAddress, names: &BTreeMap<u64, String>) -> Value {
     json!({
         "address": held.address,
         "node": held.node,

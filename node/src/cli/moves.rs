@@ -9,10 +9,10 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
-use super::progress::{self, Followed};
-use super::user_fields::text_of;
+use super::progress::{self, FollowOutcome};
+use super::user_fields::read_text;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum MoveCommand {
@@ -37,7 +37,7 @@ pub enum MoveCommand {
         #[arg(long)]
         keep_files: bool,
         #[command(flatten)]
-        wait: Wait,
+        wait: WaitArgs,
     },
     /// Lists unfinished and recently ended moves.
     List,
@@ -45,7 +45,7 @@ pub enum MoveCommand {
     Show {
         username: String,
         #[command(flatten)]
-        wait: Wait,
+        wait: WaitArgs,
     },
     /// Pauses a move. The files copied so far are kept.
     Pause { username: String },
@@ -56,7 +56,7 @@ pub enum MoveCommand {
         #[arg(long, value_parser = size::parse_rate)]
         bandwidth: Option<u64>,
         #[command(flatten)]
-        wait: Wait,
+        wait: WaitArgs,
     },
     /// Cancels a move. The user keeps the old home, and the copies are removed.
     Cancel {
@@ -65,12 +65,12 @@ pub enum MoveCommand {
         #[arg(long)]
         keep_files: bool,
         #[command(flatten)]
-        wait: Wait,
+        wait: WaitArgs,
     },
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct Wait {
+pub struct WaitArgs {
     /// Waits until the move ends. Fails if it pauses.
     #[arg(long)]
     wait: bool,
@@ -82,17 +82,17 @@ pub struct Wait {
 const COLUMNS: &[&str] =
     &["username", "to", "stage", "paused", "copied_size", "total_size", "node", "waits_for", "error"];
 
-pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output, CliError> {
     let (mut moves, request_id) = (client.moves(), client.request_id.clone());
     let changed = |what: String, answer: Result<tonic::Response<v1::MoveChange>, tonic::Status>| {
-        let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id));
+        let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id));
         answer.map(|answer| Output::changed(&what, answer.into_inner().result))
     };
     match command {
         MoveCommand::Start { username, home_dir, filesystem_file, bandwidth, grace_seconds, keep_files, wait } => {
             let (home_dir, filesystem) = (
                 home_dir.unwrap_or_default(),
-                filesystem_file.as_deref().map(text_of).transpose()?.unwrap_or_default(),
+                filesystem_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
             );
             let request = v1::StartMoveRequest {
                 username: username.clone(),
@@ -108,10 +108,10 @@ pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output,
         }
         MoveCommand::List => {
             let answer = moves.list_moves(v1::ListMovesRequest {}).await?.into_inner();
-            Ok(Output::many(COLUMNS, answer.moves.iter().map(shown).collect()))
+            Ok(Output::many(COLUMNS, answer.moves.iter().map(to_json).collect()))
         }
         MoveCommand::Show { username, wait } => {
-            wait.follow(client, &username, Output::one(shown(&get(client, &username).await?)), None).await
+            wait.follow(client, &username, Output::one(to_json(&get(client, &username).await?)), None).await
         }
         MoveCommand::Pause { username } => {
             let what = format!("the move of {username} is paused");
@@ -130,12 +130,12 @@ pub(super) async fn run(client: &Client, command: MoveCommand) -> Result<Output,
     }
 }
 
-async fn get(client: &Client, username: &str) -> Result<v1::Move, Failure> {
+async fn get(client: &Client, username: &str) -> Result<v1::Move, CliError> {
     let request = v1::GetMoveRequest { username: username.to_owned() };
     Ok(client.moves().get_move(request).await?.into_inner().r#move.unwrap_or_default())
 }
 
-impl Wait {
+impl WaitArgs {
     /// With `--wait`, shows progress until the move ends. Fails if it pauses, times out, or ends in a stage other than
     /// `wanted`.
     async fn follow(
@@ -144,28 +144,29 @@ impl Wait {
         username: &str,
         output: Output,
         wanted: Option<&str>,
-    ) -> Result<Output, Failure> {
+    ) -> Result<Output, CliError> {
         if !self.wait {
             return Ok(output);
         }
         let what = format!("the move of {username}");
-        let told = client.moves().watch_move(v1::GetMoveRequest { username: username.to_owned() }).await?.into_inner();
-        let followed = progress::follow(&what, told, Duration::from_secs(self.timeout)).await?;
+        let stream =
+            client.moves().watch_move(v1::GetMoveRequest { username: username.to_owned() }).await?.into_inner();
+        let followed = progress::follow(&what, stream, Duration::from_secs(self.timeout)).await?;
         let row = get(client, username).await?;
         let why = match followed {
-            Followed::Goes(_) => format!("is not done after {} s: it is {}", self.timeout, row.stage),
+            FollowOutcome::TimedOut(_) => format!("is not done after {} s: it is {}", self.timeout, row.stage),
             _ if row.paused && row.error.is_empty() => "is paused".to_owned(),
             _ if row.paused => {
                 format!("has paused, until `flotilla move resume` or `cancel`: {}", value::sanitize(&row.error))
             }
             _ if wanted.is_some_and(|stage| stage != row.stage) => format!("is {}", row.stage),
-            _ => return Ok(output.with(Data::One(shown(&row)))),
+            _ => return Ok(output.with(Data::One(to_json(&row)))),
         };
-        Err(Failure::other(format!("{what} {why}")))
+        Err(CliError::other(format!("{what} {why}")))
     }
 }
 
-fn shown(row: &v1::Move) -> Value {
+fn to_json(row: &v1::Move) -> Value {
     json!({
         "username": row.username,
         "from": row.from,

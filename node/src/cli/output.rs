@@ -33,7 +33,7 @@ pub(super) enum Data {
     Line(String),
     One(Value),
     /// A value with preformatted text for the table format.
-    Drawn(Value, String),
+    Preformatted(Value, String),
     /// Table columns and rows. JSON and YAML include all fields, not only these columns.
     Many(&'static [&'static str], Vec<Value>),
 }
@@ -65,13 +65,13 @@ impl Output {
     pub(crate) fn done(what: String) -> Output {
         Output { data: Data::None, notes: Some(what).filter(|what| !what.is_empty()).into_iter().collect() }
     }
-    pub(crate) fn drawn(value: Value, table: String) -> Output {
-        Output { data: Data::Drawn(value, table), notes: Vec::new() }
+    pub(crate) fn preformatted(value: Value, table: String) -> Output {
+        Output { data: Data::Preformatted(value, table), notes: Vec::new() }
     }
-    pub(super) fn noted(notes: Vec<String>) -> Output {
+    pub(super) fn from_notes(notes: Vec<String>) -> Output {
         Output { data: Data::None, notes }
     }
-    pub(super) fn noting(mut self, note: &str) -> Output {
+    pub(super) fn with_note(mut self, note: &str) -> Output {
         self.notes.push(note.to_owned());
         self
     }
@@ -101,8 +101,8 @@ impl Data {
             Data::Line(line) if format == Format::Table => return format!("{line}\n"),
             Data::Line(line) => json!(line),
             Data::One(value) if format == Format::Table => return fields(value),
-            Data::Drawn(_, table) if format == Format::Table => return table.clone(),
-            Data::One(value) | Data::Drawn(value, _) => value.clone(),
+            Data::Preformatted(_, table) if format == Format::Table => return table.clone(),
+            Data::One(value) | Data::Preformatted(value, _) => value.clone(),
             Data::Many(columns, rows) if format == Format::Table => return table(columns, rows),
             Data::Many(_, rows) => Value::Array(rows.clone()),
         };
@@ -116,16 +116,16 @@ impl Data {
 /// Formats one line per field. Nested fields get dotted names.
 fn fields(value: &Value) -> String {
     let mut lines = Vec::new();
-    flat(String::new(), value, &mut lines);
+    flatten(String::new(), value, &mut lines);
     let width = lines.iter().map(|(name, _)| name.width()).max().unwrap_or(0);
     lines.iter().map(|(name, text)| format!("{}  {text}\n", pad(name, width))).collect()
 }
 
-fn flat(name: String, value: &Value, lines: &mut Vec<(String, String)>) {
+fn flatten(name: String, value: &Value, lines: &mut Vec<(String, String)>) {
     match value {
         Value::Object(fields) if !fields.is_empty() => {
             for (inner, value) in fields {
-                flat(if name.is_empty() { inner.clone() } else { format!("{name}.{inner}") }, value, lines);
+                flatten(if name.is_empty() { inner.clone() } else { format!("{name}.{inner}") }, value, lines);
             }
         }
         _ => {

@@ -7,43 +7,49 @@ use std::time::{Duration, Instant};
 use flotilla_api::human::value::sanitize;
 use flotilla_proto::admin::v1;
 
-use super::failure::Failure;
+use super::failure::CliError;
 
 /// The delay before a bar appears.
-const QUIET: Duration = Duration::from_secs(1);
+const SHOW_DELAY: Duration = Duration::from_secs(1);
 /// The minimum time between redraws.
-const DRAW: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 const WIDTH: usize = 24;
 
 /// A progress bar, erased on drop.
-pub(crate) struct Bar {
+pub(crate) struct ProgressBar {
     /// The name of the operation.
-    what: String,
+    label: String,
     began: Instant,
     drawn: Option<Instant>,
     terminal: bool,
     /// The last reason for waiting that was printed, if stderr is not a terminal.
-    said: String,
+    last_wait_reason: String,
 }
 
-impl Bar {
-    pub(crate) fn new(what: impl Into<String>) -> Bar {
+impl ProgressBar {
+    pub(crate) fn new(label: impl Into<String>) -> ProgressBar {
         let terminal = std::io::stderr().is_terminal();
-        Bar { what: what.into(), began: Instant::now(), drawn: None, terminal, said: String::new() }
+        ProgressBar {
+            label: label.into(),
+            began: Instant::now(),
+            drawn: None,
+            terminal,
+            last_wait_reason: String::new(),
+        }
     }
 
     /// Updates the display. A `total` of 0 means unknown.
     pub(crate) fn show(&mut self, progress: &v1::Progress) {
         if !self.terminal {
-            return self.say(progress);
+            return self.print_wait_reason(progress);
         }
-        let soon = self.drawn.is_some_and(|drawn| drawn.elapsed() < DRAW);
-        if self.began.elapsed() < QUIET || soon {
+        let soon = self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW_INTERVAL);
+        if self.began.elapsed() < SHOW_DELAY || soon {
             return;
         }
         self.drawn = Some(Instant::now());
         // Return to the start of the line, and erase the rest of the previous text.
-        eprint!("\r{}\x1b[K", line(&self.what, progress));
+        eprint!("\r{}\x1b[K", line(&self.label, progress));
         let _ = std::io::stderr().flush();
     }
 
@@ -55,15 +61,15 @@ impl Bar {
         self.show(&v1::Progress { stage: stage.into(), done, total, unit: unit.into(), ..Default::default() });
     }
 
-    fn say(&mut self, progress: &v1::Progress) {
-        if !progress.waits_for.is_empty() && progress.waits_for != self.said {
+    fn print_wait_reason(&mut self, progress: &v1::Progress) {
+        if !progress.waits_for.is_empty() && progress.waits_for != self.last_wait_reason {
             eprintln!("waiting: {}", sanitize(&progress.waits_for));
-            self.said.clone_from(&progress.waits_for);
+            self.last_wait_reason.clone_from(&progress.waits_for);
         }
     }
 }
 
-impl Drop for Bar {
+impl Drop for ProgressBar {
     fn drop(&mut self) {
         if self.drawn.is_some() {
             eprint!("\r\x1b[K");
@@ -72,7 +78,7 @@ impl Drop for Bar {
 }
 
 /// Formats the progress line, without a newline.
-fn line(what: &str, progress: &v1::Progress) -> String {
+fn line(label: &str, progress: &v1::Progress) -> String {
     let v1::Progress { stage, done, total, unit, waits_for, .. } = progress;
     let amount = |number: u64| if unit == "bytes" { bytes(number) } else { number.to_string() };
     let words = if unit == "bytes" { String::new() } else { format!(" {unit}") };
@@ -86,7 +92,7 @@ fn line(what: &str, progress: &v1::Progress) -> String {
         }
     };
     let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {})", sanitize(waits_for)) };
-    format!("{what}: {stage}{waits} {bar}")
+    format!("{label}: {stage}{waits} {bar}")
 }
 
 fn bytes(number: u64) -> String {
@@ -100,44 +106,44 @@ fn bytes(number: u64) -> String {
 
 /// Displays a progress stream until the operation ends or `wait` elapses.
 pub(super) async fn follow(
-    what: &str,
-    mut told: tonic::Streaming<v1::Progress>,
+    label: &str,
+    mut stream: tonic::Streaming<v1::Progress>,
     wait: Duration,
-) -> Result<Followed, Failure> {
-    let mut bar = Bar::new(what);
+) -> Result<FollowOutcome, CliError> {
+    let mut bar = ProgressBar::new(label);
     let mut last = v1::Progress::default();
     let end = tokio::time::Instant::now() + wait;
     loop {
         // Messages arrive only on changes, so also wake up to redraw.
-        let next = tokio::time::timeout_at(end.min(tokio::time::Instant::now() + QUIET), told.message()).await;
+        let next = tokio::time::timeout_at(end.min(tokio::time::Instant::now() + SHOW_DELAY), stream.message()).await;
         match next {
             Ok(message) => match message? {
-                Some(progress) if progress.ended => return Ok(Followed::Ended(progress)),
+                Some(progress) if progress.ended => return Ok(FollowOutcome::Ended(progress)),
                 Some(progress) => last = progress,
-                None => return Err(Failure::other(format!("{what}: the node ended the stream: ask another one"))),
+                None => return Err(CliError::other(format!("{label}: the node ended the stream: ask another one"))),
             },
-            Err(_) if tokio::time::Instant::now() >= end => return Ok(Followed::Goes(last)),
+            Err(_) if tokio::time::Instant::now() >= end => return Ok(FollowOutcome::TimedOut(last)),
             Err(_) => {}
         }
         bar.show(&last);
     }
 }
 
-pub(super) enum Followed {
+pub(super) enum FollowOutcome {
     Ended(v1::Progress),
     /// The operation was still running at the timeout.
-    Goes(v1::Progress),
+    TimedOut(v1::Progress),
 }
 
 /// Displays a progress stream while `work` runs. Errors of the stream are ignored.
-pub(super) async fn beside<T>(
-    what: &str,
-    told: Result<tonic::Response<tonic::Streaming<v1::Progress>>, tonic::Status>,
+pub(super) async fn show_during<T>(
+    label: &str,
+    stream: Result<tonic::Response<tonic::Streaming<v1::Progress>>, tonic::Status>,
     work: impl Future<Output = T>,
 ) -> T {
     let shown = async {
-        if let Ok(told) = told {
-            let _ = follow(what, told.into_inner(), Duration::from_secs(86_400)).await;
+        if let Ok(stream) = stream {
+            let _ = follow(label, stream.into_inner(), Duration::from_secs(86_400)).await;
         }
         std::future::pending().await
     };

@@ -8,9 +8,9 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
-use super::progress::{self, Followed};
+use super::progress::{self, FollowOutcome};
 use super::user;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -54,9 +54,9 @@ pub enum QuotaCommand {
 
 const COLUMNS: &[&str] = &["username", "home_dir", "used_size", "used_files", "scanning", "scan_waits_for"];
 
-pub(super) async fn run(client: &Client, command: QuotaCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: QuotaCommand) -> Result<Output, CliError> {
     match command {
-        QuotaCommand::Show { username } => Ok(Output::one(shown(&get(client, &username).await?))),
+        QuotaCommand::Show { username } => Ok(Output::one(to_json(&get(client, &username).await?))),
         QuotaCommand::Set { username, size, files } => set(client, username, size, files).await,
         QuotaCommand::Scan { username: None, force, .. } => scan_all(client, force).await,
         QuotaCommand::Scan { username: Some(username), force, wait, timeout, .. } => {
@@ -65,21 +65,21 @@ pub(super) async fn run(client: &Client, command: QuotaCommand) -> Result<Output
         }
         QuotaCommand::Scans => {
             let answer = client.quotas().list_scans(v1::ListScansRequest {}).await?.into_inner();
-            Ok(Output::many(COLUMNS, answer.quotas.iter().map(shown).collect()))
+            Ok(Output::many(COLUMNS, answer.quotas.iter().map(to_json).collect()))
         }
     }
 }
 
-async fn get(client: &Client, username: &str) -> Result<v1::Quota, Failure> {
+async fn get(client: &Client, username: &str) -> Result<v1::Quota, CliError> {
     let request = v1::GetQuotaRequest { username: username.to_owned(), consistency: 0 };
     Ok(client.quotas().get_quota(request).await?.into_inner().quota.unwrap_or_default())
 }
 
-async fn scan(client: &Client, username: String, force: bool, wait: Option<Duration>) -> Result<Output, Failure> {
+async fn scan(client: &Client, username: String, force: bool, wait: Option<Duration>) -> Result<Output, CliError> {
     let request = v1::ScanQuotaRequest { username: username.clone(), request_id: client.request_id.clone(), force };
     let answer = client.quotas().scan_quota(request).await;
-    let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
-    let asked = answer.result.as_ref().map_or(0, |result| result.log_index);
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    let requested_index = answer.result.as_ref().map_or(0, |result| result.log_index);
     let mut output = Output::changed(&format!("a scan of {username} is requested"), answer.result);
     if force {
         output.notes.push(
@@ -88,21 +88,21 @@ async fn scan(client: &Client, username: String, force: bool, wait: Option<Durat
         );
     }
     let Some(wait) = wait else { return Ok(output) };
-    let request = v1::WatchScanRequest { username: username.clone(), after_log_index: asked };
-    let told = client.quotas().watch_scan(request).await?.into_inner();
-    if let Followed::Goes(progress) = progress::follow(&format!("scan of {username}"), told, wait).await? {
+    let request = v1::WatchScanRequest { username: username.clone(), after_log_index: requested_index };
+    let stream = client.quotas().watch_scan(request).await?.into_inner();
+    if let FollowOutcome::TimedOut(progress) = progress::follow(&format!("scan of {username}"), stream, wait).await? {
         let why = if progress.waits_for.is_empty() { progress.stage } else { progress.waits_for };
-        return Err(Failure::other(format!("the scan of {username} is not done after {} s: {why}", wait.as_secs())));
+        return Err(CliError::other(format!("the scan of {username} is not done after {} s: {why}", wait.as_secs())));
     }
     let quota = get(client, &username).await?;
-    if quota.last_scan_index <= asked {
-        return Err(Failure::other(format!("no scan of {username} is pending any more, and none was done")));
+    if quota.last_scan_index <= requested_index {
+        return Err(CliError::other(format!("no scan of {username} is pending any more, and none was done")));
     }
     output.notes.push(format!("scanned: {} bytes in {} files", quota.used_size, quota.used_files));
-    Ok(output.with(Data::One(shown(&quota))))
+    Ok(output.with(Data::One(to_json(&quota))))
 }
 
-async fn scan_all(client: &Client, force: bool) -> Result<Output, Failure> {
+async fn scan_all(client: &Client, force: bool) -> Result<Output, CliError> {
     let names = user::all(client, false, |user| user.username.clone()).await?;
     let ask = async |username: &String| {
         let request = v1::ScanQuotaRequest { username: username.clone(), request_id: String::new(), force };
@@ -117,8 +117,8 @@ async fn scan_all(client: &Client, force: bool) -> Result<Output, Failure> {
     Ok(Output::done(format!("scans of {} users are requested", names.len())))
 }
 
-async fn set(client: &Client, username: String, size: Option<u64>, files: Option<u64>) -> Result<Output, Failure> {
-    let mut change = user::Change::of(&username);
+async fn set(client: &Client, username: String, size: Option<u64>, files: Option<u64>) -> Result<Output, CliError> {
+    let mut change = user::UserEdit::of(&username);
     if let Some(bytes) = size {
         change.user.quota_size = bytes;
         change.mask.push("quota_size".to_owned());
@@ -130,7 +130,7 @@ async fn set(client: &Client, username: String, size: Option<u64>, files: Option
     user::update(client, change, &format!("quota of {username} is set")).await
 }
 
-fn shown(quota: &v1::Quota) -> Value {
+fn to_json(quota: &v1::Quota) -> Value {
     json!({
         "username": quota.username,
         "home_dir": quota.home_dir,

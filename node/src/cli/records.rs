@@ -7,7 +7,7 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
 
 macro_rules! noun {
@@ -48,7 +48,7 @@ macro_rules! noun {
             },
         }
 
-        pub(super) async fn $run(client: &Client, command: $command) -> Result<Output, Failure> {
+        pub(super) async fn $run(client: &Client, command: $command) -> Result<Output, CliError> {
             let request_id = client.request_id.clone();
             match command {
                 $command::Add { name, fields } => {
@@ -58,7 +58,7 @@ macro_rules! noun {
                     let answer = client.changed(client.$client().$create(request).await)?;
                     let output = Output::changed(&format!(concat!($word, " {} is created"), name), answer.result);
                     let row = $shown(&answer.$field.unwrap_or_default());
-                    Ok(output.with(Data::Drawn(row, String::new())))
+                    Ok(output.with(Data::Preformatted(row, String::new())))
                 }
                 $command::List => {
                     let (mut rows, mut token) = (Vec::new(), String::new());
@@ -84,7 +84,7 @@ macro_rules! noun {
                     let (mut record, mut paths) = (current, Vec::new());
                     fields.apply(&mut record, &mut paths)?;
                     if paths.is_empty() {
-                        return Err(Failure::usage("nothing to change: give an option, `--help` lists them"));
+                        return Err(CliError::usage("nothing to change: give an option, `--help` lists them"));
                     }
                     let request = v1::$update_request {
                         $field: Some(record),
@@ -95,7 +95,7 @@ macro_rules! noun {
                     let answer = client.changed(client.$client().$update(request).await)?;
                     let output = Output::changed(&format!(concat!($word, " {} is updated"), name), answer.result);
                     let row = $shown(&answer.$field.unwrap_or_default());
-                    Ok(output.with(Data::Drawn(row, String::new())))
+                    Ok(output.with(Data::Preformatted(row, String::new())))
                 }
                 $command::Remove { name, expected_revision } => {
                     let request = v1::$delete_request { name: name.clone(), expected_revision, request_id };
@@ -134,7 +134,7 @@ pub struct RoleFields {
 }
 
 impl RoleFields {
-    fn apply(self, role: &mut v1::Role, mask: &mut Vec<String>) -> Result<(), Failure> {
+    fn apply(self, role: &mut v1::Role, mask: &mut Vec<String>) -> Result<(), CliError> {
         describe(self.description, &mut role.description, mask);
         Ok(())
     }
@@ -151,7 +151,7 @@ pub struct FolderFields {
 }
 
 impl FolderFields {
-    fn apply(self, folder: &mut v1::Folder, mask: &mut Vec<String>) -> Result<(), Failure> {
+    fn apply(self, folder: &mut v1::Folder, mask: &mut Vec<String>) -> Result<(), CliError> {
         if let Some(path) = self.mapped_path {
             folder.mapped_path = path;
             mask.push("mapped_path".to_owned());
@@ -192,7 +192,7 @@ pub struct GroupFields {
 }
 
 impl GroupFields {
-    fn apply(self, group: &mut v1::Group, mask: &mut Vec<String>) -> Result<(), Failure> {
+    fn apply(self, group: &mut v1::Group, mask: &mut Vec<String>) -> Result<(), CliError> {
         describe(self.description, &mut group.description, mask);
         let settings = group.user_settings.get_or_insert_default();
         let before = settings.clone();
@@ -210,7 +210,7 @@ impl GroupFields {
                 Some((name, path)) if path.starts_with('/') => {
                     Ok(v1::Mount { name: name.to_owned(), virtual_path: path.to_owned(), ..Default::default() })
                 }
-                _ => Err(Failure::usage(format!("--mount {text}: expected FOLDER=/PATH"))),
+                _ => Err(CliError::usage(format!("--mount {text}: expected FOLDER=/PATH"))),
             };
             group.virtual_folders = self.mounts.iter().map(mount).collect::<Result<_, _>>()?;
             mask.push("virtual_folders".to_owned());

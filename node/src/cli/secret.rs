@@ -3,14 +3,14 @@
 use std::io::{IsTerminal, Read};
 use std::path::Path;
 
-use super::failure::Failure;
+use super::failure::CliError;
 
 /// The read limit. The cluster would refuse a longer password anyway.
 const MAX_BYTES: u64 = 4096;
 
 /// Reads a password from a file, or from stdin for `-`. Strips trailing line endings.
-pub(super) fn from_file(path: &Path) -> Result<String, Failure> {
-    let bad = |why: String| Failure::usage(format!("--password-file {}: {why}", path.display()));
+pub(super) fn from_file(path: &Path) -> Result<String, CliError> {
+    let bad = |why: String| CliError::usage(format!("--password-file {}: {why}", path.display()));
     let read = |from: &mut dyn Read| {
         let mut bytes = Vec::new();
         from.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
@@ -30,18 +30,18 @@ pub(super) fn from_file(path: &Path) -> Result<String, Failure> {
 }
 
 /// Prompts for a password and its confirmation. Returns `None` if the input is empty.
-pub(super) fn prompt(username: &str) -> Result<Option<String>, Failure> {
+pub(super) fn prompt(username: &str) -> Result<Option<String>, CliError> {
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage("no terminal to ask for a password: give --password-file FILE (- is stdin)"));
+        return Err(CliError::usage("no terminal to ask for a password: give --password-file FILE (- is stdin)"));
     }
     let ask =
-        |text: String| rpassword::prompt_password(text).map_err(|error| Failure::other(format!("password: {error}")));
+        |text: String| rpassword::prompt_password(text).map_err(|error| CliError::other(format!("password: {error}")));
     let first = ask(format!("Password for {username}: "))?;
     if first.is_empty() {
         return Ok(None);
     }
     if ask("Again: ".to_owned())? != first {
-        return Err(Failure::usage("the two passwords differ"));
+        return Err(CliError::usage("the two passwords differ"));
     }
     Ok(Some(first))
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::cluster;
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::Output;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -39,19 +39,19 @@ const COLUMNS: &[&str] = &[
     "cut_reason",
 ];
 
-pub(super) async fn run(client: &Client, command: SessionCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: SessionCommand) -> Result<Output, CliError> {
     match command {
         SessionCommand::List { user, stale } => list(client, user.unwrap_or_default(), stale).await,
         SessionCommand::Kill { id } => {
             let request = v1::KillSessionRequest { id: id.clone(), request_id: client.request_id.clone() };
             let answer = client.sessions().kill_session(request).await;
-            let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+            let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
             Ok(Output::changed(&format!("session {id} is ended"), answer.result))
         }
     }
 }
 
-async fn list(client: &Client, username: String, stale: bool) -> Result<Output, Failure> {
+async fn list(client: &Client, username: String, stale: bool) -> Result<Output, CliError> {
     let names = cluster::names(client).await;
     let mut rows = Vec::new();
     let mut page_token = String::new();
@@ -59,7 +59,7 @@ async fn list(client: &Client, username: String, stale: bool) -> Result<Output, 
         let consistency = super::user::consistency(stale);
         let request = v1::ListSessionsRequest { page_size: 1000, page_token, consistency, username: username.clone() };
         let page = client.sessions().list_sessions(request).await?.into_inner();
-        rows.extend(page.sessions.iter().map(|session| shown(session, &names)));
+        rows.extend(page.sessions.iter().map(|session| to_json(session, &names)));
         if page.next_page_token.is_empty() {
             return Ok(Output::many(COLUMNS, rows));
         }
@@ -67,7 +67,7 @@ async fn list(client: &Client, username: String, stale: bool) -> Result<Output, 
     }
 }
 
-fn shown(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
+fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
     json!({
         "id": session.id,
         "username": session.username,

@@ -79,7 +79,7 @@ impl Node {
         path.display().to_string()
     }
 
-    async fn run(&self, words: &[&str]) -> Result<Output, failure::Failure> {
+    async fn run(&self, words: &[&str]) -> Result<Output, failure::CliError> {
         let token = self.folder.path().join("token").display().to_string();
         let globals = ["flotilla", "--endpoint", &self.endpoint, "--token-file", &token];
         let line = Line::try_parse_from(globals.iter().chain(words)).expect("a line that clap takes");
@@ -348,9 +348,9 @@ async fn only_a_node_that_takes_no_connection_is_taken_to_have_ended() {
         answer.expect_err("no answer")
     };
     let refused = ask().await;
-    assert!(!super::cluster::nobody_listens(&refused), "{refused:?}");
+    assert!(!super::cluster::is_not_listening(&refused), "{refused:?}");
     node.stop.cancel();
-    let ended = async { while !super::cluster::nobody_listens(&ask().await) {} };
+    let ended = async { while !super::cluster::is_not_listening(&ask().await) {} };
     tokio::time::timeout(std::time::Duration::from_secs(30), ended).await.expect("its listener is gone");
 }
 
@@ -381,12 +381,12 @@ async fn people_give_and_read_dates_and_units() {
     let shown = node.run(&["user", "show", "fay"]).await.expect("shown");
     assert_eq!(value(&shown)["expiration_date"], 4_957_113_599_999u64);
     let table = shown.data.text(Format::Table);
-    for told in ["2127-01-31 23:59:59 UTC", "1.5 GiB", "10240 KB/s", "enabled", "unlimited"] {
-        assert!(table.contains(told), "{told}: {table}");
+    for expected in ["2127-01-31 23:59:59 UTC", "1.5 GiB", "10240 KB/s", "enabled", "unlimited"] {
+        assert!(table.contains(expected), "{expected}: {table}");
     }
     let unreadable = ["flotilla", "user", "update", "fay", "--expiration-date", "31.01.2127"];
-    let said = Line::try_parse_from(unreadable).err().expect("refused").to_string();
-    assert!(said.contains("write 2027-01-31"), "{said}");
+    let message = Line::try_parse_from(unreadable).err().expect("refused").to_string();
+    assert!(message.contains("write 2027-01-31"), "{message}");
 }
 
 #[tokio::test]
@@ -395,8 +395,8 @@ async fn each_address_that_fails_is_named() {
     let token = node.folder.path().join("token").display().to_string();
     let line = ["flotilla", "--endpoint", "http://127.0.0.1:1,127.0.0.1:2", "--token-file", &token, "ping"];
     let line = Line::try_parse_from(line).expect("a line that clap takes");
-    let said = execute(line.command, line.globals).await.expect_err("nobody is there").to_string();
-    assert!(said.contains("127.0.0.1:1: cannot") && said.contains("127.0.0.1:2: cannot"), "{said}");
+    let message = execute(line.command, line.globals).await.expect_err("nobody is there").to_string();
+    assert!(message.contains("127.0.0.1:1: cannot") && message.contains("127.0.0.1:2: cannot"), "{message}");
 }
 
 /// Connecting to a TLS listener without `https://` is a common mistake.
@@ -424,8 +424,8 @@ async fn a_missing_https_is_named() {
     std::fs::write(&token, "secret").expect("the token file");
     let line = ["flotilla", "--endpoint", &endpoint, "--token-file", &token.display().to_string(), "ping"];
     let line = Line::try_parse_from(line).expect("a line that clap takes");
-    let said = execute(line.command, line.globals).await.expect_err("it speaks TLS").to_string();
-    assert!(said.contains("write https:// before"), "{said}");
+    let message = execute(line.command, line.globals).await.expect_err("it speaks TLS").to_string();
+    assert!(message.contains("write https:// before"), "{message}");
 }
 
 #[tokio::test]

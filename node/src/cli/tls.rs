@@ -12,29 +12,29 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use super::Globals;
-use super::failure::Failure;
+use super::failure::CliError;
 
 /// Builds the TLS configuration for https endpoints.
-pub(super) fn client_config(globals: &Globals) -> Result<Arc<ClientConfig>, Failure> {
+pub(super) fn client_config(globals: &Globals) -> Result<Arc<ClientConfig>, CliError> {
     let Some(ca_file) = &globals.ca_file else {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "an https endpoint needs --ca-file FILE (or FLOTILLA_CA_FILE): the cluster's ca.pem, or the CAs of your own certificate",
         ));
     };
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let verifier = Believed::new(certificates("--ca-file", ca_file)?, &provider);
-    let verifier = verifier.map_err(|error| Failure::usage(format!("--ca-file {}: {error}", ca_file.display())))?;
+    let verifier = AdminCertVerifier::new(certificates("--ca-file", ca_file)?, &provider);
+    let verifier = verifier.map_err(|error| CliError::usage(format!("--ca-file {}: {error}", ca_file.display())))?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(|error| Failure::other(error.to_string()))?
+        .map_err(|error| CliError::other(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match (&globals.cert, &globals.key) {
         (Some(cert), Some(key)) => {
             let own = PrivateKeyDer::from_pem_file(key);
-            let own = own.map_err(|error| Failure::usage(format!("--key {}: {error}", key.display())))?;
+            let own = own.map_err(|error| CliError::usage(format!("--key {}: {error}", key.display())))?;
             let paired = builder.with_client_auth_cert(certificates("--cert", cert)?, own);
-            paired.map_err(|error| Failure::usage(format!("--cert {}: {error}", cert.display())))?
+            paired.map_err(|error| CliError::usage(format!("--cert {}: {error}", cert.display())))?
         }
         _ => builder.with_no_client_auth(),
     };
@@ -42,8 +42,8 @@ pub(super) fn client_config(globals: &Globals) -> Result<Arc<ClientConfig>, Fail
     Ok(Arc::new(config))
 }
 
-fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
-    let failed = |why: String| Failure::usage(format!("{flag} {}: {why}", file.display()));
+fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>, CliError> {
+    let failed = |why: String| CliError::usage(format!("{flag} {}: {why}", file.display()));
     let read = CertificateDer::pem_file_iter(file).and_then(|found| found.collect::<Result<Vec<_>, _>>());
     match read {
         Ok(found) if found.is_empty() => Err(failed("holds no PEM certificate".into())),
@@ -56,23 +56,23 @@ fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>,
 ///
 /// The certificate must be issued by a given CA, or be one of them. `openssl req -x509` marks its output as a CA.
 #[derive(Debug)]
-struct Believed {
-    given: Vec<CertificateDer<'static>>,
+struct AdminCertVerifier {
+    trusted: Vec<CertificateDer<'static>>,
     verifier: Arc<WebPkiServerVerifier>,
 }
 
-impl Believed {
-    fn new(given: Vec<CertificateDer<'static>>, provider: &Arc<CryptoProvider>) -> anyhow::Result<Believed> {
+impl AdminCertVerifier {
+    fn new(trusted: Vec<CertificateDer<'static>>, provider: &Arc<CryptoProvider>) -> anyhow::Result<AdminCertVerifier> {
         let mut roots = RootCertStore::empty();
-        given.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;
+        trusted.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider)).build()?;
-        Ok(Believed { given, verifier })
+        Ok(AdminCertVerifier { trusted, verifier })
     }
 }
 
 /// Checks the validity period and the name of a directly trusted certificate. The handshake proves possession of its
 /// key.
-fn verify_itself(leaf: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> Result<ServerCertVerified, Error> {
+fn verify_pinned(leaf: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> Result<ServerCertVerified, Error> {
     let unreadable = Error::InvalidCertificate(CertificateError::BadEncoding);
     let (_, parsed) = x509_parser::parse_x509_certificate(leaf).map_err(|_| unreadable)?;
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
@@ -86,7 +86,7 @@ fn verify_itself(leaf: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime
     Ok(ServerCertVerified::assertion())
 }
 
-impl ServerCertVerifier for Believed {
+impl ServerCertVerifier for AdminCertVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -97,8 +97,8 @@ impl ServerCertVerifier for Believed {
     ) -> Result<ServerCertVerified, Error> {
         let by_name = self.verifier.verify_server_cert(leaf, chain, name, ocsp, now);
         let unusual = matches!(&by_name, Err(Error::InvalidCertificate(CertificateError::Other(_))));
-        if unusual && self.given.contains(leaf) {
-            return verify_itself(leaf, name, now);
+        if unusual && self.trusted.contains(leaf) {
+            return verify_pinned(leaf, name, now);
         }
         let other_name = matches!(
             &by_name,
@@ -163,10 +163,10 @@ mod tests {
     fn a_certificate_that_signed_itself_is_believed_where_it_was_given_for_its_name_and_time() {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let (own, other) = (self_signed("192.0.2.1"), self_signed("192.0.2.1"));
-        let believed = Believed::new(vec![own.clone()], &provider).unwrap();
+        let verifier = AdminCertVerifier::new(vec![own.clone()], &provider).unwrap();
         let verify = |leaf: &CertificateDer<'_>, name: &str, now: UnixTime| {
             let name = ServerName::try_from(name.to_owned()).unwrap();
-            believed.verify_server_cert(leaf, &[], &name, &[], now).map(|_| ()).map_err(|error| error.to_string())
+            verifier.verify_server_cert(leaf, &[], &name, &[], now).map(|_| ()).map_err(|error| error.to_string())
         };
         verify(&own, "192.0.2.1", UnixTime::now()).unwrap();
         let wrong = verify(&own, "192.0.2.2", UnixTime::now()).unwrap_err();

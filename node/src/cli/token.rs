@@ -12,7 +12,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
 
 #[derive(Subcommand, Clone, Debug)]
@@ -50,14 +50,14 @@ pub enum TokenCommand {
     Delete { name: String },
 }
 
-pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output, CliError> {
     match command {
         TokenCommand::Create { name, permissions, expires_at, out } => {
             let may_all = permissions.is_empty();
             let permissions = if may_all { vec!["*".to_owned()] } else { permissions };
             let token = v1::Token { name, permissions, expires_at, ..v1::Token::default() };
             let made = create(client, token, out).await?;
-            Ok(if may_all { made.noting("it may do everything: --permission view_users narrows it") } else { made })
+            Ok(if may_all { made.with_note("it may do everything: --permission view_users narrows it") } else { made })
         }
         TokenCommand::List => {
             let answer = client.tokens().list_tokens(v1::ListTokensRequest {}).await?.into_inner();
@@ -72,7 +72,7 @@ pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output
             let rows = answer.tokens.iter().map(shown).collect();
             Ok(Output::many(&["name", "permissions", "expires_at", "revision"], rows))
         }
-        TokenCommand::Reset { .. } => Err(Failure::usage("a token is reset through a node's data folder")),
+        TokenCommand::Reset { .. } => Err(CliError::usage("a token is reset through a node's data folder")),
         TokenCommand::Delete { name } => {
             let request = v1::DeleteTokenRequest {
                 name: name.clone(),
@@ -80,7 +80,7 @@ pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output
                 ..Default::default()
             };
             let answer = client.tokens().delete_token(request).await;
-            let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+            let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
             Ok(Output::changed(&format!("token {name} is revoked"), answer.result))
         }
     }
@@ -92,36 +92,36 @@ pub(super) async fn reset(
     data: &Path,
     out: Option<PathBuf>,
     globals: super::Globals,
-) -> Result<Output, Failure> {
-    let endpoint = format!("{}{}", super::connect::LOCAL, data.join(crate::serve::LOCAL_SOCKET).display());
+) -> Result<Output, CliError> {
+    let endpoint = format!("{}{}", super::connect::UNIX_PREFIX, data.join(crate::serve::LOCAL_SOCKET).display());
     let client = Client::connect(&super::Globals { endpoint: Some(endpoint), token_file: None, ..globals }).await?;
-    let text = new_text(out.as_deref())?;
+    let text = generate_token(out.as_deref())?;
     let done = replace(&client, &name, &text).await;
-    given(done, &name, text, out)
+    token_output(done, &name, text, out)
 }
 
 /// Deletes the token and creates a new one with all permissions. The old one stays revoked even if creation fails.
-async fn replace(client: &Client, name: &str, text: &str) -> Result<Option<v1::ChangeResult>, Failure> {
+async fn replace(client: &Client, name: &str, text: &str) -> Result<Option<v1::ChangeResult>, CliError> {
     const AGAIN: &str = "run it again, with another --out";
     let request = v1::DeleteTokenRequest { name: name.to_owned(), ..Default::default() };
     match client.tokens().delete_token(request).await {
-        Err(status) if status.code() != tonic::Code::NotFound => return Err(Failure::of_secret(status, AGAIN)),
+        Err(status) if status.code() != tonic::Code::NotFound => return Err(CliError::of_secret(status, AGAIN)),
         _ => {}
     }
     let token = v1::Token { name: name.to_owned(), permissions: vec!["*".to_owned()], ..v1::Token::default() };
     store(client, token, text, AGAIN).await
 }
 
-async fn create(client: &Client, token: v1::Token, out: Option<PathBuf>) -> Result<Output, Failure> {
+async fn create(client: &Client, token: v1::Token, out: Option<PathBuf>) -> Result<Output, CliError> {
     let name = token.name.clone();
-    let text = new_text(out.as_deref())?;
+    let text = generate_token(out.as_deref())?;
     let again = format!("flotilla token remove {name}, then run it again, with another --out");
     let done = store(client, token, &text, &again).await;
-    given(done, &name, text, out)
+    token_output(done, &name, text, out)
 }
 
 /// Generates a token and writes it to `out`. Writing first ensures that the cluster never stores a token that was lost.
-fn new_text(out: Option<&Path>) -> Result<String, Failure> {
+fn generate_token(out: Option<&Path>) -> Result<String, CliError> {
     let text = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
     out.map(|path| write_secret(path, &text)).transpose()?;
     Ok(text)
@@ -132,22 +132,22 @@ async fn store(
     token: v1::Token,
     text: &str,
     again: &str,
-) -> Result<Option<v1::ChangeResult>, Failure> {
+) -> Result<Option<v1::ChangeResult>, CliError> {
     let hash = Sha256::digest(text.as_bytes()).to_vec();
     let request = v1::CreateTokenRequest { token: Some(token), hash, request_id: client.request_id.clone() };
     let answer = client.tokens().create_token(request).await;
-    answer.map(|answer| answer.into_inner().result).map_err(|status| Failure::of_secret(status, again))
+    answer.map(|answer| answer.into_inner().result).map_err(|status| CliError::of_secret(status, again))
 }
 
 /// Builds the output, which includes the token unless it went to a file. Removes that file after a definite failure.
-fn given(
-    done: Result<Option<v1::ChangeResult>, Failure>,
+fn token_output(
+    done: Result<Option<v1::ChangeResult>, CliError>,
     name: &str,
     text: String,
     out: Option<PathBuf>,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     if let (Err(failure), Some(path)) = (&done, &out)
-        && !failure.unknown
+        && !failure.outcome_unknown
     {
         // Best effort: a leftover file holds no valid token.
         let _ = std::fs::remove_file(path);
@@ -156,11 +156,11 @@ fn given(
     Ok(if out.is_some() { output } else { output.with(Data::Line(text)) })
 }
 
-fn write_secret(path: &Path, text: &str) -> Result<(), Failure> {
+fn write_secret(path: &Path, text: &str) -> Result<(), CliError> {
     let file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let written = file.and_then(|mut file| {
         file.write_all(format!("{text}\n").as_bytes())?;
         file.sync_all()
     });
-    written.map_err(|error| Failure::usage(format!("--out {}: {error}", path.display())))
+    written.map_err(|error| CliError::usage(format!("--out {}: {error}", path.display())))
 }

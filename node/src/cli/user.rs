@@ -10,10 +10,10 @@ use flotilla_proto::admin::v1;
 
 use self::key::KeyCommand;
 use super::connect::Client;
-use super::failure::Failure;
+use super::failure::CliError;
 use super::output::{Data, Output};
 use super::secret;
-use super::user_fields::{UserFields, shown};
+use super::user_fields::{UserFields, to_json};
 use crate::confirm::confirm;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -28,7 +28,7 @@ pub enum UserCommand {
         #[command(flatten)]
         fields: Box<UserFields>,
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
@@ -75,7 +75,7 @@ pub enum UserCommand {
     Passwd {
         username: String,
         #[command(flatten)]
-        password: PasswordFrom,
+        password: PasswordSource,
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
@@ -111,7 +111,7 @@ impl PasswordKind {
 /// The source of a password, which is never passed as an argument.
 #[derive(Args, Clone, Debug, Default)]
 #[group(multiple = false)]
-pub struct PasswordFrom {
+pub struct PasswordSource {
     /// File that holds the password; - is stdin.
     #[arg(long)]
     pub(super) password_file: Option<PathBuf>,
@@ -120,8 +120,8 @@ pub struct PasswordFrom {
     pub(super) no_password: bool,
 }
 
-impl PasswordFrom {
-    pub(super) fn read(&self, username: &str) -> Result<Option<String>, Failure> {
+impl PasswordSource {
+    pub(super) fn read(&self, username: &str) -> Result<Option<String>, CliError> {
         match (&self.password_file, self.no_password) {
             (_, true) => Ok(None),
             (Some(path), _) => secret::from_file(path).map(Some),
@@ -142,15 +142,15 @@ const COLUMNS: &[&str] = &[
     "revision",
 ];
 
-pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output, CliError> {
     match command {
         UserCommand::Add { username, fields, password, password_kind, disabled } => {
             add(client, username, *fields, (password, password_kind), disabled).await
         }
-        UserCommand::List { stale } => Ok(Output::many(COLUMNS, all(client, stale, shown).await?)),
-        UserCommand::Show { username } => Ok(Output::one(shown(&get(client, username).await?))),
+        UserCommand::List { stale } => Ok(Output::many(COLUMNS, all(client, stale, to_json).await?)),
+        UserCommand::Show { username } => Ok(Output::one(to_json(&get(client, username).await?))),
         UserCommand::Update { username, fields, enable, disable, expected_revision } => {
-            let mut change = Change { expected_revision, ..Change::of(&username) };
+            let mut change = UserEdit { expected_revision, ..UserEdit::of(&username) };
             if fields.has_filters() {
                 let current = get(client, username.clone()).await?;
                 change.user.filters = current.filters;
@@ -163,7 +163,7 @@ pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output,
                 change.mask.push("status".to_owned());
             }
             if change.mask.is_empty() {
-                return Err(Failure::usage("nothing to change: give an option, `--help` lists them"));
+                return Err(CliError::usage("nothing to change: give an option, `--help` lists them"));
             }
             confirm_dropped_store(client, &change).await?;
             update(client, change, &format!("user {username} is updated")).await
@@ -171,7 +171,7 @@ pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output,
         UserCommand::Remove { username, expected_revision } => remove(client, username, expected_revision).await,
         UserCommand::Passwd { username, password, password_kind } => {
             let password = password.read(&username)?;
-            let mut change = Change { mask: vec!["password".to_owned()], password, ..Change::of(&username) };
+            let mut change = UserEdit { mask: vec!["password".to_owned()], password, ..UserEdit::of(&username) };
             change.user.password_kind = password_kind.wire();
             update(client, change, &format!("password of {username} is changed")).await
         }
@@ -183,9 +183,9 @@ async fn add(
     client: &Client,
     username: String,
     fields: UserFields,
-    (password, kind): (PasswordFrom, PasswordKind),
+    (password, kind): (PasswordSource, PasswordKind),
     disabled: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let all = v1::Permissions { names: vec!["*".to_owned()] };
     let mut user =
         v1::User { username: username.clone(), permissions: [("/".to_owned(), all)].into(), ..Default::default() };
@@ -196,18 +196,18 @@ async fn add(
     }
     let password = password.read(&username)?;
     if password.is_none() && user.public_keys.is_empty() {
-        return Err(Failure::usage("a user needs a password or a public key to log in"));
+        return Err(CliError::usage("a user needs a password or a public key to log in"));
     }
     let request = v1::CreateUserRequest { user: Some(user), password, request_id: client.request_id.clone() };
     let answer = client.users().create_user(request).await;
-    let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
 }
 
 /// Requests confirmation if the update would drop the user's own store. An admin who may not read users only gets the
 /// warning in the response.
-async fn confirm_dropped_store(client: &Client, Change { user, mask, .. }: &Change) -> Result<(), Failure> {
-    let has_store = |user: &v1::User| shown(user)["filesystem"]["provider"].as_u64() > Some(0);
+async fn confirm_dropped_store(client: &Client, UserEdit { user, mask, .. }: &UserEdit) -> Result<(), CliError> {
+    let has_store = |user: &v1::User| to_json(user)["filesystem"]["provider"].as_u64() > Some(0);
     let leaves_store = mask.iter().any(|field| field == "home_dir" || field == "filesystem") && !has_store(user);
     if leaves_store && get(client, user.username.clone()).await.is_ok_and(|before| has_store(&before)) {
         confirm(&format!(
@@ -220,21 +220,21 @@ async fn confirm_dropped_store(client: &Client, Change { user, mask, .. }: &Chan
 }
 
 /// A partial update of a user.
-pub(super) struct Change {
+pub(super) struct UserEdit {
     pub(super) user: v1::User,
     pub(super) mask: Vec<String>,
     pub(super) password: Option<String>,
     pub(super) expected_revision: Option<u64>,
 }
 
-impl Change {
-    pub(super) fn of(username: &str) -> Change {
+impl UserEdit {
+    pub(super) fn of(username: &str) -> UserEdit {
         let user = v1::User { username: username.to_owned(), ..Default::default() };
-        Change { user, mask: Vec::new(), password: None, expected_revision: None }
+        UserEdit { user, mask: Vec::new(), password: None, expected_revision: None }
     }
 }
 
-pub(super) async fn update(client: &Client, change: Change, what: &str) -> Result<Output, Failure> {
+pub(super) async fn update(client: &Client, change: UserEdit, what: &str) -> Result<Output, CliError> {
     let request = v1::UpdateUserRequest {
         user: Some(change.user),
         update_mask: Some(FieldMask { paths: change.mask }),
@@ -243,25 +243,25 @@ pub(super) async fn update(client: &Client, change: Change, what: &str) -> Resul
         request_id: client.request_id.clone(),
     };
     let answer = client.users().update_user(request).await;
-    let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     Ok(with_user(Output::changed(what, answer.result), answer.user))
 }
 
-async fn remove(client: &Client, username: String, expected_revision: Option<u64>) -> Result<Output, Failure> {
+async fn remove(client: &Client, username: String, expected_revision: Option<u64>) -> Result<Output, CliError> {
     let request_id = client.request_id.clone();
     let request = v1::DeleteUserRequest { username: username.clone(), expected_revision, request_id };
     let answer = client.users().delete_user(request).await;
-    let answer = answer.map_err(|status| Failure::of_change(status, &client.request_id))?.into_inner();
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     Ok(Output::changed(&format!("user {username} is deleted"), answer.result))
 }
 
-pub(super) async fn get(client: &Client, username: String) -> Result<v1::User, Failure> {
+pub(super) async fn get(client: &Client, username: String) -> Result<v1::User, CliError> {
     let request = v1::GetUserRequest { username, consistency: 0 };
     Ok(client.users().get_user(request).await?.into_inner().user.unwrap_or_default())
 }
 
 /// Returns a row for each user, in the order of their names.
-pub(super) async fn all<T>(client: &Client, stale: bool, row: fn(&v1::User) -> T) -> Result<Vec<T>, Failure> {
+pub(super) async fn all<T>(client: &Client, stale: bool, row: fn(&v1::User) -> T) -> Result<Vec<T>, CliError> {
     let mut rows = Vec::new();
     let mut page_token = String::new();
     loop {
@@ -282,7 +282,7 @@ pub(super) fn consistency(stale: bool) -> i32 {
 /// Adds the user record to JSON and YAML output. The table format omits it.
 fn with_user(output: Output, user: Option<v1::User>) -> Output {
     match user {
-        Some(user) => output.with(Data::Drawn(shown(&user), String::new())),
+        Some(user) => output.with(Data::Preformatted(to_json(&user), String::new())),
         None => output,
     }
 }

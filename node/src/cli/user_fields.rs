@@ -10,7 +10,7 @@ use flotilla_auth::{key, text};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
-use super::failure::Failure;
+use super::failure::CliError;
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct UserFields {
@@ -85,10 +85,10 @@ struct FilterFields {
 
 impl UserFields {
     /// Sets the given fields and adds them to the update mask.
-    pub(super) fn apply(self, user: &mut v1::User, mask: &mut Vec<String>) -> Result<(), Failure> {
-        let mut set = Set { mask };
+    pub(super) fn apply(self, user: &mut v1::User, mask: &mut Vec<String>) -> Result<(), CliError> {
+        let mut set = FieldSetter { mask };
         set.field("home_dir", self.home_dir, &mut user.home_dir);
-        set.field("filesystem", self.filesystem_file.as_deref().map(text_of).transpose()?, &mut user.filesystem);
+        set.field("filesystem", self.filesystem_file.as_deref().map(read_text).transpose()?, &mut user.filesystem);
         set.field("max_sessions", self.max_sessions, &mut user.max_sessions);
         set.field("quota_size", self.quota_size, &mut user.quota_size);
         set.field("quota_files", self.quota_files, &mut user.quota_files);
@@ -115,11 +115,11 @@ impl UserFields {
     }
 }
 
-struct Set<'a> {
+struct FieldSetter<'a> {
     mask: &'a mut Vec<String>,
 }
 
-impl Set<'_> {
+impl FieldSetter<'_> {
     fn field<T>(&mut self, name: &str, given: Option<T>, into: &mut T) {
         if let Some(value) = given {
             *into = value;
@@ -153,10 +153,10 @@ impl FilterFields {
     }
 }
 
-fn permissions(given: &[String]) -> Result<Option<BTreeMap<String, v1::Permissions>>, Failure> {
+fn permissions(given: &[String]) -> Result<Option<BTreeMap<String, v1::Permissions>>, CliError> {
     let parse = |text: &String| {
         let (path, names) = text.split_once('=').ok_or_else(|| {
-            Failure::usage(format!("--permission {text:?}: not PATH=PERMISSIONS, for example /=list,download"))
+            CliError::usage(format!("--permission {text:?}: not PATH=PERMISSIONS, for example /=list,download"))
         })?;
         let names = names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();
         Ok((path.to_owned(), v1::Permissions { names }))
@@ -167,7 +167,7 @@ fn permissions(given: &[String]) -> Result<Option<BTreeMap<String, v1::Permissio
     given.iter().map(parse).collect::<Result<_, _>>().map(Some)
 }
 
-fn keys(files: &[PathBuf]) -> Result<Option<Vec<String>>, Failure> {
+fn keys(files: &[PathBuf]) -> Result<Option<Vec<String>>, CliError> {
     if files.is_empty() {
         return Ok(None);
     }
@@ -179,25 +179,25 @@ fn keys(files: &[PathBuf]) -> Result<Option<Vec<String>>, Failure> {
 }
 
 /// The size limit for a file of keys or settings, which normally has a few kilobytes.
-const MOST_KEYS_BYTES: u64 = 1 << 20;
+const MAX_INPUT_FILE_BYTES: u64 = 1 << 20;
 
 /// Reads a file's public keys as `authorized_keys` lines.
-pub(super) fn key_lines(file: &Path) -> Result<Vec<String>, Failure> {
-    key::file::read(&text_of(file)?).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
+pub(super) fn key_lines(file: &Path) -> Result<Vec<String>, CliError> {
+    key::file::read(&read_text(file)?).map_err(|error| CliError::usage(format!("{}: {error}", file.display())))
 }
 
-pub(super) fn text_of(file: &Path) -> Result<String, Failure> {
-    let bad = |why: String| Failure::usage(format!("{}: {why}", file.display()));
+pub(super) fn read_text(file: &Path) -> Result<String, CliError> {
+    let bad = |why: String| CliError::usage(format!("{}: {why}", file.display()));
     let mut bytes = Vec::new();
-    let read = std::fs::File::open(file).and_then(|file| file.take(MOST_KEYS_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| bad(error.to_string()))? as u64 > MOST_KEYS_BYTES {
+    let read = std::fs::File::open(file).and_then(|file| file.take(MAX_INPUT_FILE_BYTES + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| bad(error.to_string()))? as u64 > MAX_INPUT_FILE_BYTES {
         return Err(bad("longer than 1 MiB: too large for a file of keys or settings".to_owned()));
     }
     Ok(text::decode_commented(&bytes).map_err(|error| bad(error.to_string()))?.to_string())
 }
 
 /// Converts a user to JSON, with the REST API's names and units.
-pub(super) fn shown(user: &v1::User) -> Value {
+pub(super) fn to_json(user: &v1::User) -> Value {
     let permissions: serde_json::Map<String, Value> =
         user.permissions.iter().map(|(path, held)| (path.clone(), json!(held.names))).collect();
     let filters = user.filters.clone().unwrap_or_default();

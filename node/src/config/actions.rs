@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::check::Found;
+use super::check::ProblemCollector;
 
-const KNOWN: &str =
+const KNOWN_ACTIONS: &str =
     "upload download delete rename mkdir rmdir symlink hardlink ssh_cmd pre-upload pre-download pre-delete";
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -58,9 +58,13 @@ impl ActionsSection {
         self.hook.parse().ok().filter(|url: &http::Uri| matches!(url.scheme_str(), Some("http" | "https")))
     }
 
-    pub(super) fn check(&self, found: &mut Found<'_>) {
-        for unknown in self.execute_on.iter().filter(|action| !KNOWN.split(' ').any(|known| known == *action)) {
-            found.note("actions.execute_on", format!("{unknown:?} is not an action"), format!("choose from: {KNOWN}"));
+    pub(super) fn check(&self, found: &mut ProblemCollector<'_>) {
+        for unknown in self.execute_on.iter().filter(|action| !KNOWN_ACTIONS.split(' ').any(|known| known == *action)) {
+            found.note(
+                "actions.execute_on",
+                format!("{unknown:?} is not an action"),
+                format!("choose from: {KNOWN_ACTIONS}"),
+            );
         }
         for alone in self.execute_sync.difference(&self.execute_on) {
             found.note("actions.execute_sync", format!("{alone:?} would never run"), "name it in execute_on too");

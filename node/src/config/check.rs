@@ -8,19 +8,19 @@ use super::{AdminTlsSection, Config, Layers, ProxyProtocol};
 use crate::{addresses, admin_tls};
 
 /// The maximum drain time in seconds. It is slightly less than systemd grants for one timeout extension.
-const LONGEST_DRAIN: u32 = 3_600;
+const MAX_DRAIN_SECONDS: u32 = 3_600;
 /// The DNS suffix reserved for the nodes' internal names.
-const OF_NODES: &str = ".flotilla.invalid";
+const NODE_DNS_SUFFIX: &str = ".flotilla.invalid";
 
 /// Collects problems, each with the origin of its key.
-pub(super) struct Found<'a> {
+pub(super) struct ProblemCollector<'a> {
     layers: &'a Layers,
     pub problems: Vec<Problem>,
 }
 
-impl<'a> Found<'a> {
-    pub fn new(layers: &'a Layers) -> Found<'a> {
-        Found { layers, problems: Vec::new() }
+impl<'a> ProblemCollector<'a> {
+    pub fn new(layers: &'a Layers) -> ProblemCollector<'a> {
+        ProblemCollector { layers, problems: Vec::new() }
     }
 
     pub fn note(&mut self, key: &str, what: impl Into<String>, remedy: impl Into<String>) {
@@ -31,7 +31,7 @@ impl<'a> Found<'a> {
 
 /// Runs the checks that need no access to other files.
 pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
-    let mut found = Found::new(layers);
+    let mut found = ProblemCollector::new(layers);
     peers(config, &mut found);
     storages(config, &mut found);
     sftp(config, &mut found);
@@ -49,7 +49,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     found.problems
 }
 
-fn peers(config: &Config, found: &mut Found<'_>) {
+fn peers(config: &Config, found: &mut ProblemCollector<'_>) {
     if config.node.id == Some(0) {
         found.note("node.id", "0 is not a node id", "leave it out, or give the number that the data folder has");
     }
@@ -68,7 +68,7 @@ fn peers(config: &Config, found: &mut Found<'_>) {
     }
 }
 
-fn storages(config: &Config, found: &mut Found<'_>) {
+fn storages(config: &Config, found: &mut ProblemCollector<'_>) {
     if config.storage.is_empty() {
         found.note("storage", "no [[storage]]", "name at least one folder for files");
     }
@@ -98,7 +98,7 @@ fn storages(config: &Config, found: &mut Found<'_>) {
     }
 }
 
-fn sftp(config: &Config, found: &mut Found<'_>) {
+fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     let ranges = [
         ("sftp.trusted_proxies", &config.sftp.trusted_proxies),
         ("sftp.penalties.exempt", &config.sftp.penalties.exempt),
@@ -124,7 +124,7 @@ fn sftp(config: &Config, found: &mut Found<'_>) {
     if config.sftp.login_grace_seconds == 0 {
         found.note("sftp.login_grace_seconds", "0 leaves no time to log in", "give some seconds; 30 is usual");
     }
-    if config.sftp.drain_seconds > LONGEST_DRAIN {
+    if config.sftp.drain_seconds > MAX_DRAIN_SECONDS {
         let what = format!("{} is over an hour: a stop would seem to hang", config.sftp.drain_seconds);
         found.note("sftp.drain_seconds", what, "give at most 3600; 30 is usual");
     }
@@ -143,7 +143,7 @@ fn sftp(config: &Config, found: &mut Found<'_>) {
     }
 }
 
-fn admin(config: &Config, found: &mut Found<'_>) {
+fn admin(config: &Config, found: &mut ProblemCollector<'_>) {
     let Some(tls) = &config.admin.tls else {
         if !config.admin.listen.ip().is_loopback() {
             found.note(
@@ -165,7 +165,7 @@ fn admin(config: &Config, found: &mut Found<'_>) {
         _ => {}
     }
     for (number, name) in names.iter().enumerate() {
-        if !admin_tls::is_name(name) || name.ends_with(OF_NODES) {
+        if !admin_tls::is_name(name) || name.ends_with(NODE_DNS_SUFFIX) {
             let remedy = "give an IP address or a DNS name, without port";
             found.note(
                 &format!("admin.tls.names[{number}]"),
@@ -180,7 +180,7 @@ fn admin(config: &Config, found: &mut Found<'_>) {
 }
 
 /// Reports listeners that share an address and port.
-fn listeners(config: &Config, found: &mut Found<'_>) {
+fn listeners(config: &Config, found: &mut ProblemCollector<'_>) {
     let mut taken: BTreeMap<SocketAddr, String> = BTreeMap::new();
     for (key, address) in addresses::listeners(config).into_iter().filter(|(_, address)| address.port() != 0) {
         if let Some(other) = taken.insert(address, key.clone()) {
@@ -190,13 +190,13 @@ fn listeners(config: &Config, found: &mut Found<'_>) {
 }
 
 /// Returns warnings about values that are valid but probably unintended.
-pub fn doubts(config: &Config, layers: &Layers) -> Vec<Problem> {
-    let mut found = Found::new(layers);
-    if are_all(&config.sftp.trusted_proxies) {
+pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
+    let mut found = ProblemCollector::new(layers);
+    if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("sftp.trusted_proxies", what, "list only the balancers");
     }
-    if are_all(&config.sftp.penalties.exempt) {
+    if cover_all_addresses(&config.sftp.penalties.exempt) {
         let what = "every address is exempt: password guessing is not slowed down";
         found.note("sftp.penalties.exempt", what, "list only trusted addresses");
     }
@@ -204,7 +204,7 @@ pub fn doubts(config: &Config, layers: &Layers) -> Vec<Problem> {
 }
 
 /// Estimates from sample addresses whether the ranges cover all of IPv4 or all of IPv6.
-fn are_all(ranges: &[String]) -> bool {
+fn cover_all_addresses(ranges: &[String]) -> bool {
     const FOUR: [&str; 4] = ["9.9.9.9", "100.64.0.1", "169.254.0.1", "203.0.113.1"];
     const SIX: [&str; 4] = ["64:ff9b::1", "2001:db8::1", "4000::1", "fe80::1"];
     let ranges: Vec<flotilla_auth::Cidr> = ranges.iter().filter_map(|text| text.parse().ok()).collect();
@@ -218,7 +218,8 @@ mod tests {
 
     #[test]
     fn ranges_of_everybody_are_noticed_however_they_are_written() {
-        let are_all = |ranges: &[&str]| are_all(&ranges.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>());
+        let are_all =
+            |ranges: &[&str]| cover_all_addresses(&ranges.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>());
         assert!(are_all(&["0.0.0.0/0"]) && are_all(&["::/0"]) && are_all(&["10.0.0.0/8", "0.0.0.0/1", "128.0.0.0/1"]));
         assert!(!are_all(&[]) && !are_all(&["10.0.0.0/8", "192.0.2.1", "fd00::/8"]));
     }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use clap::Subcommand;
 
 use super::problem::Problems;
-use super::{Config, ConfigArgs, Loaded, check, look, service_user, show};
+use super::{Config, ConfigArgs, LoadedConfig, check, preflight, service_user, show};
 use crate::cli::Output;
 
 #[derive(Subcommand)]
@@ -32,11 +32,11 @@ pub fn run(command: ConfigCommand) -> Result<Output> {
         }
         ConfigCommand::Show(arguments) => {
             let loaded = arguments.load()?;
-            Ok(Output::drawn(show::as_json(&loaded)?, show::as_toml(&loaded)?))
+            Ok(Output::preformatted(show::as_json(&loaded)?, show::as_toml(&loaded)?))
         }
         ConfigCommand::Schema => {
             let schema = schemars::schema_for!(Config).to_value();
-            Ok(Output::drawn(schema.clone(), format!("{schema:#}\n")))
+            Ok(Output::preformatted(schema.clone(), format!("{schema:#}\n")))
         }
     }
 }
@@ -44,13 +44,15 @@ pub fn run(command: ConfigCommand) -> Result<Output> {
 /// Runs all checks as the service's user, who must also be able to read the configuration.
 fn check(arguments: &ConfigArgs, reload: bool) -> Result<()> {
     let data = arguments.load()?.config.node.data;
-    service_user::look(&data, || {
-        let Loaded { config, layers } = arguments.load().context("as the service's user, who owns the data folder")?;
-        let problems = if reload { look::at_reloadable(&config, &layers) } else { look::at_all(&config, &layers) };
+    service_user::run_as_owner(&data, || {
+        let LoadedConfig { config, layers } =
+            arguments.load().context("as the service's user, who owns the data folder")?;
+        let problems =
+            if reload { preflight::check_reloadable(&config, &layers) } else { preflight::check_all(&config, &layers) };
         if !problems.is_empty() {
             return Err(Problems(problems).into());
         }
-        let doubts = check::doubts(&config, &layers).into_iter().chain(look::ahead(&config, &layers));
+        let doubts = check::warnings(&config, &layers).into_iter().chain(preflight::expiry_warnings(&config, &layers));
         doubts.for_each(|doubt| eprintln!("warning: {doubt}"));
         Ok(())
     })?

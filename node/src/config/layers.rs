@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 use toml::{Spanned, Table, Value};
 
 /// The size limit for a configuration file, which is read into memory.
-const LARGEST_FILE: u64 = 1 << 20;
+const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Where a value was set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ impl Layers {
     /// Merges a file over the current layers.
     pub fn file(&mut self, file: &Path) -> Result<()> {
         let size = std::fs::metadata(file).with_context(|| format!("reading {}", file.display()))?.len();
-        ensure!(size <= LARGEST_FILE, "{}: {size} bytes is too large for a configuration file", file.display());
+        ensure!(size <= MAX_FILE_BYTES, "{}: {size} bytes is too large for a configuration file", file.display());
         let bytes = std::fs::read(file).with_context(|| format!("reading {}", file.display()))?;
         let text = flotilla_auth::text::decode(&bytes).with_context(|| format!("reading {}", file.display()))?;
         let spanned = DeTable::parse(&text).map_err(|error| {
@@ -55,7 +55,7 @@ impl Layers {
         let table = text.parse::<Table>().with_context(|| format!("{} is not valid TOML", file.display()))?;
         let mut origins = BTreeMap::new();
         note_table(spanned.get_ref(), "", &mut origins, &|at| Origin::File(file.to_owned(), line_of(&text, at)));
-        self.lay(table, origins);
+        self.overlay(table, origins);
         Ok(())
     }
 
@@ -115,11 +115,11 @@ impl Layers {
             value = Value::Table(Table::from_iter([(part.clone(), value)]));
         }
         let Value::Table(table) = value else { bail!("{origin}: no key given") };
-        self.lay(table, origins);
+        self.overlay(table, origins);
         Ok(())
     }
 
-    fn lay(&mut self, table: Table, origins: BTreeMap<String, Origin>) {
+    fn overlay(&mut self, table: Table, origins: BTreeMap<String, Origin>) {
         // Lists and scalars replace the old value. Tables are merged.
         let replaced = |old: &str| {
             origins.keys().any(|new| {

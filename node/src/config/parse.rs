@@ -10,13 +10,13 @@ use super::problem::{self, Problem, Problems};
 use super::{Config, check};
 
 /// The maximum number of deserialization attempts, which also bounds the list of errors.
-const MOST: usize = 100;
+const MAX_ATTEMPTS: usize = 100;
 /// A placeholder that parses as a string, a path and a socket address. Every required key is one of these or a table.
-const ANYTHING: &str = "127.0.0.1:0";
+const PLACEHOLDER_TEXT: &str = "127.0.0.1:0";
 
 /// The placeholders for an invalid value, in the order in which they are tried.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum StandIn {
+enum Placeholder {
     Nothing,
     Text,
     Table,
@@ -25,8 +25,8 @@ enum StandIn {
 pub fn parse(layers: &Layers) -> Result<Config, Problems> {
     let mut value = Value::Table(layers.table.clone());
     let mut unread: Vec<Problem> = Vec::new();
-    let mut tried: BTreeMap<String, StandIn> = BTreeMap::new();
-    for _ in 0..MOST {
+    let mut tried: BTreeMap<String, Placeholder> = BTreeMap::new();
+    for _ in 0..MAX_ATTEMPTS {
         let problem = match serde_path_to_error::deserialize(value.clone()) {
             Ok(config) => {
                 let mut problems = check::values(&config, layers);
@@ -45,10 +45,10 @@ pub fn parse(layers: &Layers) -> Result<Config, Problems> {
             unread.push(problem);
         }
         let next = match tried.get(&key) {
-            None => StandIn::Nothing,
-            Some(StandIn::Nothing) => StandIn::Text,
-            Some(StandIn::Text) => StandIn::Table,
-            Some(StandIn::Table) => break,
+            None => Placeholder::Nothing,
+            Some(Placeholder::Nothing) => Placeholder::Text,
+            Some(Placeholder::Text) => Placeholder::Table,
+            Some(Placeholder::Table) => break,
         };
         match put(&mut value, &key, next) {
             Some(put) => tried.insert(key, put),
@@ -65,30 +65,30 @@ fn is_within(key: &str, known: &str) -> bool {
 
 /// Puts a placeholder at `key` and returns the one used, which is `Text` if the value cannot be removed. Returns `None`
 /// if the path does not exist.
-fn put(value: &mut Value, key: &str, stand_in: StandIn) -> Option<StandIn> {
+fn put(value: &mut Value, key: &str, placeholder: Placeholder) -> Option<Placeholder> {
     let mut path: Vec<Step<'_>> = steps(key).collect();
     let last = path.pop()?;
     let around = path.into_iter().try_fold(value, |value, step| match step {
         Step::Key(name) => value.as_table_mut()?.get_mut(name),
         Step::Item(number) => value.as_array_mut()?.get_mut(number),
     })?;
-    let made = |stand_in| match stand_in {
-        StandIn::Table => Value::Table(Table::new()),
-        _ => Value::String(ANYTHING.to_owned()),
+    let made = |placeholder| match placeholder {
+        Placeholder::Table => Value::Table(Table::new()),
+        _ => Value::String(PLACEHOLDER_TEXT.to_owned()),
     };
     match (last, around) {
         (Step::Key(name), Value::Table(table)) => {
-            if stand_in == StandIn::Nothing && table.remove(name).is_some() {
-                return Some(StandIn::Nothing);
+            if placeholder == Placeholder::Nothing && table.remove(name).is_some() {
+                return Some(Placeholder::Nothing);
             }
-            let stand_in = stand_in.max(StandIn::Text);
-            table.insert(name.to_owned(), made(stand_in));
-            Some(stand_in)
+            let placeholder = placeholder.max(Placeholder::Text);
+            table.insert(name.to_owned(), made(placeholder));
+            Some(placeholder)
         }
         (Step::Item(number), Value::Array(items)) => {
-            let stand_in = stand_in.max(StandIn::Text);
-            *items.get_mut(number)? = made(stand_in);
-            Some(stand_in)
+            let placeholder = placeholder.max(Placeholder::Text);
+            *items.get_mut(number)? = made(placeholder);
+            Some(placeholder)
         }
         _ => None,
     }

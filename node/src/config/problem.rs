@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::kind;
 use super::layers::{Layers, Origin};
+use super::type_errors;
 
 /// A configuration error, with its origin and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub fn of_serde(layers: &Layers, path: &str, error: &toml::de::Error) -> Problem
         return problem(below(name), "missing", format!("add `{name} = …` to {section}"));
     }
     let remedy = "see docs/configuration.md for valid values".to_owned();
-    let what = kind::wrong(path, layers.value(path), text);
+    let what = type_errors::reword(path, layers.value(path), text);
     problem(if path.is_empty() { "(file)".into() } else { path.to_owned() }, what.as_deref().unwrap_or(text), remedy)
 }
 

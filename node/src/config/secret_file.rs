@@ -19,10 +19,10 @@ pub fn check(key: &str, file: &Path) -> Result<()> {
     let mode = found.permissions().mode() & 0o777;
     let roots = found.uid() == 0 && !rustix::process::geteuid().is_root();
     let open_to = if roots { mode & 0o037 } else { mode & 0o077 };
-    let most = if roots { "0640" } else { "0600" };
+    let max = if roots { "0640" } else { "0600" };
     ensure!(
         open_to == 0,
-        "{key} = {}: mode {mode:04o} exposes the secret to other users: chmod {most} {}",
+        "{key} = {}: mode {mode:04o} exposes the secret to other users: chmod {max} {}",
         file.display(),
         file.display()
     );

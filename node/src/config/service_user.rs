@@ -9,18 +9,18 @@ use rustix::fs::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 /// Runs the closure. For root, it runs on a thread that has switched to the data folder's owner.
-pub fn look<T: Send>(data: &Path, look: impl FnOnce() -> T + Send) -> Result<T> {
+pub fn run_as_owner<T: Send>(data: &Path, check: impl FnOnce() -> T + Send) -> Result<T> {
     let owner = std::fs::metadata(data).map(|found| (found.uid(), found.gid()));
     match owner {
         Ok((uid, gid)) if uid != 0 && rustix::process::geteuid().is_root() => std::thread::scope(|threads| {
-            let looking = threads.spawn(move || {
+            let worker = threads.spawn(move || {
                 become_user(uid, gid)
                     .with_context(|| format!("switching to uid {uid}, which owns {}", data.display()))?;
-                Ok(look())
+                Ok(check())
             });
-            looking.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         }),
-        _ => Ok(look()),
+        _ => Ok(check()),
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use toml::{Table, Value};
 
-use super::{Config, Loaded};
+use super::{Config, LoadedConfig};
 
 /// Returns every key with its value. A list counts as one value.
 pub fn flat(config: &Config) -> Result<BTreeMap<String, Value>> {
@@ -31,7 +31,7 @@ fn flatten(table: &Table, under: &str, keys: &mut BTreeMap<String, Value>) {
 }
 
 /// Formats the configuration as valid TOML, with each value's origin in a comment. Secret files are not read.
-pub fn as_toml(loaded: &Loaded) -> Result<String> {
+pub fn as_toml(loaded: &LoadedConfig) -> Result<String> {
     let keys = flat(&loaded.config)?;
     let lines: Vec<(String, String)> =
         keys.iter().map(|(key, value)| (format!("{key} = {value}"), loaded.layers.set_at(key).to_string())).collect();
@@ -40,7 +40,7 @@ pub fn as_toml(loaded: &Loaded) -> Result<String> {
 }
 
 /// Formats the configuration as `[{"key","value","origin"}]`.
-pub fn as_json(loaded: &Loaded) -> Result<serde_json::Value> {
+pub fn as_json(loaded: &LoadedConfig) -> Result<serde_json::Value> {
     let keys = flat(&loaded.config)?;
     let row = |(key, value): (&String, &Value)| {
         anyhow::Ok(json!({

@@ -37,7 +37,7 @@ impl Folder {
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::fs::write(file, text).unwrap();
     }
-    fn load(&self, environment: &[(&str, &str)], flags: &[&str]) -> Result<Loaded> {
+    fn load(&self, environment: &[(&str, &str)], flags: &[&str]) -> Result<LoadedConfig> {
         let environment = environment.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
         super::load(&self.0.path().join("flotilla.toml"), environment, &flags)
@@ -48,7 +48,7 @@ impl Folder {
 }
 
 /// Returns the error from loading `text`, without the temporary folder's path.
-fn said(text: &str) -> String {
+fn load_error(text: &str) -> String {
     let folder = Folder::with(text);
     folder.error().replace(&format!("{}/", folder.0.path().display()), "")
 }
@@ -63,10 +63,10 @@ fn minimal_file_is_enough() {
 #[test]
 fn unknown_key_is_named_with_its_line_and_the_nearest_known_one() {
     let text = MINIMAL.replace("id = 1\n", "id = 1\nidd = 2\n");
-    assert_eq!(said(&text), "flotilla.toml:3: node.idd: unknown key: did you mean `id`?");
+    assert_eq!(load_error(&text), "flotilla.toml:3: node.idd: unknown key: did you mean `id`?");
     let text = format!("{MINIMAL}[log]\ncolour = true\n");
     assert_eq!(
-        said(&text),
+        load_error(&text),
         "flotilla.toml:20: log.colour: unknown key: remove it; known here: level, file, requests, compat"
     );
 }
@@ -74,13 +74,13 @@ fn unknown_key_is_named_with_its_line_and_the_nearest_known_one() {
 #[test]
 fn unknown_key_in_a_list_is_named_with_its_place() {
     let text = format!("{MINIMAL}paht = \"/x\"\n");
-    assert_eq!(said(&text), "flotilla.toml:19: storage[0].paht: unknown key: did you mean `path`?");
+    assert_eq!(load_error(&text), "flotilla.toml:19: storage[0].paht: unknown key: did you mean `path`?");
 }
 
 #[test]
 fn missing_key_is_named_with_its_section() {
     let text = MINIMAL.replace("data = \"/var/lib/flotilla\"\n", "");
-    assert_eq!(said(&text), "flotilla.toml:1: node.data: missing: add `data = …` to [node]");
+    assert_eq!(load_error(&text), "flotilla.toml:1: node.data: missing: add `data = …` to [node]");
 }
 
 #[test]
@@ -90,39 +90,39 @@ fn algorithms_are_one_of_two_lists_and_sessions_at_rest_have_a_quarter_of_an_hou
         (sftp.algorithms, sftp.limits().unwrap().idle),
         (flotilla_ssh::Algorithms::Strict, Duration::from_secs(900))
     );
-    let said = said(&format!("{MINIMAL}[sftp]\nalgorithms = \"old\"\n"));
-    assert!(said.starts_with("flotilla.toml:20: sftp.algorithms:") && said.contains("`strict`"), "{said}");
+    let message = load_error(&format!("{MINIMAL}[sftp]\nalgorithms = \"old\"\n"));
+    assert!(message.starts_with("flotilla.toml:20: sftp.algorithms:") && message.contains("`strict`"), "{message}");
 }
 
 #[test]
 fn value_of_a_wrong_kind_is_named_with_what_was_expected() {
     let text = format!("{MINIMAL}[sftp]\nmax_connections = \"many\"\n");
-    let said = said(&text);
-    assert!(said.starts_with("flotilla.toml:20: sftp.max_connections: invalid type: string \"many\""), "{said}");
-    assert!(said.contains("expected a number: "), "{said}");
+    let message = load_error(&text);
+    assert!(message.starts_with("flotilla.toml:20: sftp.max_connections: invalid type: string \"many\""), "{message}");
+    assert!(message.contains("expected a number: "), "{message}");
     let text = format!("{MINIMAL}[sftp]\nlogin_grace_seconds = \"30s\"\ndrain_seconds = -1\n");
-    let lines = self::said(&text);
+    let lines = self::load_error(&text);
     let lines: Vec<&str> = lines.lines().collect();
     assert!(lines[0].contains("expected a number of seconds: "), "{lines:?}");
     assert!(lines[1].contains("integer `-1`, expected a number of seconds that is not below 0"), "{lines:?}");
     let text = MINIMAL.replace("listen = \"127.0.0.1:8082\"", "listen = \"nowhere\"");
-    let said = self::said(&text);
-    assert!(said.starts_with("flotilla.toml:7: peers.listen:") && said.contains("address"), "{said}");
+    let message = self::load_error(&text);
+    assert!(message.starts_with("flotilla.toml:7: peers.listen:") && message.contains("address"), "{message}");
 }
 
 #[test]
 fn where_a_table_belongs_it_is_asked_for_in_the_files_own_words() {
-    let text = said(&format!("{MINIMAL}[sftp]\nlisten = [\"127.0.0.1:2022\"]\n"));
+    let text = load_error(&format!("{MINIMAL}[sftp]\nlisten = [\"127.0.0.1:2022\"]\n"));
     assert!(text.starts_with("flotilla.toml:20: sftp.listen[0]: invalid type: string \"127.0.0.1:2022\""), "{text}");
     assert!(text.contains("expected a table such as { address = \"0.0.0.0:2022\" }"), "{text}");
-    let text = said(&format!("log = 3\n{MINIMAL}"));
+    let text = load_error(&format!("log = 3\n{MINIMAL}"));
     assert!(text.contains("log: invalid type: integer `3`, expected a table of keys"), "{text}");
 }
 
 #[test]
 fn broken_toml_is_named_with_its_line() {
-    let said = said(&MINIMAL.replace("id = 1", "id = "));
-    assert!(said.starts_with("flotilla.toml:2: not valid TOML"), "{said}");
+    let message = load_error(&MINIMAL.replace("id = 1", "id = "));
+    assert!(message.starts_with("flotilla.toml:2: not valid TOML"), "{message}");
 }
 
 #[test]
@@ -131,14 +131,14 @@ fn all_wrong_values_are_named_at_once() {
         "{}[sftp]\ntrusted_proxies = [\"10.0.0.0/8\", \"proxy\"]\nmax_connections = 0\n[admin]\nlisten = \"0.0.0.0:8080\"\n",
         MINIMAL.replace("/srv/files", "srv/files")
     );
-    let said = said(&text);
-    let lines: Vec<&str> = said.lines().collect();
-    assert_eq!(lines.len(), 4, "{said}");
+    let message = load_error(&text);
+    let lines: Vec<&str> = message.lines().collect();
+    assert_eq!(lines.len(), 4, "{message}");
     assert_eq!(lines[0], "flotilla.toml:18: storage[0].path: srv/files is not absolute: begin it with /");
-    assert!(lines[1].starts_with("flotilla.toml:20: sftp.trusted_proxies[1]: \"proxy\""), "{said}");
-    assert!(lines[2].starts_with("flotilla.toml:21: sftp.max_connections: 0 admits nobody"), "{said}");
-    assert!(lines[3].starts_with("flotilla.toml:23: admin.listen: 0.0.0.0:8080 is not loopback"), "{said}");
-    assert!(lines[3].contains("[admin.tls]"), "{said}");
+    assert!(lines[1].starts_with("flotilla.toml:20: sftp.trusted_proxies[1]: \"proxy\""), "{message}");
+    assert!(lines[2].starts_with("flotilla.toml:21: sftp.max_connections: 0 admits nobody"), "{message}");
+    assert!(lines[3].starts_with("flotilla.toml:23: admin.listen: 0.0.0.0:8080 is not loopback"), "{message}");
+    assert!(lines[3].contains("[admin.tls]"), "{message}");
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn mistakes_of_every_kind_are_named_at_once_and_nothing_that_only_follows_from_t
          trusted_proxies = 7\nmax_connections = 0\nidle = 3\n[admin]\nlisten = \"0.0.0.0:80800\"\ntls = true\n",
         MINIMAL.replace("data = \"/var/lib/flotilla\"\n", "")
     );
-    let said = said(&text);
-    let lines: Vec<&str> = said.lines().map(|line| line.strip_prefix("flotilla.toml:").unwrap()).collect();
+    let message = load_error(&text);
+    let lines: Vec<&str> = message.lines().map(|line| line.strip_prefix("flotilla.toml:").unwrap()).collect();
     let expected = [
         "1: node.data: missing: add `data = …` to [node]",
         "19: sftp.listen[0].address: \"10.0.0.300\" is not an IP address",
@@ -161,7 +161,7 @@ fn mistakes_of_every_kind_are_named_at_once_and_nothing_that_only_follows_from_t
         "24: admin.listen: 80800 is not a port (1 to 65535)",
         "25: admin.tls: invalid type: boolean `true`, expected a table of keys",
     ];
-    assert_eq!(lines.len(), expected.len(), "{said}");
+    assert_eq!(lines.len(), expected.len(), "{message}");
     for (line, expected) in lines.iter().zip(expected) {
         assert!(line.starts_with(expected), "{line}\n{expected}");
     }
@@ -171,22 +171,23 @@ fn mistakes_of_every_kind_are_named_at_once_and_nothing_that_only_follows_from_t
 fn a_name_for_the_certificate_is_an_address_or_a_dns_name_that_is_no_nodes_own() {
     let names = |names: &str| format!("{MINIMAL}[admin.tls]\nnames = [{names}]\n");
     Folder::with(&names("\"sftp1.example.net\", \"192.0.2.1\", \"2001:db8::1\"")).load(&[], &[]).unwrap();
-    let said = said(&names("\"sftp1:8080\", \"ok\", \"*.example.net\", \"node-2.flotilla.invalid\", \"dot.\""));
-    let wrong: Vec<&str> = said.lines().filter_map(|line| line.split(": ").nth(1)).collect();
-    assert_eq!(wrong, [0, 2, 3, 4].map(|number| format!("admin.tls.names[{number}]")), "{said}");
+    let message =
+        load_error(&names("\"sftp1:8080\", \"ok\", \"*.example.net\", \"node-2.flotilla.invalid\", \"dot.\""));
+    let wrong: Vec<&str> = message.lines().filter_map(|line| line.split(": ").nth(1)).collect();
+    assert_eq!(wrong, [0, 2, 3, 4].map(|number| format!("admin.tls.names[{number}]")), "{message}");
 }
 
 #[test]
 fn listeners_on_one_port_are_named() {
-    let said = said(&format!("{MINIMAL}[health]\nlisten = \"127.0.0.1:8080\"\n"));
-    assert!(said.contains("health.listen: 127.0.0.1:8080 is also used by admin.listen"), "{said}");
+    let message = load_error(&format!("{MINIMAL}[health]\nlisten = \"127.0.0.1:8080\"\n"));
+    assert!(message.contains("health.listen: 127.0.0.1:8080 is also used by admin.listen"), "{message}");
 }
 
 #[test]
 fn key_without_its_certificate_is_named() {
-    let said = said(&format!("{MINIMAL}[admin.tls]\nkey_file = \"x\"\nrequire_client_certificate = true\n"));
-    assert!(said.contains("admin.tls.certificate_file: required with key_file"), "{said}");
-    assert!(said.contains("admin.tls.client_ca_file: missing"), "{said}");
+    let message = load_error(&format!("{MINIMAL}[admin.tls]\nkey_file = \"x\"\nrequire_client_certificate = true\n"));
+    assert!(message.contains("admin.tls.certificate_file: required with key_file"), "{message}");
+    assert!(message.contains("admin.tls.client_ca_file: missing"), "{message}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 /// The step between the offsets that are tried if none is given.
 const STEP: u16 = 1_000;
-const HIGHEST_OFFSET: u16 = 50_000;
+const MAX_OFFSET: u16 = 50_000;
 
 pub(super) struct Ports {
     pub sftp: u16,
@@ -23,14 +23,14 @@ impl Ports {
 /// Returns an offset at which all ports are free. Tries only `wanted` if given, and otherwise finds the lowest.
 pub(super) fn free_offset(nodes: u16, wanted: Option<u16>) -> Result<u16> {
     if let Some(offset) = wanted {
-        ensure!(offset <= HIGHEST_OFFSET, "--port-offset {offset}: at most {HIGHEST_OFFSET}");
+        ensure!(offset <= MAX_OFFSET, "--port-offset {offset}: at most {MAX_OFFSET}");
         return match occupied(nodes, offset) {
             Some(port) => bail!("{port} is occupied (another cluster? --port-offset)"),
             None => Ok(offset),
         };
     }
     let Some(port) = occupied(nodes, 0) else { return Ok(0) };
-    let mut others = (1..=HIGHEST_OFFSET / STEP).map(|step| step * STEP);
+    let mut others = (1..=MAX_OFFSET / STEP).map(|step| step * STEP);
     let free = others.find(|offset| occupied(nodes, *offset).is_none()).context("no port offset has all ports free")?;
     eprintln!("{port} is occupied: all ports are {free} higher (choose others with --port-offset)");
     Ok(free)

@@ -6,23 +6,23 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 
-use super::{Facts, Unreached};
+use super::{DeliveryFailure, HookPayload};
 
-pub(super) async fn run(program: &str, facts: &Facts) -> Result<()> {
+pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
     let mut command = Command::new(program);
     command.env_clear().env("PATH", "/usr/local/bin:/usr/bin:/bin");
     command.envs(facts.variables("SFTPGO")).envs(facts.variables("FLOTILLA"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
-    let mut group = Group(command.spawn().with_context(|| program.to_owned()).context(Unreached)?);
+    let mut group = ProcessGroup(command.spawn().with_context(|| program.to_owned()).context(DeliveryFailure)?);
     let status = group.0.wait().await?;
     ensure!(status.success(), "{program} ended with {status}");
     Ok(())
 }
 
 /// Kills the hook's whole process group if it is dropped while the hook runs.
-struct Group(Child);
+struct ProcessGroup(Child);
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             let _ = kill_process_group(leader, Signal::KILL);

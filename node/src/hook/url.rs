@@ -11,7 +11,7 @@ use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use percent_encoding::percent_decode_str;
 
-use super::{Facts, Unreached};
+use super::{DeliveryFailure, HookPayload};
 use crate::config::{ActionsSection, secret_file};
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Endpoint {
     }
 
     /// Posts the payload. Ignores the response body and does not follow redirects.
-    pub async fn post(&self, facts: &Facts) -> Result<()> {
+    pub async fn post(&self, facts: &HookPayload) -> Result<()> {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));
         request.headers_mut().into_iter().for_each(|all| all.extend(self.headers.clone()));
@@ -47,10 +47,10 @@ impl Endpoint {
         match self.client.request(request.body(body)?).await.map(|answer| answer.status()) {
             Ok(status) if status.is_success() => Ok(()),
             Ok(busy @ (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)) => {
-                Err(anyhow!(busy).context(Unreached))
+                Err(anyhow!(busy).context(DeliveryFailure))
             }
             Ok(status) => bail!("the hook answered {status}"),
-            Err(error) if error.is_connect() => Err(error).context(Unreached),
+            Err(error) if error.is_connect() => Err(error).context(DeliveryFailure),
             Err(error) => Err(error.into()),
         }
     }

@@ -60,7 +60,7 @@ pub(super) fn check_pins(config: &Config, member: &Member) -> Result<()> {
 /// Runs `cluster recover`, which turns a surviving node into a cluster of one.
 pub fn recover(config: &std::path::Path) -> Result<flotilla_raft::RecoveryReport> {
     let config = ConfigArgs::of(config).load()?.config;
-    crate::owner::act_awaiting(&config.node.data, async {
+    crate::owner::block_on(&config.node.data, async {
         let identity = Identity::open(&config.node.data)?;
         check_pins(&config, &identity.member)?;
         Ok(flotilla_raft::recover(&raft_config(&config, &identity)?).await?)

@@ -9,13 +9,13 @@ use flotilla_raft::{Handle, RaftNode};
 use flotilla_session::{Core, CoreConfig, StoragePaths};
 
 use super::consensus::{check_pins, raft_config};
+use crate::authority::ClusterAuthority;
 use crate::config::Config;
-use crate::desk::NodeDesk;
-use crate::hook::Places;
+use crate::hook::FileLocator;
 use crate::identity::Identity;
 use crate::readiness::NodeReadiness;
 use crate::secrets::Keyring;
-use crate::stores::{Stores, UsersStores};
+use crate::stores::{Stores, UserStores};
 
 /// The parts of a node that its listeners use.
 pub(super) struct NodeServices {
@@ -23,8 +23,8 @@ pub(super) struct NodeServices {
     pub keyring: Arc<Keyring>,
     pub handle: Handle,
     pub cluster: Arc<dyn Cluster>,
-    pub vault: Arc<NodeDesk>,
-    pub user_stores: Arc<UsersStores>,
+    pub vault: Arc<ClusterAuthority>,
+    pub user_stores: Arc<UserStores>,
     pub core: Arc<Core>,
     pub readiness: Arc<NodeReadiness>,
 }
@@ -39,10 +39,10 @@ impl NodeServices {
         let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
         let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
         let cluster_id = identity.member.cluster_id.clone();
-        let user_stores = Arc::new(UsersStores { stores, keyring: Arc::clone(&keyring), cluster_id });
+        let user_stores = Arc::new(UserStores { stores, keyring: Arc::clone(&keyring), cluster_id });
         let (raft, handle) = RaftNode::start(raft_config(config, &identity)?).await.context("starting consensus")?;
         let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
-        let vault = Arc::new(NodeDesk {
+        let vault = Arc::new(ClusterAuthority {
             handle: handle.clone(),
             identity: Arc::clone(&identity),
             keyring: Arc::clone(&keyring),
@@ -60,8 +60,8 @@ impl NodeServices {
     }
 }
 
-fn core_config(config: &Config, user_stores: &Arc<UsersStores>, cluster: &Arc<dyn Cluster>) -> Result<CoreConfig> {
-    let locations = Places::new(&config.storage, Arc::clone(user_stores), Arc::clone(cluster));
+fn core_config(config: &Config, user_stores: &Arc<UserStores>, cluster: &Arc<dyn Cluster>) -> Result<CoreConfig> {
+    let locations = FileLocator::new(&config.storage, Arc::clone(user_stores), Arc::clone(cluster));
     Ok(CoreConfig {
         actions: crate::hook::actions(&config.actions, locations)?,
         reviews_uploads: config.actions.execute_sync.contains("upload") && !config.actions.publish_first,

@@ -20,7 +20,7 @@ use super::signals::StopSignals;
 use super::{LOCAL_SOCKET, RunningNode};
 use crate::bootstrap::{Bootstrap, parse_host_keys};
 use crate::config::{Config, ConfigArgs};
-use crate::reload::{Reloader, Running};
+use crate::reload::{Reloader, RunningConfig};
 use crate::telemetry::Logs;
 use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
 
@@ -39,18 +39,18 @@ impl RunningNode {
         let (services, raft) = NodeServices::start(config).await?;
         let NodeServices { identity, keyring, handle, cluster, vault, readiness, .. } = &services;
         gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
-        let status_updates = tokio::spawn(notify::follow(Arc::clone(readiness)));
+        let status_updates = tokio::spawn(notify::report_readiness(Arc::clone(readiness)));
 
         let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
         let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
-        stop.interruptible(Bootstrap::once(&identity.bootstrap_file(), cluster)).await?;
+        stop.interruptible(Bootstrap::apply_once(&identity.bootstrap_file(), cluster)).await?;
         handle.set_join_handler(Arc::clone(vault) as _);
         let cluster_id = identity.member.cluster_id.clone();
         let (host_keys, revision) = stop.interruptible(wait_host_keys(handle, keyring, &cluster_id)).await?;
 
-        let running = Arc::new(Running::new(config.clone()));
+        let running = Arc::new(RunningConfig::new(config.clone()));
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls }.run(hangup));

@@ -59,7 +59,7 @@ pub struct Filesystem {
 }
 
 #[derive(Deserialize)]
-struct Common {
+struct CommonSettings {
     #[serde(default)]
     key_prefix: String,
     upload_part_size: Option<u64>,
@@ -81,19 +81,19 @@ fn typed<T: serde::de::DeserializeOwned>(settings: &Value) -> Result<T, String> 
 }
 
 impl Filesystem {
-    pub fn read(said: &Value, before: Option<&Filesystem>) -> Result<Self, String> {
+    pub fn read(input: &Value, before: Option<&Filesystem>) -> Result<Self, String> {
         let provider =
-            [Provider::S3, Provider::Swift, Provider::Tahoe].into_iter().find(|one| said["provider"] == *one as u8);
+            [Provider::S3, Provider::Swift, Provider::Tahoe].into_iter().find(|one| input["provider"] == *one as u8);
         let provider = provider.ok_or("provider: give 0 (local), 1 (S3), 100 (Swift) or 101 (Tahoe-LAFS)")?;
         let (table, unset) = (provider.table(), [json!(null), json!(""), json!(0), json!(false)]);
-        let mut settings = said[table].as_object().cloned().ok_or(format!("{table}: give a JSON object"))?;
+        let mut settings = input[table].as_object().cloned().ok_or(format!("{table}: give a JSON object"))?;
         settings.retain(|name, value| !unset.contains(value) && !IGNORED.contains(&name.as_str()));
         if settings.contains_key("skip_tls_verify") {
             return Err(format!("{table}.skip_tls_verify: name the store's certificate in ca_file instead"));
         }
-        let passphrase = sftpgo_secret::read(&said[CRYPT]["passphrase"])
-            .and_then(|said| {
-                said.or_else(|| before?.stored_passphrase()).ok_or("none is stored, so give it with the status Plain")
+        let passphrase = sftpgo_secret::read(&input[CRYPT]["passphrase"])
+            .and_then(|input| {
+                input.or_else(|| before?.stored_passphrase()).ok_or("none is stored, so give it with the status Plain")
             })
             .map_err(|why| format!("{CRYPT}.passphrase: {why}"))?;
         // A stored secret is never sent to another server.
@@ -104,8 +104,8 @@ impl Filesystem {
         for &name in provider.secrets() {
             let stored = || before?.secrets.get(name).cloned();
             let secret = sftpgo_secret::read(&settings.remove(name).unwrap_or_default())
-                .and_then(|said| {
-                    said.or_else(stored).ok_or("none is stored for this server, so give it with the status Plain")
+                .and_then(|input| {
+                    input.or_else(stored).ok_or("none is stored for this server, so give it with the status Plain")
                 })
                 .map_err(|why| format!("{table}.{name}: {why}"))?;
             secrets.extend((!secret.is_empty()).then(|| (name.to_owned(), secret)));
@@ -137,7 +137,7 @@ impl Filesystem {
         Location { provider: self.provider as u8, endpoint, bucket, key_prefix: String::new() }
     }
 
-    pub fn shown(&self) -> Value {
+    pub fn redacted(&self) -> Value {
         let mut settings = self.settings.clone();
         settings.extend(self.secrets.keys().map(|name| (name.clone(), json!({"status": "Redacted"}))));
         let mut shown = json!({"provider": self.provider as u8, self.provider.table(): settings});
@@ -150,7 +150,7 @@ impl Filesystem {
     pub fn open(&self, stores: &Stores) -> Result<(Root, Arc<dyn Storage>), String> {
         let passphrase = self.stored_passphrase().as_deref().map(Passphrase::new).transpose();
         let passphrase = passphrase.map_err(|why| format!("{CRYPT}.passphrase: {why}"))?;
-        let open = |common: Common| {
+        let open = |common: CommonSettings| {
             let (home, store) = self.store(&common, stores)?;
             let storage = stores.storage(home.storage.as_str(), store, "", common.upload_part_size, passphrase)?;
             Ok((home, storage))
@@ -158,10 +158,10 @@ impl Filesystem {
         typed(&json!(self.settings)).and_then(open).map_err(within(self.provider.table()))
     }
 
-    fn store(&self, common: &Common, stores: &Stores) -> Result<(Root, Box<dyn Store>), String> {
+    fn store(&self, common: &CommonSettings, stores: &Stores) -> Result<(Root, Box<dyn Store>), String> {
         let (settings, path) = (&common.of_the_kind, key_prefix(&common.key_prefix)?);
         let (clients, secret) = (stores.clients()?, |name: &str| self.secrets.get(name).cloned().unwrap_or_default());
-        let http = clients.of_users.trusting(common.ca_file.as_deref())?;
+        let http = clients.restricted.trusting(common.ca_file.as_deref())?;
         // A file's size differs with and without encryption, so the two views must not share an account.
         let layer = if self.passphrase.is_empty() { "" } else { "-encrypted" };
         let root_at = |kind: &str, place: &[&str], path| root_at(&[kind, layer].concat(), place, path);
@@ -175,7 +175,7 @@ impl Filesystem {
                 };
                 (
                     root_at("s3", &[&s3.endpoint, &s3.bucket], path)?,
-                    Box::new(S3::new(s3, &secrets, http, &clients.anywhere)?),
+                    Box::new(S3::new(s3, &secrets, http, &clients.unrestricted)?),
                 )
             }
             Provider::Swift => {

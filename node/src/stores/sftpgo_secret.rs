@@ -9,13 +9,13 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 /// Returns the plaintext, which is empty if there is no secret. Returns `None` if the stored secret should be kept.
-pub fn read(said: &Value) -> Result<Option<String>, &'static str> {
+pub fn read(input: &Value) -> Result<Option<String>, &'static str> {
     let [status, payload, key, data] =
-        ["status", "payload", "key", "additional_data"].map(|name| said[name].as_str().unwrap_or_default());
+        ["status", "payload", "key", "additional_data"].map(|name| input[name].as_str().unwrap_or_default());
     match status {
-        "" | "Plain" => Ok(Some(said.as_str().unwrap_or(payload).to_owned())),
+        "" | "Plain" => Ok(Some(input.as_str().unwrap_or(payload).to_owned())),
         "Redacted" | "Secretbox" if key.is_empty() => Ok(None),
-        "Secretbox" if said["mode"] != 1 => open(payload, key, data.as_bytes()).map(Some).ok_or("it is damaged"),
+        "Secretbox" if input["mode"] != 1 => open(payload, key, data.as_bytes()).map(Some).ok_or("it is damaged"),
         _ => Err("it needs SFTPGo's master key or key service, so give it with the status Plain"),
     }
 }

@@ -13,9 +13,9 @@ use anyhow::{Context, Result, ensure};
 use super::Hello;
 use crate::config::SubsystemSection;
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The wait for the first SFTP packet of a client that asked for an unknown command.
-const INIT_WITHIN: Duration = Duration::from_secs(2);
+const INIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct SubsystemArgs {
@@ -55,7 +55,7 @@ fn client_wants_sftp() -> bool {
         _ => {
             let (sender, is_packet) = std::sync::mpsc::channel();
             std::thread::spawn(move || sender.send(matches!(io::stdin().lock().fill_buf(), Ok([0, ..]))));
-            is_packet.recv_timeout(INIT_WITHIN).unwrap_or(false)
+            is_packet.recv_timeout(INIT_TIMEOUT).unwrap_or(false)
         }
     }
 }
@@ -69,23 +69,23 @@ fn relay(arguments: &SubsystemArgs) -> Result<()> {
     let hello = Hello { remote: client(), preserve_home: arguments.preserve_home, base_home_dir };
     socket.write_all(format!("{}\n", serde_json::to_string(&hello)?).as_bytes())?;
     let (mut answers, mut refusal) = (BufReader::new(socket.try_clone()?), String::new());
-    socket.set_read_timeout(Some(ANSWER_WITHIN))?;
+    socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
     answers.read_line(&mut refusal).context("the node does not answer")?;
     ensure!(refusal == "\n", "the node has refused: {}", refusal.trim_end());
     socket.set_read_timeout(None)?;
     arguments.verbose("the session begins");
     std::thread::spawn(move || {
-        let _ = carry(io::stdin(), &socket);
+        let _ = copy_stream(io::stdin(), &socket);
         socket.shutdown(Shutdown::Write)
     });
     // Bypass `Stdout`, which is line-buffered.
-    carry(answers, File::from(io::stdout().as_fd().try_clone_to_owned()?))?;
+    copy_stream(answers, File::from(io::stdout().as_fd().try_clone_to_owned()?))?;
     arguments.verbose("the session has ended");
     Ok(())
 }
 
 /// Copies until EOF. Avoids `io::copy`, whose `splice` keeps a pipe locked while it waits for the socket.
-fn carry(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
+fn copy_stream(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
     let mut buffer = vec![0; 256 << 10];
     loop {
         match from.read(&mut buffer)? {

@@ -21,10 +21,10 @@ use super::Hello;
 use crate::config::SubsystemSection;
 
 /// The maximum number of connections awaiting admission.
-const STARTUPS: usize = 128;
-const HELLO_WITHIN: Duration = Duration::from_secs(2);
+const MAX_STARTUPS: usize = 128;
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_HELLO: u64 = 8 << 10;
-const LOGIN_WITHIN: Duration = Duration::from_secs(8);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub struct Listener {
     pub section: SubsystemSection,
@@ -40,11 +40,11 @@ impl Listener {
     pub fn start(self) -> Result<()> {
         let socket = bind(&self.section.socket)
             .with_context(|| format!("subsystem.socket {}", self.section.socket.display()))?;
-        let (listener, startups) = (Arc::new(self), Arc::new(Semaphore::new(STARTUPS)));
+        let (listener, startups) = (Arc::new(self), Arc::new(Semaphore::new(MAX_STARTUPS)));
         tokio::spawn(async move {
-            while let Ok(place) = Arc::clone(&startups).acquire_owned().await {
+            while let Ok(permit) = Arc::clone(&startups).acquire_owned().await {
                 match socket.accept().await {
-                    Ok((stream, _)) => _ = tokio::spawn(Arc::clone(&listener).serve(stream, place)),
+                    Ok((stream, _)) => _ = tokio::spawn(Arc::clone(&listener).serve(stream, permit)),
                     Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
                 }
             }
@@ -52,9 +52,9 @@ impl Listener {
         Ok(())
     }
 
-    async fn serve(self: Arc<Self>, mut stream: UnixStream, place: OwnedSemaphorePermit) {
+    async fn serve(self: Arc<Self>, mut stream: UnixStream, permit: OwnedSemaphorePermit) {
         let admitted = self.admit(&mut stream).await;
-        drop(place);
+        drop(permit);
         let refusal = admitted.as_ref().err().map(|error| format!("{error:#}")).unwrap_or_default();
         let _ = stream.write_all(format!("{refusal}\n").as_bytes()).await;
         match admitted {
@@ -67,18 +67,19 @@ impl Listener {
 
     async fn admit(&self, stream: &mut UnixStream) -> Result<AdmittedSession> {
         let (uid, mut line) = (stream.peer_cred()?.uid(), String::new());
-        timeout(HELLO_WITHIN, BufReader::new(stream.take(MAX_HELLO)).read_line(&mut line)).await??;
+        timeout(HELLO_TIMEOUT, BufReader::new(stream.take(MAX_HELLO)).read_line(&mut line)).await??;
         let hello: Hello = serde_json::from_str(&line)?;
         ensure!(uid >= self.section.min_uid, "uid {uid} is below subsystem.min_uid");
-        let user = timeout(LOGIN_WITHIN, tokio::task::spawn_blocking(move || User::from_uid(uid.into()))).await???;
+        let user = timeout(LOGIN_TIMEOUT, tokio::task::spawn_blocking(move || User::from_uid(uid.into()))).await???;
         let user = user.with_context(|| format!("the system has no user with uid {uid}"))?;
-        self.provide(&user, &hello).await.with_context(|| user.name.clone())?;
+        self.ensure_record(&user, &hello).await.with_context(|| user.name.clone())?;
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
         let connection = self.core.connection(hello.remote.unwrap_or(unknown), unknown);
         // Always answer liveness checks. The socket closes with the process, and sshd detects dead clients.
-        let asked = Arc::downgrade(&connection);
-        connection.set_probe(Box::new(move || asked.upgrade().iter().for_each(|connection| connection.note_answer())));
-        match self.core.authenticate(&connection, &user.name, Credential::System, Instant::now() + LOGIN_WITHIN).await {
+        let weak = Arc::downgrade(&connection);
+        connection.set_probe(Box::new(move || weak.upgrade().iter().for_each(|connection| connection.note_answer())));
+        match self.core.authenticate(&connection, &user.name, Credential::System, Instant::now() + LOGIN_TIMEOUT).await
+        {
             AuthOutcome::Accepted(admitted) => Ok(admitted),
             AuthOutcome::AcceptedButRefused(why) | AuthOutcome::Unavailable(why) => bail!(why),
             AuthOutcome::Rejected | AuthOutcome::KeyAcceptable => bail!("{} may not log in", user.name),
@@ -86,9 +87,9 @@ impl Listener {
     }
 
     /// Creates the user's record, or checks that the existing one has the expected home.
-    async fn provide(&self, user: &User, hello: &Hello) -> Result<()> {
+    async fn ensure_record(&self, user: &User, hello: &Hello) -> Result<()> {
         let username = Username::parse(&user.name)?;
-        self.cluster.barrier(LOGIN_WITHIN).await?;
+        self.cluster.barrier(LOGIN_TIMEOUT).await?;
         if let Some(known) = self.cluster.state().user(&username) {
             let is_meant = hello.preserve_home || self.home(user, hello).is_ok_and(|home| home == known.home);
             ensure!(is_meant, "the record has another home than the system: add -p in sshd_config");
@@ -108,7 +109,7 @@ impl Listener {
         let level = self.cluster.state().feature_level();
         ensure!(create.needs_level().is_none_or(|(needed, _)| needed <= level), "this name needs all nodes upgraded");
         let actor = format!("node {}", self.cluster.node());
-        match self.cluster.submit(CommandId::Unnumbered, &actor, create, LOGIN_WITHIN).await?.reply {
+        match self.cluster.submit(CommandId::Unnumbered, &actor, create, LOGIN_TIMEOUT).await?.reply {
             Err(refusal) if self.cluster.state().user(&username).is_none() => Err(refusal.into()),
             _ => Ok(()),
         }

@@ -15,7 +15,7 @@ use tracing_subscriber::registry::LookupSpan;
 pub struct JsonLine;
 
 /// The separator before each stored span field. Compact JSON never contains it.
-const FIELD: char = '\n';
+const FIELD_SEPARATOR: char = '\n';
 
 /// Returns whether the span is Flotilla's. The fields of libraries' spans are omitted.
 fn is_ours(span: &Metadata<'_>) -> bool {
@@ -24,7 +24,7 @@ fn is_ours(span: &Metadata<'_>) -> bool {
 
 impl<'writer> FormatFields<'writer> for JsonLine {
     fn format_fields<R: RecordFields>(&self, writer: Writer<'writer>, given: R) -> fmt::Result {
-        let mut fields = Fields { writer, before: FIELD, outcome: Ok(()) };
+        let mut fields = Fields { writer, before: FIELD_SEPARATOR, outcome: Ok(()) };
         given.record(&mut fields);
         fields.outcome
     }
@@ -62,7 +62,7 @@ where
 
 /// Writes the span's fields, except those that the event has too.
 fn write_missing(writer: &mut Writer<'_>, of_span: &str, event: &Metadata<'_>) -> fmt::Result {
-    for field in of_span.split(FIELD).filter(|field| !field.is_empty()) {
+    for field in of_span.split(FIELD_SEPARATOR).filter(|field| !field.is_empty()) {
         let name = field[1..].split('"').next().unwrap_or_default();
         if event.fields().field(name).is_none() {
             write!(writer, ",{field}")?;

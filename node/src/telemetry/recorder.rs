@@ -8,7 +8,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters, registered at zero on startup. Without an earlier sample, `rate()` misses the first
 /// increment.
-const FROM_THE_START: [&str; 14] = [
+const INITIAL_COUNTERS: [&str; 14] = [
     "flotilla_panics_total",
     "flotilla_raft_entries_total",
     "flotilla_raft_fsyncs_total",
@@ -25,22 +25,22 @@ const FROM_THE_START: [&str; 14] = [
     "flotilla_bytes_downloaded_total",
 ];
 /// The interval for aggregating summary samples, which otherwise use memory until the next scrape.
-const SUM_UP: Duration = Duration::from_secs(5);
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Installs the recorder; the handle renders `/metrics`.
 pub fn init_metrics() -> Result<PrometheusHandle> {
     let metrics = PrometheusBuilder::new().install_recorder().context("installing the metrics recorder")?;
     begin_at_zero();
-    tokio::spawn(sum_up(metrics.clone()));
+    tokio::spawn(run_upkeep(metrics.clone()));
     Ok(metrics)
 }
 
 fn begin_at_zero() {
-    FROM_THE_START.iter().for_each(|name| counter!(*name).increment(0));
+    INITIAL_COUNTERS.iter().for_each(|name| counter!(*name).increment(0));
 }
 
-async fn sum_up(metrics: PrometheusHandle) {
-    let mut every = tokio::time::interval(SUM_UP);
+async fn run_upkeep(metrics: PrometheusHandle) {
+    let mut every = tokio::time::interval(UPKEEP_INTERVAL);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         every.tick().await;
@@ -57,7 +57,7 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, begin_at_zero);
         let shown = recorder.handle().render();
-        for name in FROM_THE_START {
+        for name in INITIAL_COUNTERS {
             assert!(shown.lines().any(|line| line == format!("{name} 0")), "{name}: {shown}");
         }
     }
@@ -71,8 +71,8 @@ mod tests {
         let is_summed_up =
             || format!("{metrics:?}").contains("distributions: RwLock { data: {\"flotilla_raft_apply_seconds\"");
         assert!(!is_summed_up());
-        let summing = tokio::spawn(sum_up(metrics.clone()));
-        tokio::time::sleep(SUM_UP * 2).await;
+        let summing = tokio::spawn(run_upkeep(metrics.clone()));
+        tokio::time::sleep(UPKEEP_INTERVAL * 2).await;
         assert!(is_summed_up(), "{metrics:?}");
         summing.abort();
     }

@@ -9,18 +9,18 @@ use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
-use super::link::{Link, batch};
+use super::link::{RetryingClient, batch};
 use super::{report, undo};
-use crate::cli::failure::Failure;
+use crate::cli::failure::CliError;
 use crate::cli::output::Output;
-use crate::cli::progress::Bar;
+use crate::cli::progress::ProgressBar;
 
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
 /// The maximum number of users listed in an error message.
-const MOST_NAMED: usize = 10;
+const MAX_NAMED_USERS: usize = 10;
 
-pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Result<Output, Failure> {
+pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bool) -> Result<Output, CliError> {
     check_refused(plan, skip_refused)?;
     let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
@@ -44,19 +44,19 @@ pub(super) async fn run(plan: &Plan, link: &mut Link, skip_refused: bool) -> Res
         return Ok(report::run(link, &run, &done));
     }
     let left = to_change.saturating_sub(run.changed);
-    Err(Failure::conflict(format!(
+    Err(CliError::conflict(format!(
         "{done}; {left} changed here meanwhile and were left alone ({}): make a new plan",
         misfits.join("; ")
     )))
 }
 
-pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), Failure> {
+pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), CliError> {
     match plan.summary.count(&[Verdict::Refused]) {
         refused if refused > 0 && refused == plan.summary.rows_read => {
-            Err(Failure::conflict(format!("all {refused} rows are refused, and nothing is changed: fix them")))
+            Err(CliError::conflict(format!("all {refused} rows are refused, and nothing is changed: fix them")))
         }
         refused if refused == 0 || skip_refused || plan.head.skip_refused => Ok(()),
-        refused => Err(Failure::conflict(format!(
+        refused => Err(CliError::conflict(format!(
             "{refused} of {} rows are refused, and nothing is changed: fix them, or pass --skip-refused",
             plan.summary.rows_read
         ))),
@@ -64,7 +64,7 @@ pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), Failu
 }
 
 /// Finishes a run that an earlier `--apply` left open, if its plan file still exists.
-pub(super) async fn finish_open_run(link: &mut Link, source: &str, path: &Path) -> Result<(), Failure> {
+pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, path: &Path) -> Result<(), CliError> {
     let is_open =
         |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
     let Some(open) = link.sources().await?.into_iter().find(is_open) else { return Ok(()) };
@@ -74,14 +74,14 @@ pub(super) async fn finish_open_run(link: &mut Link, source: &str, path: &Path) 
     Ok(())
 }
 
-async fn stage_and_show(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource) -> Result<(), Failure> {
+async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
     for step in [Step::Stage, Step::Check] {
         let misfits = send(plan, link, run, step).await?;
         // In any other phase, a second process is applying the same plan and caused these changes.
         if !misfits.is_empty() && run.phase() == Phase::Staging {
-            undo::to_the_end(link, run, Step::Undo).await?;
+            undo::run_until_undone(link, run, Step::Undo).await?;
             let why = misfits.join("; ");
-            return Err(Failure::conflict(format!(
+            return Err(CliError::conflict(format!(
                 "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
             )));
         }
@@ -89,9 +89,14 @@ async fn stage_and_show(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
 }
 
-/// Sends the plan's entries for `step`, and returns up to [`MOST_NAMED`] users whose entries are stale. Before the show
+/// Sends the plan's entries for `step`, and returns up to [`MAX_NAMED_USERS`] users whose entries are stale. Before the show
 /// step, it stops after the first batch that has one.
-async fn send(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource, step: Step) -> Result<Vec<String>, Failure> {
+async fn send(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+    step: Step,
+) -> Result<Vec<String>, CliError> {
     let (verdicts, stage) = match step {
         Step::Stage => (NEW, "staging"),
         Step::Check => (CHANGED, "checking"),
@@ -99,13 +104,13 @@ async fn send(plan: &Plan, link: &mut Link, run: &mut v1::ImportSource, step: St
     };
     let total = plan.summary.count(verdicts);
     let mut rows = plan.entries(verdicts)?.take(total as usize).map(|entry| entry.map(planned));
-    let (mut bar, mut sent, mut misfits) = (Bar::new(format!("import of {}", run.name)), 0, Vec::new());
+    let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
     while (misfits.is_empty() || step == Step::Change)
         && let Some(rows) = batch(&mut rows, |row| row.user_json.len() + row.username.len())?
     {
         sent += rows.len() as u64;
         misfits.extend(link.advance(run, step, rows).await?);
-        misfits.truncate(MOST_NAMED);
+        misfits.truncate(MAX_NAMED_USERS);
         bar.count(stage, sent, total, "users");
     }
     Ok(misfits)

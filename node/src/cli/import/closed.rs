@@ -5,25 +5,25 @@ use std::collections::HashMap;
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::row::Access;
 
-use super::link::Link;
-use crate::cli::failure::Failure;
+use super::link::RetryingClient;
+use crate::cli::failure::CliError;
 
 #[derive(Default)]
-pub(super) struct Closed {
+pub(super) struct ClosedUsers {
     /// The revisions of the source's enabled users, fetched on first use.
     enabled: Option<HashMap<String, u64>>,
     /// The number of users disabled because their status is unreadable. They count as missing.
     pub in_doubt: u64,
 }
 
-impl Closed {
+impl ClosedUsers {
     pub async fn overrule(
         &mut self,
-        link: &mut Link,
+        link: &mut RetryingClient,
         source: &str,
         entry: Entry,
         access: Access,
-    ) -> Result<Entry, Failure> {
+    ) -> Result<Entry, CliError> {
         if access == Access::Open || !matches!(entry.verdict, Verdict::Refused | Verdict::Conflict) {
             return Ok(entry);
         }

@@ -9,17 +9,17 @@ use flotilla_proto::admin::v1::imports_client::ImportsClient;
 use tonic::{Response, Status};
 
 use crate::cli::Globals;
-use crate::cli::connect::{Authenticated, Client};
-use crate::cli::failure::{Failure, may_pass};
+use crate::cli::connect::{AuthenticatedChannel, Client};
+use crate::cli::failure::{CliError, is_retryable};
 
 /// How long a call is retried.
-const PATIENCE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A batch ends at this many rows, or once it reaches [`BATCH_BYTES`]. A node accepts requests of up to 1 MiB.
 const BATCH_ROWS: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
-pub(super) struct Link {
+pub(super) struct RetryingClient {
     client: Client,
     globals: Globals,
     /// Nodes that have not confirmed cuts of any step so far.
@@ -28,9 +28,9 @@ pub(super) struct Link {
     pub log_index: u64,
 }
 
-impl Link {
-    pub async fn connect(globals: &Globals) -> Result<Link, Failure> {
-        Ok(Link {
+impl RetryingClient {
+    pub async fn connect(globals: &Globals) -> Result<RetryingClient, CliError> {
+        Ok(RetryingClient {
             client: Client::connect(globals).await?,
             globals: globals.clone(),
             unconfirmed: BTreeSet::new(),
@@ -40,15 +40,15 @@ impl Link {
 
     pub async fn call<T>(
         &mut self,
-        call: impl AsyncFn(ImportsClient<Authenticated>) -> Result<Response<T>, Status>,
-    ) -> Result<T, Failure> {
+        call: impl AsyncFn(ImportsClient<AuthenticatedChannel>) -> Result<Response<T>, Status>,
+    ) -> Result<T, CliError> {
         let begun = Instant::now();
         loop {
             match call(self.client.imports()).await {
                 Ok(answer) => return Ok(answer.into_inner()),
-                Err(status) if !may_pass(&status) => return Err(status.into()),
-                Err(status) if begun.elapsed() > PATIENCE => {
-                    return Err(Failure::from(status).and("run the same command again to resume"));
+                Err(status) if !is_retryable(&status) => return Err(status.into()),
+                Err(status) if begun.elapsed() > RETRY_TIMEOUT => {
+                    return Err(CliError::from(status).with_advice("run the same command again to resume"));
                 }
                 Err(_) => self.turn_to_next_node().await,
             }
@@ -56,7 +56,7 @@ impl Link {
     }
 
     async fn turn_to_next_node(&mut self) {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         if let Some((first, others)) = self.globals.endpoint.as_deref().and_then(|all| all.split_once(',')) {
             self.globals.endpoint = Some(format!("{others},{first}"));
         }
@@ -70,7 +70,7 @@ impl Link {
         &mut self,
         source: &str,
         mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new() };
         loop {
             let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
@@ -82,7 +82,7 @@ impl Link {
         }
     }
 
-    pub async fn sources(&mut self) -> Result<Vec<v1::ImportSource>, Failure> {
+    pub async fn sources(&mut self) -> Result<Vec<v1::ImportSource>, CliError> {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }
 
@@ -92,7 +92,7 @@ impl Link {
         run: &mut v1::ImportSource,
         step: Step,
         rows: Vec<v1::PlannedRow>,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, CliError> {
         let request = v1::AdvanceRunRequest { source: run.name.clone(), run: run.run, step: step.into(), rows };
         let answer = self.call(async |mut node| node.advance_run(request.clone()).await).await?;
         self.log_index = answer.log_index;

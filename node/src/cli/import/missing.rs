@@ -3,25 +3,25 @@
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::survey::RowIndex;
 
-use super::link::Link;
-use super::options::{Missing, Options};
-use crate::cli::failure::Failure;
+use super::link::RetryingClient;
+use super::options::{MissingPolicy, PlanOptions};
+use crate::cli::failure::CliError;
 
 /// By default, a run may disable this many users or a tenth of all, whichever is more.
-const FEW: u64 = 100;
+const BASE_DISABLE_LIMIT: u64 = 100;
 
 pub(super) async fn plan(
-    link: &mut Link,
+    link: &mut RetryingClient,
     source: &str,
     seen: &RowIndex,
     in_doubt: u64,
-    options: &Options,
+    options: &PlanOptions,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (mut all, mut going) = (0u64, in_doubt);
     link.each_enabled(source, |user| {
         all += 1;
-        if options.missing == Missing::Keep || seen.has(&user.username) {
+        if options.missing == MissingPolicy::Keep || seen.has(&user.username) {
             return Ok(());
         }
         going += 1;
@@ -34,12 +34,12 @@ pub(super) async fn plan(
     check(all.saturating_sub(going), going, options.disable_at_most)
 }
 
-fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), Failure> {
+fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), CliError> {
     let all = staying + going;
-    if going <= at_most.unwrap_or(if staying == 0 { 0 } else { FEW.max(all / 10) }) {
+    if going <= at_most.unwrap_or(if staying == 0 { 0 } else { BASE_DISABLE_LIMIT.max(all / 10) }) {
         return Ok(());
     }
-    Err(Failure::conflict(format!(
+    Err(CliError::conflict(format!(
         "{going} of the {all} users imported from this source are missing from it or have no readable status, so \
          nothing is planned. Is it the right table? Another table needs its own --source NAME; --missing keep leaves \
          them; --disable-at-most {going} disables them"

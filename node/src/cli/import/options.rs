@@ -6,13 +6,13 @@ use clap::{Args, ValueEnum};
 use flotilla_sql_import::mapping::{DateOrder, Mapping, PasswordFormat};
 use flotilla_sql_import::source::Preset;
 
-use crate::cli::failure::Failure;
+use crate::cli::failure::CliError;
 
 const MAPPING: &str = "Mapping";
 const RUN: &str = "Plan and run";
 
 #[derive(Args, Clone, Debug)]
-pub struct FromSql {
+pub struct SqlSourceArgs {
     /// File with the database's URL: postgres://USER:PASSWORD@HOST/DATABASE, mysql://… or sqlite:FILE.
     #[arg(long, value_name = "FILE")]
     pub url_file: PathBuf,
@@ -26,22 +26,22 @@ pub struct FromSql {
     #[arg(long)]
     pub query: Option<String>,
     #[command(flatten)]
-    pub options: Options,
+    pub options: PlanOptions,
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct FromFile {
+pub struct FileSourceArgs {
     /// The file or folder to import from.
     pub path: PathBuf,
     /// Character encoding, such as windows-1252. Needed only if the file is neither UTF-8 nor UTF-16.
     #[arg(long)]
     pub encoding: Option<String>,
     #[command(flatten)]
-    pub options: Options,
+    pub options: PlanOptions,
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct PlanOptions {
     /// Prints a suggested mapping instead of planning. Needs no cluster.
     #[arg(long, conflicts_with = "apply", help_heading = MAPPING)]
     pub suggest: bool,
@@ -93,7 +93,7 @@ pub struct Options {
     pub skip_refused: bool,
     /// How to handle imported users that the source no longer has.
     #[arg(long, value_enum, default_value_t, help_heading = RUN)]
-    pub missing: Missing,
+    pub missing: MissingPolicy,
     /// How many missing users may be disabled. Default: 100 or a tenth, whichever is more, and never all.
     #[arg(long, value_name = "USERS", help_heading = RUN)]
     pub disable_at_most: Option<u64>,
@@ -103,23 +103,23 @@ pub struct Options {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Missing {
+pub enum MissingPolicy {
     #[default]
     Disable,
     Keep,
 }
 
-impl Options {
+impl PlanOptions {
     /// Builds the mapping from `--map` and the other options. `of_source` has the options specific to the source's
     /// kind.
-    pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, Failure> {
+    pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, CliError> {
         let of_file = self
             .map
             .as_deref()
             .map(Mapping::read)
             .transpose()
-            .map_err(|error| Failure::usage(format!("--map {error:#}")))?;
-        let said = Mapping {
+            .map_err(|error| CliError::usage(format!("--map {error:#}")))?;
+        let from_options = Mapping {
             date_order: self.date_order,
             keys: self.keys.clone(),
             password_formats: self.password_format.clone(),
@@ -128,7 +128,7 @@ impl Options {
             homes: self.home.iter().cloned().collect(),
             ..of_source
         };
-        let mut mapping = said.with_defaults(of_file.unwrap_or_default());
+        let mut mapping = from_options.with_defaults(of_file.unwrap_or_default());
         for (field, value) in self.set.iter().cloned() {
             let rule = mapping.fields.entry(field).or_default();
             (rule.column, rule.value) = (None, Some(value));

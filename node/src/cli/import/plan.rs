@@ -14,31 +14,31 @@ use flotilla_sql_import::survey::Survey;
 use futures::{StreamExt, TryStreamExt};
 use serde_json::value::RawValue;
 
-use super::closed::Closed;
-use super::link::{Link, batch};
+use super::closed::ClosedUsers;
+use super::link::{RetryingClient, batch};
 use super::missing;
-use super::options::Options;
-use super::trials::Trials;
-use crate::cli::failure::Failure;
-use crate::cli::progress::Bar;
+use super::options::PlanOptions;
+use super::spot_checks::SpotChecks;
+use crate::cli::failure::CliError;
+use crate::cli::progress::ProgressBar;
 
 pub(super) async fn make(
-    link: &mut Link,
+    link: &mut RetryingClient,
     name: &str,
     path: &Path,
     (source, mapping): (Source, Mapping),
-    options: &Options,
-) -> Result<Plan, Failure> {
-    let (mut trials, mut closed) = (Trials::new(options)?, Closed::default());
+    options: &PlanOptions,
+) -> Result<Plan, CliError> {
+    let (mut trials, mut closed) = (SpotChecks::new(options)?, ClosedUsers::default());
     let prepared =
         link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
     let base = prepared.base.unwrap_or_default();
-    let mut bar = Bar::new(format!("plan of {name}"));
+    let mut bar = ProgressBar::new(format!("plan of {name}"));
     let mut survey = Survey::new(folder_of(path), prepared.default_parent)?;
     let layout =
         source.read(mapping, &mut |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"))).await?;
     if !layout.questions.is_empty() {
-        return Err(Failure::conflict(format!(
+        return Err(CliError::conflict(format!(
             "nothing is planned, because a restriction might be lost: {}",
             layout.questions.join("; ")
         )));
@@ -55,12 +55,12 @@ pub(super) async fn make(
     let mut rows = rows.map(|row| row.map(|row| seen.check_conflicts(row)));
     while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
         rows.iter().for_each(|row| trials.note(row));
-        let judged = judge(link, &base, rows, options).await?;
-        judged.iter().try_for_each(|judged| judged.check_columns(&mapping, options))?;
-        judged.iter().for_each(|judged| judged.count(&mut summary));
+        let checked = fetch_verdicts(link, &base, rows, options).await?;
+        checked.iter().try_for_each(|checked| checked.check_columns(&mapping, options))?;
+        checked.iter().for_each(|checked| checked.count(&mut summary));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let with_access = async |judged: Judged| anyhow::Ok((judged.0.access, judged.entry().await?));
-        let mut entries = futures::stream::iter(judged).map(with_access).buffered(cores);
+        let with_access = async |checked: CheckedRow| anyhow::Ok((checked.0.access, checked.entry().await?));
+        let mut entries = futures::stream::iter(checked).map(with_access).buffered(cores);
         while let Some((access, entry)) = entries.try_next().await? {
             file.add(&closed.overrule(link, name, entry, access).await?, &mut summary)?;
             bar.count("judging", summary.counts.values().sum(), seen.rows, "rows");
@@ -76,15 +76,15 @@ fn user_of(row: &Row) -> Option<&User> {
 }
 
 /// A row with the node's verdict. The verdict is empty if the row yields no user.
-struct Judged(Row, v1::RowVerdict);
+struct CheckedRow(Row, v1::RowVerdict);
 
-async fn judge(
-    link: &mut Link,
+async fn fetch_verdicts(
+    link: &mut RetryingClient,
     base: &v1::PlanBase,
     rows: Vec<Row>,
-    options: &Options,
-) -> Result<Vec<Judged>, Failure> {
-    let asked = |row: &Row| {
+    options: &PlanOptions,
+) -> Result<Vec<CheckedRow>, CliError> {
+    let to_request = |row: &Row| {
         let user = user_of(row)?;
         let password_digest = user.password.as_ref().map(Password::digest).unwrap_or_default();
         Some(v1::judge_rows_request::Row {
@@ -93,28 +93,28 @@ async fn judge(
             overwrite: options.overwrites(&row.username),
         })
     };
-    let request = v1::JudgeRowsRequest { base: Some(base.clone()), rows: rows.iter().filter_map(asked).collect() };
+    let request = v1::JudgeRowsRequest { base: Some(base.clone()), rows: rows.iter().filter_map(to_request).collect() };
     let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
-    let judged = |row: Row| {
-        let said = user_of(&row).and_then(|_| verdicts.next());
-        Judged(row, said.unwrap_or_default())
+    let checked = |row: Row| {
+        let node_verdict = user_of(&row).and_then(|_| verdicts.next());
+        CheckedRow(row, node_verdict.unwrap_or_default())
     };
-    Ok(rows.into_iter().map(judged).collect())
+    Ok(rows.into_iter().map(checked).collect())
 }
 
-impl Judged {
+impl CheckedRow {
     fn has_new_password(&self) -> bool {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
     }
 
     /// Fails if a changed field has no column, since a column renamed at the source would clear its field for all
     /// users. `status` is exempt, because a user who reappears is enabled without a column.
-    fn check_columns(&self, mapping: &Mapping, options: &Options) -> Result<(), Failure> {
+    fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
         let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
             return Ok(());
         };
-        Err(Failure::conflict(format!(
+        Err(CliError::conflict(format!(
             "{field}: an earlier run imported it for {}, but no column provides it now, so nothing is planned. Pass \
              --field {field}=COLUMN, or --without {field} to clear it",
             self.0.username
@@ -133,13 +133,15 @@ impl Judged {
 
     async fn entry(self) -> anyhow::Result<Entry> {
         let has_new_password = self.has_new_password();
-        let Judged(Row { number, username, outcome, .. }, said) = self;
+        let CheckedRow(Row { number, username, outcome, .. }, node_verdict) = self;
         let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
-        let (mut user, verdict) = match (outcome, said.kind()) {
+        let (mut user, verdict) = match (outcome, node_verdict.kind()) {
             (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
             (Outcome::Skipped(why), _) => return Ok(entry(Verdict::Skipped, why)),
-            (_, Kind::Refused | Kind::Unspecified) => return Ok(entry(Verdict::Refused, with_advice(said.reason))),
-            (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, said.reason)),
+            (_, Kind::Refused | Kind::Unspecified) => {
+                return Ok(entry(Verdict::Refused, with_advice(node_verdict.reason)));
+            }
+            (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, node_verdict.reason)),
             (Outcome::User(user), Kind::Unchanged) => return Ok(entry(Verdict::Unchanged, user.notes.join("; "))),
             (Outcome::User(user), Kind::Create) => (user, Verdict::Create),
             (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
@@ -151,12 +153,12 @@ impl Judged {
             user.password = Some(Password::Hash(hash.with_context(|| format!("row {number}"))?));
         }
         let json = RawValue::from_string(user.json())?;
-        let changes =
-            (!said.fields.is_empty()).then(|| said.fields.join(", ") + if said.cuts { " (ends sessions)" } else { "" });
+        let changes = (!node_verdict.fields.is_empty())
+            .then(|| node_verdict.fields.join(", ") + if node_verdict.cuts { " (ends sessions)" } else { "" });
         let reason = Vec::from_iter(changes.into_iter().chain(user.notes)).join("; ");
         Ok(Entry {
-            revision: said.revision,
-            password_mark: said.password_mark,
+            revision: node_verdict.revision,
+            password_mark: node_verdict.password_mark,
             user: Some(json),
             ..entry(verdict, reason)
         })

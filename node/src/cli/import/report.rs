@@ -12,13 +12,13 @@ use flotilla_sql_import::plan::{Entry, Plan, Verdict};
 use flotilla_sql_import::summary::{Homes, Summary, Users};
 use serde_json::{Value, json};
 
-use super::link::Link;
+use super::link::RetryingClient;
 use crate::cli::output::{Data, Format, Output, table};
 use crate::cli::yaml;
 
 /// The number of rows that a summary includes in table format. `import show` lists all.
-const IN_TABLE: usize = 50;
-const IN_JSON: usize = 10_000;
+const MAX_TABLE_ROWS: usize = 50;
+const MAX_JSON_ROWS: usize = 10_000;
 const ROW: &[&str] = &["row", "username", "verdict", "reason"];
 const SOURCE: &[&str] =
     &["source", "users", "open", "phase", "begun_at", "to_create", "created", "changed", "undone", "left"];
@@ -30,7 +30,7 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     let shown: Vec<Value> = rows
         .iter()
         .filter(|row| row["verdict"] != "unchanged" || row["reason"] != "")
-        .take(IN_TABLE)
+        .take(MAX_TABLE_ROWS)
         .cloned()
         .collect();
     let counts = summary.counts.iter().map(|(verdict, count)| format!("{count} {}", cell("", &json!(verdict))));
@@ -46,16 +46,16 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     value["plan"] = json!(path.display().to_string());
     value["rows_left_out"] = json!(total - rows.len() as u64);
     value["rows"] = rows.into();
-    Ok(Output::drawn(value, text))
+    Ok(Output::preformatted(value, text))
 }
 
-/// Returns up to [`IN_JSON`] rows, ordered by verdict with refusals first. Rows with a reason precede those without.
+/// Returns up to [`MAX_JSON_ROWS`] rows, ordered by verdict with refusals first. Rows with a reason precede those without.
 fn most_urgent(plan: &Plan) -> Result<Vec<Value>> {
     let mut kept = BTreeMap::new();
     for (place, entry) in plan.entries(&[])?.enumerate() {
         let entry = Entry { user: None, ..entry? };
         kept.insert((entry.verdict, entry.reason.is_empty(), place), entry);
-        if kept.len() > IN_JSON {
+        if kept.len() > MAX_JSON_ROWS {
             kept.pop_last();
         }
     }
@@ -121,7 +121,7 @@ fn homes(summary: &Summary) -> String {
 pub(super) fn all_rows(plan: &Plan, verdicts: &[Verdict], format: Format) -> Result<Output> {
     match print_rows(plan, verdicts, format) {
         Err(error) if error.downcast_ref().map(std::io::Error::kind) != Some(ErrorKind::BrokenPipe) => Err(error),
-        _ => Ok(Output::noted(Vec::new())),
+        _ => Ok(Output::from_notes(Vec::new())),
     }
 }
 
@@ -154,13 +154,13 @@ pub(super) fn sources(sources: &[v1::ImportSource]) -> Output {
 }
 
 /// Builds the output of a command that changed a run.
-pub(super) fn run(link: &Link, run: &v1::ImportSource, done: &str) -> Output {
+pub(super) fn run(link: &RetryingClient, run: &v1::ImportSource, done: &str) -> Output {
     let result = v1::ChangeResult {
         log_index: link.log_index.max(run.run),
         unconfirmed_nodes: link.unconfirmed.iter().copied().collect(),
         ..Default::default()
     };
-    Output::changed(&format!("{}: {done}", run.name), Some(result)).with(Data::Drawn(source(run), String::new()))
+    Output::changed(&format!("{}: {done}", run.name), Some(result)).with(Data::Preformatted(source(run), String::new()))
 }
 
 fn source(run: &v1::ImportSource) -> Value {

@@ -4,21 +4,21 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
 
-use super::link::Link;
+use super::link::RetryingClient;
 use super::report;
-use crate::cli::failure::Failure;
+use crate::cli::failure::CliError;
 use crate::cli::output::Output;
-use crate::cli::progress::Bar;
+use crate::cli::progress::ProgressBar;
 
-pub(super) async fn run(link: &mut Link, source: &str, all: bool) -> Result<Output, Failure> {
+pub(super) async fn run(link: &mut RetryingClient, source: &str, all: bool) -> Result<Output, CliError> {
     let found = link.sources().await?.into_iter().find(|run| run.name == source);
     let mut run =
-        found.ok_or_else(|| Failure::not_found(format!("there is no source {source}: see `flotilla import list`")))?;
+        found.ok_or_else(|| CliError::not_found(format!("there is no source {source}: see `flotilla import list`")))?;
     if run.phase() == Phase::Undone && !(all && run.users > 0) {
         let more = if run.users > 0 { "; --all undoes the earlier ones" } else { "" };
         return Ok(report::run(link, &run, &format!("its last run is undone already{more}")));
     }
-    to_the_end(link, &mut run, if all { Step::UndoAll } else { Step::Undo }).await?;
+    run_until_undone(link, &mut run, if all { Step::UndoAll } else { Step::Undo }).await?;
     let done = format!(
         "{} users deleted or put back, {} left as they are because of changes by hand; no file was touched",
         run.undone, run.left
@@ -27,9 +27,13 @@ pub(super) async fn run(link: &mut Link, source: &str, all: bool) -> Result<Outp
 }
 
 /// Repeats `step` until the run is undone. The loop terminates because each call advances a cursor over the users.
-pub(super) async fn to_the_end(link: &mut Link, run: &mut v1::ImportSource, step: Step) -> Result<(), Failure> {
+pub(super) async fn run_until_undone(
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+    step: Step,
+) -> Result<(), CliError> {
     let total = if step == Step::UndoAll { run.users } else { run.created + run.changed };
-    let mut bar = Bar::new(format!("import of {}", run.name));
+    let mut bar = ProgressBar::new(format!("import of {}", run.name));
     loop {
         link.advance(run, step, Vec::new()).await?;
         if run.phase() == Phase::Undone {

@@ -6,9 +6,9 @@ use clap::Subcommand;
 use flotilla_auth::PublicKey;
 use serde_json::json;
 
-use super::Change;
+use super::UserEdit;
 use crate::cli::connect::Client;
-use crate::cli::failure::Failure;
+use crate::cli::failure::CliError;
 use crate::cli::output::Output;
 use crate::cli::user_fields::key_lines;
 
@@ -27,7 +27,7 @@ pub enum KeyCommand {
     },
 }
 
-pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, Failure> {
+pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, CliError> {
     match command {
         KeyCommand::List { username } => {
             let user = super::get(client, username).await?;
@@ -42,7 +42,7 @@ pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, 
                     let is_new = keys.iter().all(|key| fingerprint(key) != fingerprint(&line));
                     keys.extend(is_new.then_some(line));
                 }
-                if keys.len() > before { Ok(()) } else { Err(Failure::other("the user has these keys already")) }
+                if keys.len() > before { Ok(()) } else { Err(CliError::other("the user has these keys already")) }
             };
             edit(client, username, change).await
         }
@@ -50,7 +50,7 @@ pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, 
             let change = |keys: &mut Vec<String>| {
                 let before = keys.len();
                 keys.retain(|line| fingerprint(line) != wanted);
-                if keys.len() < before { Ok(()) } else { Err(Failure::not_found(format!("no key {wanted}"))) }
+                if keys.len() < before { Ok(()) } else { Err(CliError::not_found(format!("no key {wanted}"))) }
             };
             edit(client, username, change).await
         }
@@ -60,11 +60,11 @@ pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, 
 async fn edit(
     client: &Client,
     username: String,
-    change: impl FnOnce(&mut Vec<String>) -> Result<(), Failure>,
-) -> Result<Output, Failure> {
+    change: impl FnOnce(&mut Vec<String>) -> Result<(), CliError>,
+) -> Result<Output, CliError> {
     let mut keys = super::get(client, username.clone()).await?;
     change(&mut keys.public_keys)?;
-    let mut wanted = Change::of(&username);
+    let mut wanted = UserEdit::of(&username);
     wanted.expected_revision = Some(keys.revision);
     wanted.user.public_keys = keys.public_keys;
     wanted.mask.push("public_keys".to_owned());

@@ -7,7 +7,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::*;
 use crate::bootstrap::FIRST_TOKEN;
-use crate::init::{First, found};
+use crate::init::{InitialCredentials, create_cluster};
 
 /// A uid that no test machine uses.
 const SERVICE: u32 = 54_321;
@@ -22,8 +22,13 @@ impl Machine {
         std::fs::create_dir(machine.at("files")).unwrap();
         machine.configure("127.0.0.1:0", "");
         let config = ConfigArgs::of(&machine.at("flotilla.toml")).load().unwrap().config;
-        let first = First { token_name: FIRST_TOKEN.into(), token: "t".into(), demo: None, join_tokens: Vec::new() };
-        found(&config, "6f1ed002-0000-4000-8000-000000000002", first).unwrap();
+        let first = InitialCredentials {
+            token_name: FIRST_TOKEN.into(),
+            token: "t".into(),
+            demo: None,
+            join_tokens: Vec::new(),
+        };
+        create_cluster(&config, "6f1ed002-0000-4000-8000-000000000002", first).unwrap();
         machine
     }
 
@@ -55,7 +60,7 @@ impl Machine {
     }
 
     /// Runs the check and returns one line per problem.
-    fn said(&self, reload: bool) -> Vec<String> {
+    fn problems(&self, reload: bool) -> Vec<String> {
         let checked = check(&ConfigArgs::of(&self.at("flotilla.toml")), reload);
         checked.err().map(|error| format!("{error:#}").lines().map(str::to_owned).collect()).unwrap_or_default()
     }
@@ -65,44 +70,44 @@ fn mode(path: &Path, mode: u32) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
 }
 
-fn give(path: &Path, uid: u32) {
+fn chown_all(path: &Path, uid: u32) {
     chown(path, Some(uid), Some(uid)).unwrap();
     for entry in path.is_dir().then(|| std::fs::read_dir(path).unwrap()).into_iter().flatten() {
-        give(&entry.unwrap().path(), uid);
+        chown_all(&entry.unwrap().path(), uid);
     }
 }
 
 /// Asserts that there is exactly one problem, and that it contains all `words`.
-fn one(said: &[String], words: &[&str]) {
-    assert!(said.len() == 1 && words.iter().all(|word| said[0].contains(word)), "{words:?}: {said:?}");
+fn assert_one_problem(problems: &[String], words: &[&str]) {
+    assert!(problems.len() == 1 && words.iter().all(|word| problems[0].contains(word)), "{words:?}: {problems:?}");
 }
 
 #[test]
 fn a_storage_is_looked_at_as_the_services_user_and_not_for_a_reload() {
     let machine = Machine::new();
-    assert_eq!(machine.said(false), [""; 0]);
+    assert_eq!(machine.problems(false), [""; 0]);
     let files = machine.at("files");
     let is_root = rustix::process::geteuid().is_root();
     if is_root {
-        give(&machine.at("data"), SERVICE);
+        chown_all(&machine.at("data"), SERVICE);
     } else {
         mode(&files, 0o555);
     }
     let own = if is_root { SERVICE } else { rustix::process::geteuid().as_raw() };
     let cannot = format!("uid {own} cannot write to {}", files.display());
-    one(&machine.said(false), &["storage[0].path", &cannot, "which belongs to uid"]);
-    assert_eq!(machine.said(true), [""; 0]);
+    assert_one_problem(&machine.problems(false), &["storage[0].path", &cannot, "which belongs to uid"]);
+    assert_eq!(machine.problems(true), [""; 0]);
     if is_root {
-        give(&files, SERVICE);
-        assert_eq!(machine.said(false), [""; 0]);
+        chown_all(&files, SERVICE);
+        assert_eq!(machine.problems(false), [""; 0]);
         // A file that root has left there.
         chown(machine.at("data/identity/member.json"), Some(0), Some(0)).unwrap();
-        one(&machine.said(false), &["node.data", "member.json"]);
+        assert_one_problem(&machine.problems(false), &["node.data", "member.json"]);
     } else {
         mode(&files, 0o755);
     }
     std::fs::remove_dir(&files).unwrap();
-    assert!(machine.said(false).iter().any(|line| line.contains("is not a folder")));
+    assert!(machine.problems(false).iter().any(|line| line.contains("is not a folder")));
 }
 
 #[test]
@@ -110,15 +115,15 @@ fn a_certificate_that_callers_refuse_and_a_key_of_another_one_are_named_also_for
     let machine = Machine::new();
     for reload in [false, true] {
         machine.own_certificate((2020, 2100), false);
-        assert_eq!(machine.said(reload), [""; 0]);
+        assert_eq!(machine.problems(reload), [""; 0]);
         machine.own_certificate((2020, 2021), false);
-        one(&machine.said(reload), &["admin.tls", "own.pem", "has expired on 2021-01-01 00:00 UTC"]);
+        assert_one_problem(&machine.problems(reload), &["admin.tls", "own.pem", "has expired on 2021-01-01 00:00 UTC"]);
         machine.own_certificate((2099, 2100), false);
-        one(&machine.said(reload), &["admin.tls", "is not valid before 2099-01-01"]);
+        assert_one_problem(&machine.problems(reload), &["admin.tls", "is not valid before 2099-01-01"]);
         machine.own_certificate((2020, 2100), true);
-        one(&machine.said(reload), &["admin.tls", "belong together"]);
+        assert_one_problem(&machine.problems(reload), &["admin.tls", "belong together"]);
         mode(&machine.at("own.key"), 0o644);
-        one(&machine.said(reload), &["admin.tls.key_file", "chmod 0600"]);
+        assert_one_problem(&machine.problems(reload), &["admin.tls.key_file", "chmod 0600"]);
     }
 }
 
@@ -126,8 +131,8 @@ fn a_certificate_that_callers_refuse_and_a_key_of_another_one_are_named_also_for
 fn an_address_of_another_machine_is_named_and_a_port_in_use_is_none() {
     let machine = Machine::new();
     machine.configure("192.0.2.7:8080", "");
-    one(&machine.said(false), &["admin.listen", "192.0.2.7", "an address of this machine"]);
+    assert_one_problem(&machine.problems(false), &["admin.listen", "192.0.2.7", "an address of this machine"]);
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     machine.configure(&taken.local_addr().unwrap().to_string(), "");
-    assert_eq!(machine.said(false), [""; 0]);
+    assert_eq!(machine.problems(false), [""; 0]);
 }

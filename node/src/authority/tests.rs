@@ -5,13 +5,13 @@ use flotilla_raft::RaftNode;
 use super::*;
 use crate::bootstrap::{Bootstrap, FIRST_TOKEN};
 use crate::config::Config;
-use crate::init::{First, found};
+use crate::init::{InitialCredentials, create_cluster};
 
 const SECRET: &[u8] = b"the secret of a join token";
 const CLUSTER: &str = "6f1ed002-0000-4000-8000-000000000001";
 
 struct Founder {
-    desk: NodeDesk,
+    authority: ClusterAuthority,
     raft: RaftNode,
     _folder: tempfile::TempDir,
 }
@@ -24,23 +24,23 @@ impl Founder {
             folder.path().join("data")
         );
         let config: Config = toml::from_str(&text).unwrap();
-        let first = First {
+        let first = InitialCredentials {
             token_name: FIRST_TOKEN.into(),
             token: "t".into(),
             demo: None,
             join_tokens: vec![Sha256::digest(SECRET).into()],
         };
-        found(&config, CLUSTER, first).unwrap();
+        create_cluster(&config, CLUSTER, first).unwrap();
         let identity = Arc::new(Identity::open(&config.node.data).unwrap());
         let raft_config = crate::serve::consensus::raft_config(&config, &identity).unwrap();
         let (raft, handle) = RaftNode::start(raft_config).await.unwrap();
         let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
-        Bootstrap::once(&identity.bootstrap_file(), &cluster).await.unwrap();
+        Bootstrap::apply_once(&identity.bootstrap_file(), &cluster).await.unwrap();
         let keyring = Arc::new(identity.keyring().unwrap());
         let ca_fingerprint = pki::fingerprint(&identity.ca_pem).unwrap();
         let certificate_life = Duration::from_secs(3_600);
         Founder {
-            desk: NodeDesk { handle, identity, keyring, certificate_life, ca_fingerprint },
+            authority: ClusterAuthority { handle, identity, keyring, certificate_life, ca_fingerprint },
             raft,
             _folder: folder,
         }
@@ -59,7 +59,7 @@ impl Founder {
             wall_ms: wall_ms(),
             program: "test".into(),
         };
-        self.desk.join(request).await
+        self.authority.join(request).await
     }
 }
 
@@ -68,7 +68,7 @@ async fn a_wrong_secret_is_refused_and_leaves_nothing_in_the_log() {
     const TRIES: u64 = 60;
     let founder = Founder::start().await;
     let public_key = pki::public_key(&pki::make_key().unwrap()).unwrap();
-    let before = founder.desk.handle.status().last_log_index;
+    let before = founder.authority.handle.status().last_log_index;
     for attempt in 0..TRIES {
         match founder.join(&attempt.to_le_bytes(), &public_key).await {
             JoinResponse::Refused { why, again: false } => assert!(why.contains("join token"), "{why}"),
@@ -76,7 +76,7 @@ async fn a_wrong_secret_is_refused_and_leaves_nothing_in_the_log() {
         }
     }
     // The node's own renewals come every few seconds.
-    let written = founder.desk.handle.status().last_log_index - before;
+    let written = founder.authority.handle.status().last_log_index - before;
     assert!(written < TRIES, "{written} entries for {TRIES} wrong secrets");
     assert!(matches!(founder.join(SECRET, &public_key).await, JoinResponse::Welcome(_)), "the right one lets in");
     founder.raft.shutdown().await;
@@ -85,19 +85,19 @@ async fn a_wrong_secret_is_refused_and_leaves_nothing_in_the_log() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_key_that_no_majority_has_does_not_come_into_use() {
     let founder = Founder::start().await;
-    let keys = founder.desk.keyring.text();
-    founder.desk.new_key_for_all().await.unwrap();
-    let alone = founder.desk.keyring.text();
+    let keys = founder.authority.keyring.text();
+    founder.authority.distribute_new_key().await.unwrap();
+    let alone = founder.authority.keyring.text();
     assert_ne!(alone, keys, "the only member is a majority");
 
     let public_key = pki::public_key(&pki::make_key().unwrap()).unwrap();
     assert!(matches!(founder.join(SECRET, &public_key).await, JoinResponse::Welcome(_)));
-    let mut applied = founder.desk.handle.applied();
-    while founder.desk.handle.roster().members.len() < 2 {
+    let mut applied = founder.authority.handle.applied();
+    while founder.authority.handle.roster().members.len() < 2 {
         applied.changed().await.unwrap();
     }
-    let error = founder.desk.new_key_for_all().await.unwrap_err();
+    let error = founder.authority.distribute_new_key().await.unwrap_err();
     assert!(error.to_string().contains("only 1 of 2 members"), "{error:#}");
-    assert_eq!(founder.desk.keyring.text(), alone, "this node goes on sealing with the key that all have");
+    assert_eq!(founder.authority.keyring.text(), alone, "this node goes on sealing with the key that all have");
     founder.raft.shutdown().await;
 }

@@ -14,23 +14,23 @@ use super::filesystem::{Filesystem, Provider, root_at};
 use super::{Location, Stores};
 use crate::secrets::Keyring;
 
-const LONGEST: usize = 16 << 10;
+const MAX_SETTINGS_BYTES: usize = 16 << 10;
 /// The prefix of the storage names of Swift pass-through users.
-const PASSED: &str = "passed";
+const PASS_THROUGH_PREFIX: &str = "passed";
 
-pub struct UsersStores {
+pub struct UserStores {
     pub stores: Stores,
     pub keyring: Arc<Keyring>,
     pub cluster_id: String,
 }
 
-impl std::fmt::Debug for UsersStores {
+impl std::fmt::Debug for UserStores {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("UsersStores")
     }
 }
 
-impl UsersStores {
+impl UserStores {
     fn unsealed(&self, secret: &SealedSecret) -> Result<Filesystem, String> {
         let plain = self
             .keyring
@@ -53,22 +53,22 @@ impl UsersStores {
     }
 
     fn sealed(&self, name: &str, filesystem: &Filesystem) -> Result<Vec<u8>, String> {
-        let plain = Some(json!(filesystem).to_string()).filter(|plain| plain.len() <= LONGEST);
+        let plain = Some(json!(filesystem).to_string()).filter(|plain| plain.len() <= MAX_SETTINGS_BYTES);
         let plain = plain.ok_or("provider: its settings are longer than 16 KiB")?;
         self.keyring.seal(&self.cluster_id, name, plain.as_bytes()).map_err(|error| error.to_string())
     }
 }
 
 #[async_trait]
-impl Filesystems for UsersStores {
+impl Filesystems for UserStores {
     fn seal(
         &self,
         name: &str,
-        said: &Value,
+        input: &Value,
         before: Option<&SealedSecret>,
     ) -> Result<WithSecret<Root>, FilesystemError> {
         let before = before.and_then(|secret| self.unsealed(secret).ok());
-        let now = Filesystem::read(said, before.as_ref()).map_err(invalid_field)?;
+        let now = Filesystem::read(input, before.as_ref()).map_err(invalid_field)?;
         let sealed =
             (before.as_ref() != Some(&now)).then(|| self.sealed(name, &now)).transpose().map_err(invalid_field)?;
         let home = now.open(&self.stores).map_err(invalid_field)?.0;
@@ -105,7 +105,7 @@ impl Filesystems for UsersStores {
     }
 
     fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError> {
-        Ok(self.unsealed(secret).map_err(FilesystemError::Secret)?.shown())
+        Ok(self.unsealed(secret).map_err(FilesystemError::Secret)?.redacted())
     }
 
     fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError> {
@@ -116,26 +116,28 @@ impl Filesystems for UsersStores {
 }
 
 #[async_trait]
-impl UserStorageFactory for UsersStores {
+impl UserStorageFactory for UserStores {
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>> {
         let opened = self.unsealed(filesystem).and_then(|settings| settings.open(&self.stores));
         opened.map(|(_, storage)| storage).map_err(VfsError::StorageRefused)
     }
 
     fn checks_password(&self, home: Option<&Root>) -> bool {
-        let is_passed = |home: &Root| home.path().is_empty() && home.storage.as_str().split('-').next() == Some(PASSED);
+        let is_passed = |home: &Root| {
+            home.path().is_empty() && home.storage.as_str().split('-').next() == Some(PASS_THROUGH_PREFIX)
+        };
         self.stores.section.pass_through.is_some() && home.is_none_or(is_passed)
     }
 
     async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable> {
         let Some(through) = &self.stores.section.pass_through else { return Ok(None) };
         let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
-        let swift = Swift::new(settings, password, self.stores.clients()?.anywhere.clone())?;
+        let swift = Swift::new(settings, password, self.stores.clients()?.unrestricted.clone())?;
         let Some((url, username)) = swift.identify().await.map_err(|error| error.to_string())? else { return Ok(None) };
         // A user name cannot contain a colon.
         let username = flotilla_auth::name::username(&username.replace(':', "+")).map_err(|error| error.to_string())?;
         // Identify the home by the Swift account only, because nodes may reach it through different proxies.
-        let home = root_at(PASSED, &[url.rsplit('/').next().unwrap_or_default()], "")?;
+        let home = root_at(PASS_THROUGH_PREFIX, &[url.rsplit('/').next().unwrap_or_default()], "")?;
         let storage =
             self.stores.storage(home.storage.as_str(), Box::new(swift), "", through.upload_part_size, None)?;
         let spec = UserSpec {

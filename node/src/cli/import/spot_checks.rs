@@ -8,15 +8,15 @@ use flotilla_proto::admin::v1;
 use flotilla_sql_import::row::{Outcome, Password, Row};
 use flotilla_sql_import::summary::Summary;
 
-use super::link::Link;
-use super::options::Options;
-use crate::cli::failure::Failure;
+use super::link::RetryingClient;
+use super::options::PlanOptions;
+use crate::cli::failure::CliError;
 use crate::cli::secret;
 
 const MAX_HOMES: usize = 200;
 const MAX_NAMED: usize = 5;
 
-pub(super) struct Trials {
+pub(super) struct SpotChecks {
     /// The sampled homes. Keeping those with the lowest hashes spreads the sample over the source.
     homes: BTreeMap<u64, String>,
     /// The user name and password from `--try-password`.
@@ -24,13 +24,13 @@ pub(super) struct Trials {
     password_fits: Result<(), String>,
 }
 
-impl Trials {
-    pub fn new(options: &Options) -> Result<Trials, Failure> {
+impl SpotChecks {
+    pub fn new(options: &PlanOptions) -> Result<SpotChecks, CliError> {
         let read = |(name, file): &(String, String)| {
             secret::from_file(Path::new(file)).map(|password| (name.clone(), password))
         };
         let login = options.try_password.as_ref().map(read).transpose()?;
-        Ok(Trials { homes: BTreeMap::new(), login, password_fits: Err("the source has no such user".into()) })
+        Ok(SpotChecks { homes: BTreeMap::new(), login, password_fits: Err("the source has no such user".into()) })
     }
 
     pub fn note(&mut self, row: &Row) {
@@ -47,10 +47,10 @@ impl Trials {
         }
     }
 
-    pub async fn finish(self, link: &mut Link, summary: &mut Summary) -> Result<(), Failure> {
+    pub async fn finish(self, link: &mut RetryingClient, summary: &mut Summary) -> Result<(), CliError> {
         if let Some((name, _)) = self.login {
             self.password_fits
-                .map_err(|why| Failure::conflict(format!("--try-password {name}: {why}. Nothing is planned")))?;
+                .map_err(|why| CliError::conflict(format!("--try-password {name}: {why}. Nothing is planned")))?;
             summary.notes.push(format!("the password of {name} fits"));
         }
         let request =

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use toml::Value;
 
 /// Returns a clearer version of a deserialization error, if there is one.
-pub fn wrong(key: &str, value: Option<&Value>, said: &str) -> Option<String> {
-    if said == "invalid socket address syntax" {
-        return value.and_then(Value::as_str).map(no_listener);
+pub fn reword(key: &str, value: Option<&Value>, message: &str) -> Option<String> {
+    if message == "invalid socket address syntax" {
+        return value.and_then(Value::as_str).map(explain_bad_address);
     }
-    let (found, expected) = said.split_once("expected ")?;
+    let (found, expected) = message.split_once("expected ")?;
     let expected = match expected {
         "u8" | "u16" | "u32" | "u64" | "usize" if found.starts_with("invalid value") => {
             format!("{} that is not below 0 and not too large", number(key))
@@ -36,7 +36,7 @@ fn number(key: &str) -> String {
 }
 
 /// Explains why `text` is not a valid listen address.
-fn no_listener(text: &str) -> String {
+fn explain_bad_address(text: &str) -> String {
     let Some((host, port)) = text.rsplit_once(':') else {
         return format!("{text:?} is not an address with a port");
     };
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn a_listener_is_told_apart_by_what_is_wrong_with_it() {
-        for (text, said) in [
+        for (text, message) in [
             ("10.0.0.1:80800", "80800 is not a port (1 to 65535)"),
             ("10.0.0.1:sftp", "sftp is not a port (1 to 65535)"),
             ("10.0.0.300:8080", "\"10.0.0.300\" is not an IP address"),
@@ -63,7 +63,7 @@ mod tests {
             ("10.0.0.1", "\"10.0.0.1\" is not an address with a port"),
             ("::1:8080", "\"::1:8080\": an IPv6 address needs brackets: \"[::1]:8080\""),
         ] {
-            assert_eq!(no_listener(text), said);
+            assert_eq!(explain_bad_address(text), message);
         }
     }
 }

@@ -10,28 +10,28 @@ use flotilla_api::{Tls, TlsMaterial};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
-use super::check::Found;
+use super::check::ProblemCollector;
 use super::problem::Problem;
 use super::{Config, Layers, secret_file};
 use crate::identity::Identity;
 use crate::{addresses, admin_tls};
 
 /// The timeout for checking a storage. A network share blocks while its server is down.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+const STORAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A certificate that expires within this time causes a warning.
-const SOON: Duration = Duration::from_secs(14 * 24 * 3_600);
+const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
 
 /// Checks the files that a reload reads. Any of these problems makes a reload fail.
-pub fn at_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
-    let mut found = Found::new(layers);
+pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
+    let mut found = ProblemCollector::new(layers);
     certificates(config, &mut found);
     log_file(config, &mut found);
     found.problems
 }
 
 /// Checks the data folder, the addresses, the storages, the certificates, the log file and the hook.
-pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
-    let mut found = Found::new(layers);
+pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
+    let mut found = ProblemCollector::new(layers);
     data(config, &mut found);
     for (key, address) in addresses::listeners(config) {
         // Use port 0, because the running service may hold the configured port.
@@ -46,7 +46,7 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
         found.note(key, why, format!("see docs/{page}.md"));
     }
     for (number, storage) in config.storage.iter().enumerate().filter(|(_, storage)| storage.is_folder()) {
-        if let Some(why) = storage_is_closed(&storage.path) {
+        if let Some(why) = probe_storage(&storage.path) {
             let remedy =
                 "make or mount it; its owner must be the service's user, who needs the same uid on all machines";
             found.note(&format!("storage[{number}].path"), why, remedy);
@@ -63,13 +63,13 @@ pub fn at_all(config: &Config, layers: &Layers) -> Vec<Problem> {
 }
 
 /// Returns a warning if the operator's certificate expires soon.
-pub fn ahead(config: &Config, layers: &Layers) -> Vec<Problem> {
-    let mut found = Found::new(layers);
+pub fn expiry_warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
+    let mut found = ProblemCollector::new(layers);
     let file = config.admin.tls.as_ref().and_then(|tls| tls.certificate_file.as_ref());
     if let Some(pem) = file.and_then(|file| std::fs::read_to_string(file).ok())
         && let Ok(end) = flotilla_raft::pki::valid_until(&pem)
         && let Ok(left) = end.duration_since(SystemTime::now())
-        && left < SOON
+        && left < EXPIRY_WARNING
     {
         let what = format!("the certificate expires in {} days", left.as_secs() / 86_400);
         found.note("admin.tls.certificate_file", what, "put a new one there and reload");
@@ -77,14 +77,14 @@ pub fn ahead(config: &Config, layers: &Layers) -> Vec<Problem> {
     found.problems
 }
 
-fn data(config: &Config, found: &mut Found<'_>) {
+fn data(config: &Config, found: &mut ProblemCollector<'_>) {
     let data = &config.node.data;
     let identity = match Identity::open(data) {
         Ok(identity) => identity,
         Err(error) => return found.note("node.data", format!("{error:#}"), "make it, or name another"),
     };
     let keyring = identity.keyring();
-    if let Some(why) = closed(data) {
+    if let Some(why) = write_problem(data) {
         found.note("node.data", why, "its owner must be the service's user");
     }
     let Identity { certificate_pem: chain_pem, key_pem, .. } = identity;
@@ -94,7 +94,7 @@ fn data(config: &Config, found: &mut Found<'_>) {
     }
 }
 
-fn certificates(config: &Config, found: &mut Found<'_>) {
+fn certificates(config: &Config, found: &mut ProblemCollector<'_>) {
     let Some(tls) = &config.admin.tls else { return };
     if let Some(file) = &tls.key_file
         && let Err(error) = secret_file::check("admin.tls.key_file", file)
@@ -114,15 +114,15 @@ fn certificates(config: &Config, found: &mut Found<'_>) {
     }
 }
 
-fn log_file(config: &Config, found: &mut Found<'_>) {
+fn log_file(config: &Config, found: &mut ProblemCollector<'_>) {
     let Some(file) = &config.log.file else { return };
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    if let Some(why) = closed(if file.exists() { file } else { folder }) {
+    if let Some(why) = write_problem(if file.exists() { file } else { folder }) {
         found.note("log.file", why, "give the service's user access, or name another file");
     }
 }
 
-fn hook(Config { actions, .. }: &Config, found: &mut Found<'_>) {
+fn hook(Config { actions, .. }: &Config, found: &mut ProblemCollector<'_>) {
     let program = Path::new(&actions.hook);
     let can_run = program.is_file() && access(program, Access::EXEC_OK).is_ok();
     if !actions.execute_on.is_empty() && program.is_absolute() && !can_run {
@@ -132,25 +132,25 @@ fn hook(Config { actions, .. }: &Config, found: &mut Found<'_>) {
 }
 
 /// Returns the reason why a storage is not writable, if any. If the share hangs, the checking thread is leaked.
-fn storage_is_closed(path: &Path) -> Option<String> {
+fn probe_storage(path: &Path) -> Option<String> {
     let (to, answer) = mpsc::channel();
     let path = path.to_owned();
-    let asked = path.clone();
-    std::thread::spawn(move || to.send(closed_storage(&asked)));
-    answer.recv_timeout(ANSWERS_WITHIN).unwrap_or_else(|_| Some(format!("{} does not answer", path.display())))
+    let probed = path.clone();
+    std::thread::spawn(move || to.send(storage_problem(&probed)));
+    answer.recv_timeout(STORAGE_TIMEOUT).unwrap_or_else(|_| Some(format!("{} does not answer", path.display())))
 }
 
-fn closed_storage(path: &Path) -> Option<String> {
+fn storage_problem(path: &Path) -> Option<String> {
     if !path.is_dir() {
         return Some(format!("{} is not a folder", path.display()));
     }
     // The first node to use the storage creates this folder, accessible only to its own user.
     let own = path.join(".flotilla");
-    closed(path).or_else(|| own.exists().then(|| closed(&own)).flatten())
+    write_problem(path).or_else(|| own.exists().then(|| write_problem(&own)).flatten())
 }
 
 /// Returns the reason why this thread's user cannot write to a file or folder, if any.
-fn closed(path: &Path) -> Option<String> {
+fn write_problem(path: &Path) -> Option<String> {
     let found = match std::fs::metadata(path) {
         Ok(found) => found,
         Err(error) => return Some(format!("{}: {error}", path.display())),

@@ -22,10 +22,10 @@ mod tests {
     #[test]
     fn only_public_and_listed_addresses_are_reached() {
         let rule = super::rule(&["10.1.0.0/16".into()]);
-        let judged = |addresses: &str| addresses.split(' ').map(|one| rule(one.parse().unwrap())).collect::<Vec<_>>();
-        assert_eq!(judged("10.1.2.3 203.0.113.9 2001:db8::1"), [true; 3]);
+        let allows = |addresses: &str| addresses.split(' ').map(|one| rule(one.parse().unwrap())).collect::<Vec<_>>();
+        assert_eq!(allows("10.1.2.3 203.0.113.9 2001:db8::1"), [true; 3]);
         assert_eq!(
-            judged("10.2.0.1 127.0.0.1 0.0.0.0 169.254.169.254 192.168.1.1 ::1 fd00::1 64:ff9b::a00:1"),
+            allows("10.2.0.1 127.0.0.1 0.0.0.0 169.254.169.254 192.168.1.1 ::1 fd00::1 64:ff9b::a00:1"),
             [false; 8]
         );
     }

@@ -23,13 +23,13 @@ use crate::identity::Identity;
 use crate::secrets::{Keyring, new_cluster_key};
 
 /// The maximum clock skew of a joining node, so that all nodes agree on certificate validity and expiry dates.
-const CLOCKS_APART_MS: u64 = 5 * 60 * 1_000;
+const MAX_CLOCK_SKEW_MS: u64 = 5 * 60 * 1_000;
 /// The timeout for distributing a new cluster key. Members that miss it fetch the key later.
-const OFFER_WITHIN: Duration = Duration::from_secs(3);
-const ADMIT_WITHIN: Duration = Duration::from_secs(12);
+const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Admits new nodes, issues their certificates, and seals the cluster's secrets.
-pub struct NodeDesk {
+pub struct ClusterAuthority {
     pub handle: Handle,
     pub identity: Arc<Identity>,
     pub keyring: Arc<Keyring>,
@@ -41,7 +41,7 @@ pub fn wall_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
-impl NodeDesk {
+impl ClusterAuthority {
     /// Returns the cluster's CA, with its key unsealed from the replicated state.
     pub fn authority(&self) -> Result<pki::Identity> {
         let state = self.handle.state();
@@ -60,7 +60,7 @@ impl NodeDesk {
     pub fn renew_own(&self, names: &[String]) -> Result<()> {
         let public_key = pki::public_key(&self.identity.key_pem)?;
         let certificate = self.certify(self.handle.node(), &public_key, names)?;
-        self.identity.keep_certificate(&certificate)?;
+        self.identity.store_certificate(&certificate)?;
         self.handle.replace_certificate(&certificate).map_err(anyhow::Error::msg)
     }
 
@@ -77,7 +77,7 @@ impl NodeDesk {
             return Err(format!("the token is of cluster {}, this is cluster {own}", request.cluster_id));
         }
         let here = wall_ms();
-        if request.wall_ms.abs_diff(here) > CLOCKS_APART_MS {
+        if request.wall_ms.abs_diff(here) > MAX_CLOCK_SKEW_MS {
             let seconds = request.wall_ms.abs_diff(here) / 1_000;
             let way = if request.wall_ms > here { "ahead of" } else { "behind" };
             return Err(format!(
@@ -97,7 +97,7 @@ impl NodeDesk {
         if known() {
             return Ok(());
         }
-        if let Err(error) = self.handle.refusal_barrier(ADMIT_WITHIN).await {
+        if let Err(error) = self.handle.refusal_barrier(ADMIT_TIMEOUT).await {
             return Err(JoinResponse::Refused {
                 why: format!("{error}; the same token may be tried again"),
                 again: true,
@@ -120,7 +120,7 @@ impl NodeDesk {
         };
         let actor = format!("join of {}", request.name.chars().take(64).collect::<String>());
         let id = CommandId::Request(new_request_id());
-        let submitted = self.handle.submit(id, &actor, Command::AdmitNode(command), ADMIT_WITHIN).await;
+        let submitted = self.handle.submit(id, &actor, Command::AdmitNode(command), ADMIT_TIMEOUT).await;
         let again = |why: String| JoinResponse::Refused { why, again: true };
         match submitted.map_err(|error| again(format!("{error}; the same token may be tried again")))?.reply {
             Ok(CommandOutput::Admitted { node }) => Ok(node),
@@ -155,7 +155,7 @@ fn after_join(voters: usize, nodes: usize) -> Vec<String> {
 }
 
 #[async_trait]
-impl JoinHandler for NodeDesk {
+impl JoinHandler for ClusterAuthority {
     async fn join(&self, request: JoinRequest) -> JoinResponse {
         if let Err(why) = self.check(&request) {
             return JoinResponse::Refused { why, again: false };
@@ -182,7 +182,7 @@ impl JoinHandler for NodeDesk {
     }
 }
 
-impl NodeDesk {
+impl ClusterAuthority {
     fn opened_host_keys(&self) -> Result<(u64, flotilla_ssh::HostKeys)> {
         let state = self.handle.state();
         let secret = state.secret(HOST_KEYS).context("the cluster has no host keys yet")?;
@@ -190,26 +190,26 @@ impl NodeDesk {
         Ok((secret.revision, parse_host_keys(&plain)?))
     }
 
-    fn make_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>)> {
+    fn make_host_keys(&self, imported: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>)> {
         let (revision, present) = self.opened_host_keys()?;
-        let made = match brought {
+        let made = match imported {
             None => flotilla_ssh::generate_host_keys()?,
-            Some(brought) => {
-                let keys = flotilla_ssh::HostKeys::parse(brought.private_keys.iter().map(|key| key.expose()))?;
+            Some(imported) => {
+                let keys = flotilla_ssh::HostKeys::parse(imported.private_keys.iter().map(|key| key.expose()))?;
                 ensure!(
-                    brought.allow_rsa || !keys.has_rsa(),
+                    imported.allow_rsa || !keys.has_rsa(),
                     "{RSA_RISK}. Leave the key out, or pass --allow-rsa if a client needs it"
                 );
-                if brought.only { keys } else { keys.with_missing_types(present) }
+                if imported.only { keys } else { keys.with_missing_types(present) }
             }
         };
         let plain: Vec<u8> = made.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect();
         let sealed = self.keyring.seal(&self.identity.member.cluster_id, HOST_KEYS, &plain)?;
         let put = PutSecret { name: HOST_KEYS.into(), expected_revision: Some(revision), sealed };
-        Ok((Command::PutSecret(put), shown(&made)))
+        Ok((Command::PutSecret(put), host_key_views(&made)))
     }
 
-    async fn new_key_for_all(&self) -> Result<Command> {
+    async fn distribute_new_key(&self) -> Result<Command> {
         let cluster_id = &self.identity.member.cluster_id;
         let state = self.handle.state();
         let plain = state.secrets().map(|secret| {
@@ -219,7 +219,7 @@ impl NodeDesk {
         let plain = plain.collect::<Result<Vec<_>>>()?;
         let key = new_cluster_key();
         let members = self.handle.roster().members.len();
-        let having = self.handle.offer_key(&key, OFFER_WITHIN).await.len() + 1;
+        let having = self.handle.offer_key(&key, OFFER_TIMEOUT).await.len() + 1;
         ensure!(having > members / 2, "only {having} of {members} members could be given the new cluster key");
         self.keyring.add(&key)?;
         let ring = Keyring::of(&key)?;
@@ -232,7 +232,7 @@ impl NodeDesk {
 }
 
 /// Returns the algorithm, fingerprint and public key of each host key.
-fn shown(keys: &flotilla_ssh::HostKeys) -> Vec<HostKeyView> {
+fn host_key_views(keys: &flotilla_ssh::HostKeys) -> Vec<HostKeyView> {
     let both = keys.public_lines().into_iter().zip(keys.fingerprints());
     both.map(|(public_key, fingerprint)| {
         let algorithm = public_key.split(' ').next().unwrap_or_default().to_owned();
@@ -242,13 +242,13 @@ fn shown(keys: &flotilla_ssh::HostKeys) -> Vec<HostKeyView> {
 }
 
 #[async_trait]
-impl Vault for NodeDesk {
+impl Vault for ClusterAuthority {
     fn ca_fingerprint(&self) -> [u8; 32] {
         self.ca_fingerprint
     }
 
     fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError> {
-        self.opened_host_keys().map(|(_, keys)| shown(&keys)).map_err(internal)
+        self.opened_host_keys().map(|(_, keys)| host_key_views(&keys)).map_err(internal)
     }
 
     fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError> {
@@ -266,15 +266,15 @@ impl Vault for NodeDesk {
         Ok(Box::new(move |text| *hmac::sign(&key, text).as_ref().first_chunk().expect("a tag has 32 bytes")))
     }
 
-    fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
-        self.make_host_keys(brought).map_err(|error| match brought {
+    fn new_host_keys(&self, imported: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+        self.make_host_keys(imported).map_err(|error| match imported {
             Some(_) => VaultError::InvalidKeys(format!("{error:#}")),
             None => internal(error),
         })
     }
 
     async fn rotate_cluster_key(&self) -> Result<Command, VaultError> {
-        self.new_key_for_all().await.map_err(internal)
+        self.distribute_new_key().await.map_err(internal)
     }
 }
 

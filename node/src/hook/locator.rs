@@ -8,24 +8,24 @@ use flotilla_cluster::Cluster;
 use flotilla_model::FileEvent;
 
 use crate::config::StorageSection;
-use crate::stores::{Location, UsersStores};
+use crate::stores::{Location, UserStores};
 
-pub struct Places {
+pub struct FileLocator {
     configured: BTreeMap<String, (PathBuf, Location)>,
-    own: Arc<UsersStores>,
+    own: Arc<UserStores>,
     cluster: Arc<dyn Cluster>,
 }
 
-impl std::fmt::Debug for Places {
+impl std::fmt::Debug for FileLocator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Places")
     }
 }
 
-impl Places {
-    pub fn new(sections: &[StorageSection], own: Arc<UsersStores>, cluster: Arc<dyn Cluster>) -> Self {
+impl FileLocator {
+    pub fn new(sections: &[StorageSection], own: Arc<UserStores>, cluster: Arc<dyn Cluster>) -> Self {
         let entry = |section: &StorageSection| (section.name.clone(), (section.path.clone(), Location::of(section)));
-        Places { configured: sections.iter().map(entry).collect(), own, cluster }
+        FileLocator { configured: sections.iter().map(entry).collect(), own, cluster }
     }
 
     /// Returns the storage's path, which is empty for a user's own store, and its location. `None`: this node does

@@ -9,16 +9,16 @@ use flotilla_session::actions::HookCall;
 use rustix::fs::OFlags;
 use serde_json::Value;
 
-use super::Places;
+use super::FileLocator;
 
 /// The payload's fields, under their JSON names.
-pub(super) struct Facts {
+pub(super) struct HookPayload {
     texts: [(&'static str, OsString); 16],
     numbers: [(&'static str, u64); 7],
 }
 
-impl Facts {
-    pub fn of(&HookCall { action, event, id, flags, staged }: &HookCall<'_>, places: &Places) -> Self {
+impl HookPayload {
+    pub fn of(&HookCall { action, event, id, flags, staged }: &HookCall<'_>, places: &FileLocator) -> Self {
         let (base, store) = places.of(event).map(|(base, store)| (Some(base), store)).unwrap_or_default();
         let prefix = (store.provider != 0).then(|| PathBuf::from(&store.key_prefix));
         let bytes = |path: &[u8]| PathBuf::from(OsString::from_vec(path.to_vec()));
@@ -55,7 +55,7 @@ impl Facts {
             ("timestamp", event.at_ms.saturating_mul(1_000_000)),
             ("id", id.unwrap_or_default()),
         ];
-        Facts { texts, numbers }
+        HookPayload { texts, numbers }
     }
 
     pub fn json(&self) -> String {
