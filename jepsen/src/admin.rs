@@ -3,7 +3,7 @@
 mod grpc;
 mod stream;
 
-pub use grpc::Refused;
+pub use grpc::GrpcFailure;
 pub use stream::{Frame, Stream};
 
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ pub struct Admin {
 
 /// A REST response with a status below 500.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct AdminResponse {
     pub status: u16,
     pub body: Value,
     /// The value of the `Flotilla-Log-Index` header.
@@ -36,13 +36,13 @@ pub struct Answer {
 
 /// A call that got no response, or a server error.
 #[derive(Clone, Debug)]
-pub struct NoAnswer {
+pub struct AdminCallError {
     /// Whether the call certainly has no effect, now or later.
     pub definite: bool,
     pub text: String,
 }
 
-impl std::fmt::Display for NoAnswer {
+impl std::fmt::Display for AdminCallError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)
     }
@@ -50,7 +50,7 @@ impl std::fmt::Display for NoAnswer {
 
 /// A REST request.
 #[derive(Clone, Debug, Default)]
-pub struct Ask<'a> {
+pub struct AdminRequest<'a> {
     pub method: &'a str,
     pub path: &'a str,
     pub body: Option<&'a Value>,
@@ -63,21 +63,21 @@ impl Admin {
         Admin { address, token: token.to_owned() }
     }
 
-    pub async fn get(&self, path: &str, limit: Duration) -> Result<Answer, NoAnswer> {
-        self.call(Ask { method: "GET", path, ..Ask::default() }, limit).await
+    pub async fn get(&self, path: &str, limit: Duration) -> Result<AdminResponse, AdminCallError> {
+        self.call(AdminRequest { method: "GET", path, ..AdminRequest::default() }, limit).await
     }
-    pub async fn post(&self, path: &str, body: &Value, limit: Duration) -> Result<Answer, NoAnswer> {
-        self.call(Ask { method: "POST", path, body: Some(body), ..Ask::default() }, limit).await
+    pub async fn post(&self, path: &str, body: &Value, limit: Duration) -> Result<AdminResponse, AdminCallError> {
+        self.call(AdminRequest { method: "POST", path, body: Some(body), ..AdminRequest::default() }, limit).await
     }
 
     /// Sends a request. A status of 500 or above is an error, which is definite only if the server marks it so.
-    pub async fn call(&self, ask: Ask<'_>, limit: Duration) -> Result<Answer, NoAnswer> {
-        let unsure = |text: String| NoAnswer { definite: false, text };
-        let request = self.request(&ask).map_err(|error| NoAnswer { definite: true, text: error.to_string() })?;
+    pub async fn call(&self, ask: AdminRequest<'_>, limit: Duration) -> Result<AdminResponse, AdminCallError> {
+        let unsure = |text: String| AdminCallError { definite: false, text };
+        let request = self.request(&ask).map_err(|error| AdminCallError { definite: true, text: error.to_string() })?;
         let client: Client<HttpConnector, Full<Bytes>> =
             Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build_http();
         let answer = async {
-            let response = client.request(request).await.map_err(|error| NoAnswer {
+            let response = client.request(request).await.map_err(|error| AdminCallError {
                 definite: error.is_connect(),
                 text: format!("{} {}: {error}", ask.method, ask.path),
             })?;
@@ -92,9 +92,9 @@ impl Admin {
                 .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned()));
             if status >= 500 {
                 let definite = body["definite"].as_bool().unwrap_or(false);
-                return Err(NoAnswer { definite, text: format!("{status} {body}") });
+                return Err(AdminCallError { definite, text: format!("{status} {body}") });
             }
-            Ok(Answer { status, body, index, revision })
+            Ok(AdminResponse { status, body, index, revision })
         };
         match tokio::time::timeout(limit, answer).await {
             Ok(answer) => answer,
@@ -102,7 +102,7 @@ impl Admin {
         }
     }
 
-    fn request(&self, ask: &Ask<'_>) -> Result<http::Request<Full<Bytes>>, http::Error> {
+    fn request(&self, ask: &AdminRequest<'_>) -> Result<http::Request<Full<Bytes>>, http::Error> {
         let mut request = http::Request::builder()
             .method(ask.method)
             .uri(format!("http://{}{}", self.address, ask.path))

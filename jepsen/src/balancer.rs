@@ -123,15 +123,15 @@ fn run(offset: u16, folder: &Path) -> Result<Child> {
 }
 
 /// OpenSSH's `sftp`, logged in and waiting for commands. Killed when dropped.
-pub struct Held {
+pub struct OpenSshSession {
     process: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
 }
 
-impl Held {
+impl OpenSshSession {
     /// Logs in with a key from the local address `from`.
-    pub async fn login(from: &str, port: u16, user: &str, key: &Path) -> Result<Held> {
+    pub async fn login(from: &str, port: u16, user: &str, key: &Path) -> Result<OpenSshSession> {
         let mut process = Command::new("sftp")
             .args(["-b", "-", "-P", &port.to_string(), "-i"])
             .arg(key)
@@ -146,8 +146,8 @@ impl Held {
             .context("OpenSSH's sftp is needed: apt-get install openssh-client")?;
         let input = process.stdin.take().context("a pipe was asked for")?;
         let output = BufReader::new(process.stdout.take().context("a pipe was asked for")?).lines();
-        let mut held = Held { process, input, output };
-        match held.answers().await {
+        let mut held = OpenSshSession { process, input, output };
+        match held.ping().await {
             Ok(()) => Ok(held),
             Err(error) => {
                 let _ = held.process.start_kill();
@@ -158,7 +158,7 @@ impl Held {
     }
 
     /// Requests a listing and waits for it, to show that the session works.
-    pub async fn answers(&mut self) -> Result<()> {
+    pub async fn ping(&mut self) -> Result<()> {
         let ask = async {
             self.input.write_all(b"pwd\nls -la\n").await?;
             // Only a listing from the server contains the entry `..`.
@@ -174,7 +174,7 @@ impl Held {
 
     /// Ends the session normally, and returns whether all its commands succeeded.
     pub async fn leave(self) -> Result<bool> {
-        let Held { mut process, input, output: _output } = self;
+        let OpenSshSession { mut process, input, output: _output } = self;
         drop(input);
         Ok(tokio::time::timeout(Duration::from_secs(60), process.wait()).await.context("sftp does not end")??.success())
     }

@@ -42,7 +42,7 @@ pub struct Findings {
 }
 
 /// The maximum number of violations that a checker reports for one history.
-const TELL: usize = 50;
+const MAX_VIOLATIONS: usize = 50;
 
 /// The counter of refusals checked after the last fault. A run needs some, because only they reveal lasting damage.
 pub const JUDGED_AT_REST: &str = "refusals judged after the recovery";
@@ -53,7 +53,7 @@ impl Findings {
     }
 
     pub fn violated(&mut self, rule: &'static str, at_ns: u64, text: impl Into<String>) {
-        if self.violations.len() < TELL {
+        if self.violations.len() < MAX_VIOLATIONS {
             self.violations.push(Violation { rule, text: text.into(), at_ns });
         }
         *self.counts.entry("violations".into()).or_default() += 1;
@@ -68,11 +68,11 @@ impl Findings {
         self.violations.is_empty() && self.unknown.is_empty()
     }
 
-    /// Marks the result as unknown if the named counter is below `least`, because the test was then vacuous.
-    pub fn require(&mut self, what: &str, least: u64) {
+    /// Marks the result as unknown if the named counter is below `min`, because the test was then vacuous.
+    pub fn require(&mut self, what: &str, min: u64) {
         let seen = self.counts.get(what).copied().unwrap_or(0);
-        if seen < least {
-            self.unknown.push(format!("vacuous: {what} happened {seen} times, at least {least} are needed"));
+        if seen < min {
+            self.unknown.push(format!("vacuous: {what} happened {seen} times, at least {min} are needed"));
         }
     }
 }

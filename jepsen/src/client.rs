@@ -20,11 +20,11 @@ pub use self::tap::{Connections, Valve};
 use crate::lab::password_of;
 
 /// A client handler that accepts any host key and records the reason for a disconnect.
-pub struct Trusting {
+pub struct TrustingHandler {
     farewell: watch::Sender<Option<String>>,
 }
 
-impl client::Handler for Trusting {
+impl client::Handler for TrustingHandler {
     type Error = anyhow::Error;
 
     async fn check_server_key(&mut self, _key: &russh::keys::PublicKeyOrCertificate) -> Result<bool> {
@@ -43,7 +43,7 @@ impl client::Handler for Trusting {
 
 /// Why a login did not lead to a session.
 #[derive(Debug)]
-pub enum NoLogin {
+pub enum SshLoginError {
     /// The server rejected the credential.
     Denied,
     /// The connection ended, with the reason if one was given.
@@ -51,18 +51,18 @@ pub enum NoLogin {
 }
 
 /// A connection that has logged in, without a channel yet.
-pub struct LoggedIn {
-    pub ssh: Handle<Trusting>,
+pub struct SshClient {
+    pub ssh: Handle<TrustingHandler>,
     pub valve: Valve,
     farewell: watch::Receiver<Option<String>>,
 }
 
 /// A connection after the key exchange and before authentication.
-pub struct Greeted(LoggedIn);
+pub struct PreAuthClient(SshClient);
 
 /// A logged-in SFTP session.
 pub struct Sftp {
-    pub ssh: Handle<Trusting>,
+    pub ssh: Handle<TrustingHandler>,
     pub raw: Arc<RawSftpSession>,
     pub valve: Valve,
     farewell: watch::Receiver<Option<String>>,
@@ -84,35 +84,39 @@ enum Credential {
 }
 
 /// The timeout of a login. The server's own waits are shorter.
-const LOGIN: Duration = Duration::from_secs(30);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn local(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-impl LoggedIn {
+impl SshClient {
     /// Logs in with the password that `Lab::user` set, without opening a channel.
-    pub async fn login(port: u16, username: &str) -> Result<Result<LoggedIn, NoLogin>> {
-        let connect = LoggedIn::connect(local(port), username, Credential::Password(password_of(username)));
-        tokio::time::timeout(LOGIN, connect).await.context("login took over 30 s")?
+    pub async fn login(port: u16, username: &str) -> Result<Result<SshClient, SshLoginError>> {
+        let connect = SshClient::connect(local(port), username, Credential::Password(password_of(username)));
+        tokio::time::timeout(LOGIN_TIMEOUT, connect).await.context("login took over 30 s")?
     }
 
     /// Logs in by a private key without a passphrase.
-    pub async fn login_with_key(port: u16, username: &str, key: &Path) -> Result<Result<LoggedIn, NoLogin>> {
+    pub async fn login_with_key(port: u16, username: &str, key: &Path) -> Result<Result<SshClient, SshLoginError>> {
         let key = Arc::new(russh::keys::load_secret_key(key, None)?);
-        let connect = LoggedIn::connect(local(port), username, Credential::Key(key));
-        tokio::time::timeout(LOGIN, connect).await.context("login took over 30 s")?
+        let connect = SshClient::connect(local(port), username, Credential::Key(key));
+        tokio::time::timeout(LOGIN_TIMEOUT, connect).await.context("login took over 30 s")?
     }
 
-    async fn connect(address: SocketAddr, username: &str, credential: Credential) -> Result<Result<LoggedIn, NoLogin>> {
-        match Greeted::connect(address).await {
+    async fn connect(
+        address: SocketAddr,
+        username: &str,
+        credential: Credential,
+    ) -> Result<Result<SshClient, SshLoginError>> {
+        match PreAuthClient::connect(address).await {
             Ok(greeted) => greeted.authenticate(username, credential).await,
             Err(no) => Ok(Err(no)),
         }
     }
 
     /// Opens the subsystem.
-    pub async fn sftp(mut self) -> Result<Sftp, NoLogin> {
+    pub async fn sftp(mut self) -> Result<Sftp, SshLoginError> {
         // A refusal directly follows a successful login. russh may never answer a request made as the connection ends.
         let opened = tokio::select! {
             biased;
@@ -131,37 +135,37 @@ impl LoggedIn {
     }
 
     /// Returns the server's reason for the disconnect, or `otherwise` if there is none.
-    async fn gone(&mut self, otherwise: String) -> NoLogin {
+    async fn gone(&mut self, otherwise: String) -> SshLoginError {
         let _ = tokio::time::timeout(Duration::from_secs(1), self.farewell.wait_for(Option::is_some)).await;
-        NoLogin::Disconnected(self.farewell.borrow().clone().unwrap_or(otherwise))
+        SshLoginError::Disconnected(self.farewell.borrow().clone().unwrap_or(otherwise))
     }
 }
 
-impl Greeted {
+impl PreAuthClient {
     /// Connects and exchanges keys, without a timeout.
-    pub async fn connect(address: SocketAddr) -> Result<Greeted, NoLogin> {
+    pub async fn connect(address: SocketAddr) -> Result<PreAuthClient, SshLoginError> {
         let (sender, farewell) = watch::channel(None);
         let mut config = client::Config::default();
         config.window_size = 16 << 20;
         let connected = match Tap::connect(address).await {
-            Ok((tap, valve)) => client::connect_stream(Arc::new(config), tap, Trusting { farewell: sender })
+            Ok((tap, valve)) => client::connect_stream(Arc::new(config), tap, TrustingHandler { farewell: sender })
                 .await
-                .map(|ssh| Greeted(LoggedIn { ssh, valve, farewell })),
+                .map(|ssh| PreAuthClient(SshClient { ssh, valve, farewell })),
             Err(error) => Err(error.into()),
         };
-        connected.map_err(|error| NoLogin::Disconnected(error.to_string()))
+        connected.map_err(|error| SshLoginError::Disconnected(error.to_string()))
     }
 
     /// Logs in by password and opens the subsystem. No time limit.
-    pub async fn login(self, username: &str, password: &str) -> Result<Result<Sftp, NoLogin>> {
+    pub async fn login(self, username: &str, password: &str) -> Result<Result<Sftp, SshLoginError>> {
         match self.authenticate(username, Credential::Password(password.to_owned())).await? {
             Ok(own) => Ok(own.sftp().await),
             Err(no) => Ok(Err(no)),
         }
     }
 
-    async fn authenticate(self, username: &str, credential: Credential) -> Result<Result<LoggedIn, NoLogin>> {
-        let Greeted(mut own) = self;
+    async fn authenticate(self, username: &str, credential: Credential) -> Result<Result<SshClient, SshLoginError>> {
+        let PreAuthClient(mut own) = self;
         let answered = match credential {
             Credential::Password(password) => own.ssh.authenticate_password(username, password).await,
             Credential::Key(key) => {
@@ -173,7 +177,7 @@ impl Greeted {
             Ok(AuthResult::Success) => Ok(Ok(own)),
             // russh also reports a closed connection as a failure, but then lists no remaining methods.
             Ok(AuthResult::Failure { remaining_methods, .. }) if !remaining_methods.is_empty() => {
-                Ok(Err(NoLogin::Denied))
+                Ok(Err(SshLoginError::Denied))
             }
             Ok(AuthResult::Failure { .. }) => Ok(Err(own.gone("closed during the login".into()).await)),
             Err(error) => Ok(Err(own.gone(error.to_string()).await)),
@@ -183,18 +187,18 @@ impl Greeted {
 
 impl Sftp {
     /// Logs in with the password that `Lab::user` set, and opens the subsystem.
-    pub async fn login(port: u16, username: &str) -> Result<Result<Sftp, NoLogin>> {
+    pub async fn login(port: u16, username: &str) -> Result<Result<Sftp, SshLoginError>> {
         Sftp::login_with(port, username, &password_of(username)).await
     }
 
-    pub async fn login_with(port: u16, username: &str, password: &str) -> Result<Result<Sftp, NoLogin>> {
+    pub async fn login_with(port: u16, username: &str, password: &str) -> Result<Result<Sftp, SshLoginError>> {
         let connect = Sftp::login_at(local(port), username, password);
-        tokio::time::timeout(LOGIN, connect).await.context("login took over 30 s")?
+        tokio::time::timeout(LOGIN_TIMEOUT, connect).await.context("login took over 30 s")?
     }
 
     /// Logs in at any address. No time limit.
-    pub async fn login_at(address: SocketAddr, username: &str, password: &str) -> Result<Result<Sftp, NoLogin>> {
-        match LoggedIn::connect(address, username, Credential::Password(password.to_owned())).await? {
+    pub async fn login_at(address: SocketAddr, username: &str, password: &str) -> Result<Result<Sftp, SshLoginError>> {
+        match SshClient::connect(address, username, Credential::Password(password.to_owned())).await? {
             Ok(own) => Ok(own.sftp().await),
             Err(no) => Ok(Err(no)),
         }
@@ -205,8 +209,8 @@ impl Sftp {
         address: SocketAddr,
         username: &str,
         key: Arc<russh::keys::PrivateKey>,
-    ) -> Result<Result<Sftp, NoLogin>> {
-        match LoggedIn::connect(address, username, Credential::Key(key)).await? {
+    ) -> Result<Result<Sftp, SshLoginError>> {
+        match SshClient::connect(address, username, Credential::Key(key)).await? {
             Ok(own) => Ok(own.sftp().await),
             Err(no) => Ok(Err(no)),
         }
@@ -274,12 +278,12 @@ impl Sftp {
     }
 }
 
-async fn leave(ssh: Handle<Trusting>) {
+async fn leave(ssh: Handle<TrustingHandler>) {
     let _ = ssh.disconnect(russh::Disconnect::ByApplication, "", "en").await;
     let _ = tokio::time::timeout(Duration::from_secs(3), ssh).await;
 }
 
-async fn open_sftp(ssh: &Handle<Trusting>) -> Result<RawSftpSession> {
+async fn open_sftp(ssh: &Handle<TrustingHandler>) -> Result<RawSftpSession> {
     let channel = ssh.channel_open_session().await?;
     channel.request_subsystem(true, "sftp").await?;
     let raw = RawSftpSession::new(channel.into_stream());

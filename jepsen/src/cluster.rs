@@ -7,7 +7,7 @@ mod prepare;
 mod process;
 
 pub use disk::Disk;
-pub use process::{ASKED, Life};
+pub use process::{ProcessState, SHUTDOWN_REQUESTED};
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ use clocks::Clocks;
 use process::Process;
 
 /// How long a node may take from its start to answering.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The settings of a run's cluster.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub struct Options {
 }
 
 /// A running cluster into which faults can be injected.
-pub struct Fleet {
+pub struct FaultCluster {
     pub folder: PathBuf,
     pub network: Network,
     pub recorder: Recorder,
@@ -77,9 +77,9 @@ pub struct Fleet {
     ids: parking_lot::Mutex<Vec<u64>>,
 }
 
-impl Fleet {
+impl FaultCluster {
     /// Creates the cluster and waits until every node is ready.
-    pub async fn start(options: &Options, recorder: Recorder) -> Result<Fleet> {
+    pub async fn start(options: &Options, recorder: Recorder) -> Result<FaultCluster> {
         let folder = options.folder.join("cluster");
         let prepared = prepare::prepare(options, &folder).await?;
         let network = if options.namespaces {
@@ -95,13 +95,13 @@ impl Fleet {
             disks = data.map(|data| disk::FaultDisk::over(&data)).collect::<Result<_>>()?;
         } else if options.small_disks {
             for disk in data {
-                disk::mount(&disk, disk::NODE_ROOM)?;
+                disk::mount(&disk, disk::NODE_DISK_MIB)?;
             }
         }
         let files = folder.join("files");
         let storage = options.fault_storage.then(|| disk::FaultDisk::over(&files)).transpose()?;
         if options.small_disks && storage.is_none() {
-            disk::mount(&files, disk::STORAGE_ROOM)?;
+            disk::mount(&files, disk::STORAGE_DISK_MIB)?;
         }
         let mut relays = Vec::new();
         if let Network::Bridge(bridge) = &network {
@@ -121,11 +121,12 @@ impl Fleet {
         let processes = (1..=options.nodes).map(|node| Mutex::new(process(node)));
         let ids = parking_lot::Mutex::new((1..=options.nodes as u64).collect());
         let (nodes, token, binary) = (processes.collect(), prepared.token, options.binary.clone());
-        let fleet = Fleet { nodes, network, recorder, relays, wires, token, binary, disks, storage, ids, folder };
+        let fleet =
+            FaultCluster { nodes, network, recorder, relays, wires, token, binary, disks, storage, ids, folder };
         for node in 1..=options.nodes {
             fleet.begin(node).await?;
         }
-        fleet.until_ready(START).await?;
+        fleet.until_ready(START_TIMEOUT).await?;
         Ok(fleet)
     }
 
@@ -190,7 +191,7 @@ impl Fleet {
         self.nodes[node - 1].lock().await.thaw()
     }
     /// Returns the state of the node's process and its number of starts.
-    pub async fn life(&self, node: Place) -> (Life, u64) {
+    pub async fn life(&self, node: Place) -> (ProcessState, u64) {
         let mut process = self.nodes[node - 1].lock().await;
         (process.life(), process.starts)
     }
@@ -217,7 +218,7 @@ impl Fleet {
         for node in self.places() {
             while !self.is_ready(node).await {
                 every.tick().await;
-                if self.life(node).await.0 == Life::Ended {
+                if self.life(node).await.0 == ProcessState::Ended {
                     bail!("node {node} ended by itself:\n{}", self.log_tail(node));
                 }
                 ensure!(
@@ -255,7 +256,7 @@ impl Fleet {
     /// Fetches a node's cluster status and records it in the history.
     pub async fn view(&self, node: Place) -> Option<View> {
         let (life, start) = self.life(node).await;
-        if life != Life::Running {
+        if life != ProcessState::Running {
             return None;
         }
         let asked_ns = self.recorder.now_ns();
@@ -290,7 +291,7 @@ impl Fleet {
     }
 
     /// Records the number of installed snapshots, according to the nodes' logs.
-    pub fn look_for_snapshots(&self) {
+    pub fn record_snapshots(&self) {
         let logs = self.places().flat_map(|node| self.logs(node));
         let texts = logs.map(|log| String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned());
         let installed: usize = texts.map(|text| text.matches("\"snapshot_installed\"").count()).sum();
@@ -298,7 +299,7 @@ impl Fleet {
     }
 
     /// Records each log line that reports a panic.
-    pub fn look_for_panics(&self) -> Result<()> {
+    pub fn record_panics(&self) -> Result<()> {
         for node in self.places() {
             for log in self.logs(node) {
                 let text = std::fs::read(&log).unwrap_or_default();
@@ -316,8 +317,8 @@ impl Fleet {
     }
 
     /// Returns the last line of the node's stderr, which gives the reason for an exit.
-    pub async fn last_words(&self, node: Place) -> String {
-        self.nodes[node - 1].lock().await.last_words()
+    pub async fn last_stderr_line(&self, node: Place) -> String {
+        self.nodes[node - 1].lock().await.last_stderr_line()
     }
     /// Returns the node's exit code, or `None` if it is running or was killed by a signal.
     pub async fn exit_code(&self, node: Place) -> Option<i32> {
@@ -353,11 +354,11 @@ impl Fleet {
 
     /// Returns whether the node's process has exited without being killed.
     pub async fn has_ended(&self, node: Place) -> bool {
-        self.life(node).await.0 == Life::Ended
+        self.life(node).await.0 == ProcessState::Ended
     }
 
     /// Records any exits that have not been noticed yet.
-    pub async fn look_for_exits(&self) {
+    pub async fn record_exits(&self) {
         for node in self.places() {
             self.life(node).await;
         }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The content that a reader found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Saw {
+pub enum ObservedContent {
     Absent,
     /// The whole content of this id.
     Whole(u64),
@@ -32,38 +32,38 @@ pub fn content(id: u64, size: usize) -> Vec<u8> {
 }
 
 /// Identifies and verifies a file's content. `None` stands for a missing file.
-pub fn recognise(bytes: Option<&[u8]>) -> Saw {
-    let Some(bytes) = bytes else { return Saw::Absent };
+pub fn recognise(bytes: Option<&[u8]>) -> ObservedContent {
+    let Some(bytes) = bytes else { return ObservedContent::Absent };
     if bytes.len() < HEAD {
-        return Saw::Short(bytes.to_vec());
+        return ObservedContent::Short(bytes.to_vec());
     }
     let number = |at: usize| bytes.get(at..at + 8).and_then(|part| part.try_into().ok()).map(u64::from_be_bytes);
     let (Some(id), Some(size)) = (number(0), number(8)) else {
-        return Saw::Broken(format!("{} bytes without a head", bytes.len()));
+        return ObservedContent::Broken(format!("{} bytes without a head", bytes.len()));
     };
     if size != bytes.len() as u64 {
-        return Saw::Broken(format!("{} bytes with the head of content {id} of {size}", bytes.len()));
+        return ObservedContent::Broken(format!("{} bytes with the head of content {id} of {size}", bytes.len()));
     }
     match bytes.iter().zip(content(id, bytes.len())).position(|(is, should)| *is != should) {
-        None => Saw::Whole(id),
-        Some(at) => Saw::Broken(format!("content {id} of {size} bytes is another from byte {at}")),
+        None => ObservedContent::Whole(id),
+        Some(at) => ObservedContent::Broken(format!("content {id} of {size} bytes is another from byte {at}")),
     }
 }
 
 /// The progress of a file that is written in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grown {
+pub struct GrowthProgress {
     /// The file's length, or `None` if it does not exist.
     pub length: Option<u64>,
     /// The length of the prefix that matches the expected content.
     pub good: u64,
 }
 
-impl Grown {
-    pub fn of(bytes: Option<&[u8]>, id: u64, size: usize) -> Grown {
+impl GrowthProgress {
+    pub fn of(bytes: Option<&[u8]>, id: u64, size: usize) -> GrowthProgress {
         let whole = content(id, size);
         let good = bytes.unwrap_or_default().iter().zip(&whole).take_while(|(is, should)| is == should).count();
-        Grown { length: bytes.map(|bytes| bytes.len() as u64), good: good as u64 }
+        GrowthProgress { length: bytes.map(|bytes| bytes.len() as u64), good: good as u64 }
     }
 }
 
@@ -74,20 +74,20 @@ mod tests {
     #[test]
     fn a_content_is_recognised_and_a_mixture_is_not() {
         let (one, two) = (content(1, 1000), content(2, 1000));
-        assert_eq!(recognise(Some(&one)), Saw::Whole(1));
-        assert_eq!(recognise(None), Saw::Absent);
+        assert_eq!(recognise(Some(&one)), ObservedContent::Whole(1));
+        assert_eq!(recognise(None), ObservedContent::Absent);
         let mixed = [&one[..500], &two[500..]].concat();
-        assert!(matches!(recognise(Some(&mixed)), Saw::Broken(text) if text.contains("byte 500")));
-        assert!(matches!(recognise(Some(&one[..999])), Saw::Broken(text) if text.contains("999 bytes")));
-        assert_eq!(recognise(Some(&content(1, 3))), Saw::Short(vec![0; 3]));
+        assert!(matches!(recognise(Some(&mixed)), ObservedContent::Broken(text) if text.contains("byte 500")));
+        assert!(matches!(recognise(Some(&one[..999])), ObservedContent::Broken(text) if text.contains("999 bytes")));
+        assert_eq!(recognise(Some(&content(1, 3))), ObservedContent::Short(vec![0; 3]));
     }
 
     #[test]
     fn of_a_file_that_grows_the_good_beginning_is_told() {
         let whole = content(9, 100);
-        assert_eq!(Grown::of(None, 9, 100), Grown { length: None, good: 0 });
-        assert_eq!(Grown::of(Some(&whole[..40]), 9, 100), Grown { length: Some(40), good: 40 });
+        assert_eq!(GrowthProgress::of(None, 9, 100), GrowthProgress { length: None, good: 0 });
+        assert_eq!(GrowthProgress::of(Some(&whole[..40]), 9, 100), GrowthProgress { length: Some(40), good: 40 });
         let torn = [&whole[..30], &[whole[30] ^ 1; 5]].concat();
-        assert_eq!(Grown::of(Some(&torn), 9, 100), Grown { length: Some(35), good: 30 });
+        assert_eq!(GrowthProgress::of(Some(&torn), 9, 100), GrowthProgress { length: Some(35), good: 30 });
     }
 }

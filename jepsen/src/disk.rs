@@ -78,7 +78,7 @@ pub struct Stat {
 
 /// The numbers of pages and name changes lost in a power cut.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lost {
+pub struct DataLoss {
     pub pages: u64,
     pub names: u64,
 }
@@ -89,7 +89,7 @@ pub struct Disk {
     inner: Mutex<Inner>,
 }
 
-type Done<T> = std::result::Result<T, Error>;
+type DiskResult<T> = std::result::Result<T, Error>;
 
 impl Disk {
     /// Creates a disk with an empty root folder.
@@ -149,7 +149,7 @@ impl Disk {
         self.inner.lock()
     }
 
-    pub fn get(&self, ino: Ino) -> Done<Node> {
+    pub fn get(&self, ino: Ino) -> DiskResult<Node> {
         let inner = self.lock();
         let node = inner.node(ino)?;
         // No caller needs a file's bytes, so do not copy them.
@@ -160,7 +160,7 @@ impl Disk {
         Ok(Node { body, ..*node })
     }
 
-    pub fn stat(&self, ino: Ino) -> Done<Stat> {
+    pub fn stat(&self, ino: Ino) -> DiskResult<Stat> {
         let inner = self.lock();
         let Node { body, mode, owner, changed } = inner.node(ino)?;
         let size = if let Body::File { bytes, .. } = body { bytes.len() as u64 } else { 0 };
@@ -168,11 +168,11 @@ impl Disk {
         Ok(Stat { mode: *mode, owner: *owner, changed: *changed, size, links })
     }
 
-    pub fn lookup(&self, folder: Ino, name: &OsStr) -> Done<Ino> {
+    pub fn lookup(&self, folder: Ino, name: &OsStr) -> DiskResult<Ino> {
         self.lock().folder(folder)?.get(name).copied().ok_or(Error::Missing)
     }
 
-    pub fn make(&self, folder: Ino, name: &OsStr, body: Body, mode: u32, owner: (u32, u32)) -> Done<Ino> {
+    pub fn make(&self, folder: Ino, name: &OsStr, body: Body, mode: u32, owner: (u32, u32)) -> DiskResult<Ino> {
         let mut inner = self.lock();
         if inner.folder(folder)?.contains_key(name) {
             return Err(Error::Exists);
@@ -190,7 +190,7 @@ impl Disk {
         Ok(ino)
     }
 
-    pub fn link(&self, ino: Ino, folder: Ino, name: &OsStr) -> Done<()> {
+    pub fn link(&self, ino: Ino, folder: Ino, name: &OsStr) -> DiskResult<()> {
         let mut inner = self.lock();
         if inner.folder(folder)?.contains_key(name) {
             return Err(Error::Exists);
@@ -198,7 +198,7 @@ impl Disk {
         inner.change(Change::Put { folder, name: name.to_owned(), ino })
     }
 
-    pub fn remove(&self, folder: Ino, name: &OsStr, is_folder: bool) -> Done<()> {
+    pub fn remove(&self, folder: Ino, name: &OsStr, is_folder: bool) -> DiskResult<()> {
         let mut inner = self.lock();
         let ino = inner.folder(folder)?.get(name).copied().ok_or(Error::Missing)?;
         match &inner.node(ino)?.body {
@@ -212,7 +212,7 @@ impl Disk {
     }
 
     /// Renames an entry. With `keep`, the target must not exist. With `swap`, it must exist and the two are exchanged.
-    pub fn rename(&self, from: (Ino, &OsStr), to: (Ino, &OsStr), keep: bool, swap: bool) -> Done<()> {
+    pub fn rename(&self, from: (Ino, &OsStr), to: (Ino, &OsStr), keep: bool, swap: bool) -> DiskResult<()> {
         let mut inner = self.lock();
         inner.folder(from.0)?.get(from.1).ok_or(Error::Missing)?;
         let there = inner.folder(to.0)?.get(to.1).copied();
@@ -233,7 +233,13 @@ impl Disk {
         inner.change(Change::Move { from: (from.0, from.1.to_owned()), to: (to.0, to.1.to_owned()), swap })
     }
 
-    pub fn set(&self, ino: Ino, mode: Option<u32>, owner: (Option<u32>, Option<u32>), size: Option<u64>) -> Done<()> {
+    pub fn set(
+        &self,
+        ino: Ino,
+        mode: Option<u32>,
+        owner: (Option<u32>, Option<u32>),
+        size: Option<u64>,
+    ) -> DiskResult<()> {
         let mut inner = self.lock();
         let node = inner.node_mut(ino)?;
         if let Some(mode) = mode {
@@ -250,14 +256,14 @@ impl Disk {
         Ok(())
     }
 
-    pub fn read(&self, ino: Ino, offset: u64, size: usize) -> Done<Vec<u8>> {
+    pub fn read(&self, ino: Ino, offset: u64, size: usize) -> DiskResult<Vec<u8>> {
         let inner = self.lock();
         let Body::File { bytes, .. } = &inner.node(ino)?.body else { return Err(Error::Invalid) };
         let from = (offset as usize).min(bytes.len());
         Ok(bytes[from..(from + size).min(bytes.len())].to_vec())
     }
 
-    pub fn write(&self, ino: Ino, offset: u64, data: &[u8]) -> Done<()> {
+    pub fn write(&self, ino: Ino, offset: u64, data: &[u8]) -> DiskResult<()> {
         self.be_slow();
         let mut inner = self.lock();
         let full = inner.full;
@@ -279,7 +285,7 @@ impl Disk {
     }
 
     /// Syncs a file. As in Linux, a failed sync marks the pages clean, so the next sync succeeds without writing them.
-    pub fn sync(&self, ino: Ino) -> Done<()> {
+    pub fn sync(&self, ino: Ino) -> DiskResult<()> {
         self.be_slow();
         let mut inner = self.lock();
         inner.syncs += 1;
@@ -294,7 +300,7 @@ impl Disk {
         Ok(())
     }
 
-    pub fn sync_folder(&self, ino: Ino) -> Done<()> {
+    pub fn sync_folder(&self, ino: Ino) -> DiskResult<()> {
         self.be_slow();
         let mut inner = self.lock();
         inner.syncs += 1;
@@ -359,7 +365,7 @@ impl Disk {
     }
 
     /// Simulates a power cut and restart. No file may be open.
-    pub fn cut_power(&self, random: &mut StdRng) -> Lost {
+    pub fn cut_power(&self, random: &mut StdRng) -> DataLoss {
         self.lock().cut(random)
     }
 }

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::lab::password_of;
 pub use crate::launch::Output;
-use crate::launch::{self, PATIENCE, Process, Site, binary};
+use crate::launch::{self, PROCESS_TIMEOUT, Process, Site, binary};
 use crate::rest::Rest;
 
 /// A set of numbered machines, whose processes are killed on drop. A machine's number may differ from its node id.
@@ -191,7 +191,7 @@ impl Fleet {
     /// Waits for the machine's process to exit, and returns its exit code.
     pub async fn ended(&mut self, machine: usize) -> Result<Option<i32>> {
         let mut process = self.processes[machine - 1].take().context("it does not run")?;
-        Ok(process.wait(PATIENCE).await.with_context(|| self.log(machine))?.code())
+        Ok(process.wait(PROCESS_TIMEOUT).await.with_context(|| self.log(machine))?.code())
     }
 
     /// Sends SIGKILL and waits for the process to exit.
@@ -247,7 +247,7 @@ impl Fleet {
     /// Polls `check` every 20 ms until it holds. An error includes the nodes' logs.
     pub async fn until(&self, what: &str, check: impl AsyncFn() -> Result<bool>) -> Result<()> {
         let log = |machine| format!("--- machine {machine}\n{}\n", self.log(machine));
-        launch::until(PATIENCE, what, check)
+        launch::until(PROCESS_TIMEOUT, what, check)
             .await
             .with_context(|| (1..=self.processes.len()).map(log).collect::<String>())
     }

@@ -7,7 +7,7 @@ mod pair;
 mod recorder;
 
 pub use pair::{Operation, pair};
-pub use recorder::{Open, Recorder};
+pub use recorder::{OpenOperation, Recorder};
 
 use std::io::BufRead;
 use std::path::Path;

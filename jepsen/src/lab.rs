@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use tokio::process::Command;
 
-pub use self::mount::{Filling, Mount};
+pub use self::mount::{FillGuard, Mount};
 pub use self::plan::Plan;
 pub use self::sshd::Sshd;
 use crate::launch::{self, Dev, Process, Site};

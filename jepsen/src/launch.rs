@@ -18,7 +18,7 @@ pub use self::process::Process;
 pub use self::site::Site;
 
 /// The timeout for a start, an exit or a command on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns `FLOTILLA_BIN`, or the `flotilla` binary in or above the test binary's folder.
 pub fn binary() -> Result<PathBuf> {
@@ -53,8 +53,8 @@ impl Output {
 
 /// Runs a command to its end.
 pub async fn run(command: &mut Command) -> Result<Output> {
-    let output = tokio::time::timeout(PATIENCE, command.stdin(Stdio::null()).kill_on_drop(true).output()).await;
-    let output = output.with_context(|| format!("{:?} took over {PATIENCE:?}", command.as_std()))??;
+    let output = tokio::time::timeout(PROCESS_TIMEOUT, command.stdin(Stdio::null()).kill_on_drop(true).output()).await;
+    let output = output.with_context(|| format!("{:?} took over {PROCESS_TIMEOUT:?}", command.as_std()))??;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Ok(Output { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) })
 }

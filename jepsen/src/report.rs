@@ -10,11 +10,11 @@ use anyhow::Result;
 
 use crate::check::Findings;
 use crate::history::{Record, pair};
-use crate::run::{About, Verdict};
+use crate::run::{RunMetadata, Verdict};
 use html::escape;
 
 /// Renders the report. The nodes' logs are read from `folder`.
-pub fn page(records: &[Record], about: &About, findings: &[Findings], folder: &Path) -> Result<String> {
+pub fn page(records: &[Record], about: &RunMetadata, findings: &[Findings], folder: &Path) -> Result<String> {
     let operations = pair(records)?;
     let mut body = head(about, findings);
     let first = findings.iter().flat_map(|one| &one.violations).filter(|one| one.at_ns > 0).min_by_key(|one| one.at_ns);
@@ -40,7 +40,7 @@ fn section(title: &str, content: &str) -> String {
     format!("<section><h2>{}</h2>{content}</section>\n", escape(title))
 }
 
-fn head(about: &About, findings: &[Findings]) -> String {
+fn head(about: &RunMetadata, findings: &[Findings]) -> String {
     let verdict = Verdict::of(findings);
     let class = format!("{verdict:?}").to_lowercase();
     let mut text = format!("<h1 class={class}>{verdict:?}</h1><table>");

@@ -11,14 +11,14 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::check::Findings;
-use crate::check::judge::{BROKEN, FAULTS, ON_A_STORE, PROBLEM, judge};
+use crate::check::judge::{BROKEN, FAULTS, ON_A_STORE, PROBLEM, check_history};
 use crate::check::linear::Budget;
-use crate::cluster::{Fleet, Options};
+use crate::cluster::{FaultCluster, Options};
 use crate::history::{Kind, Operation, Record, Recorder, pair};
 use crate::nemesis::{self, Fault};
 use crate::probe::Machine;
 use crate::stall::{Meter, STALL};
-use crate::workload::{Broken, Phase, Workload, World};
+use crate::workload::{FinalViolation, Phase, Workload, World};
 
 /// How long clients may take to finish after the stop: the longest operation timeout plus a margin.
 const LAST_OPERATIONS: Duration = Duration::from_secs(60);
@@ -29,7 +29,7 @@ const CALM_BEFORE: Duration = Duration::from_secs(6);
 const CALM_AFTER: Duration = Duration::from_secs(16);
 
 /// How often the history is checked with [`Plan::stop_at_violation`].
-const JUDGE_EVERY: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The settings of a run.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ pub struct Plan {
 
 /// A run's metadata, stored as `run.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct About {
+pub struct RunMetadata {
     pub seed: u64,
     /// The start in Unix milliseconds, used to find the nodes' log lines.
     #[serde(default)]
@@ -111,7 +111,7 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     if plan.filesystem.is_some() {
         recorder.observe(ON_A_STORE, json!(true));
     }
-    let fleet = Arc::new(Fleet::start(&plan.cluster, recorder.clone()).await.context("starting the cluster")?);
+    let fleet = Arc::new(FaultCluster::start(&plan.cluster, recorder.clone()).await.context("starting the cluster")?);
     let world = World::start(Arc::clone(&fleet), plan.seed, plan.filesystem.clone()).await?;
     let stalls = recorder.clone();
     let meter = Meter::start(folder, plan.cluster.fault_disks, move |stall| {
@@ -122,9 +122,9 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
         recorder.observe(PROBLEM, json!(format!("{error:#}")));
     }
     drop(meter);
-    fleet.look_for_exits().await;
-    fleet.look_for_panics()?;
-    fleet.look_for_snapshots();
+    fleet.record_exits().await;
+    fleet.record_panics()?;
+    fleet.record_snapshots();
     recorder.finish()?;
     if let Ok(world) = Arc::try_unwrap(world) {
         world.balancer.end().await;
@@ -166,7 +166,7 @@ async fn drive(plan: &Plan, faults: Vec<Fault>, world: &Arc<World>) -> Result<()
     for workload in &plan.workloads {
         if let Err(error) = workload.settle(world).await {
             let text = format!("{workload:?} after the recovery: {error:#}");
-            match error.downcast_ref::<Broken>() {
+            match error.downcast_ref::<FinalViolation>() {
                 Some(broken) => world.recorder.observe(BROKEN, json!({"rule": broken.rule, "text": text})),
                 None => world.recorder.observe(PROBLEM, json!(text)),
             }
@@ -189,9 +189,9 @@ async fn nemesis_after_calm(world: Arc<World>, faults: Vec<Fault>) {
 async fn until_violated(time: Duration, world: &World) -> Result<bool> {
     let end = tokio::time::Instant::now() + time;
     while tokio::time::Instant::now() < end {
-        world.pause(JUDGE_EVERY).await;
+        world.pause(CHECK_INTERVAL).await;
         let records = world.recorder.records();
-        let findings = tokio::task::spawn_blocking(move || judge(&records, Budget::default())).await??;
+        let findings = tokio::task::spawn_blocking(move || check_history(&records, Budget::default())).await??;
         if Verdict::of(&findings) == Verdict::Violated {
             return Ok(true);
         }
@@ -218,8 +218,8 @@ async fn compare_states(world: &World) {
 }
 
 /// Checks a history, and writes the results and the report to `folder`.
-pub fn conclude(folder: &Path, records: &[Record], about: &About) -> Result<Verdict> {
-    let findings = judge(records, Budget::default())?;
+pub fn conclude(folder: &Path, records: &[Record], about: &RunMetadata) -> Result<Verdict> {
+    let findings = check_history(records, Budget::default())?;
     let verdict = Verdict::of(&findings);
     let operations = pair(records)?;
     let (counts, figures) = (counted(&operations), crate::figures::of(records, &operations));
@@ -245,7 +245,7 @@ fn counted(operations: &[Operation]) -> BTreeMap<String, BTreeMap<Kind, u64>> {
 
 /// Checks a history file and prints the findings.
 pub fn check(history: &Path) -> Result<Verdict> {
-    let findings = judge(&crate::history::read(history)?, Budget::default())?;
+    let findings = check_history(&crate::history::read(history)?, Budget::default())?;
     let verdict = Verdict::of(&findings);
     print(&findings);
     println!("{verdict:?}");
@@ -265,10 +265,10 @@ fn print(findings: &[Findings]) {
     }
 }
 
-fn about(plan: &Plan, faults: &[Fault], skipped: Vec<(String, String)>) -> Result<About> {
+fn about(plan: &Plan, faults: &[Fault], skipped: Vec<(String, String)>) -> Result<RunMetadata> {
     let binary = &plan.cluster.binary;
     let digest = Sha256::digest(std::fs::read(binary).with_context(|| format!("reading {}", binary.display()))?);
-    Ok(About {
+    Ok(RunMetadata {
         seed: plan.seed,
         began_ms: SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64,
         seconds: plan.time.as_secs(),
@@ -284,7 +284,7 @@ fn about(plan: &Plan, faults: &[Fault], skipped: Vec<(String, String)>) -> Resul
 }
 
 /// Reads `run.json` from a run's folder.
-pub fn read_about(folder: &Path) -> Result<About> {
+pub fn read_metadata(folder: &Path) -> Result<RunMetadata> {
     let file: PathBuf = folder.join("run.json");
     let text = std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
     serde_json::from_str(&text).with_context(|| file.display().to_string())

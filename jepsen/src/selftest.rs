@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 /// A planted bug, with the workload and faults that should expose it.
-struct Planted {
+struct BugScenario {
     bug: &'static str,
     workload: &'static str,
     faults: &'static str,
@@ -25,34 +25,34 @@ struct Planted {
 ///
 /// `close-before-open` is absent, because a real node sends a close only after its open's outcome is known. Only the
 /// simulation can reorder the two.
-const PLANTED: [Planted; 12] = [
-    Planted {
+const PLANTED: [BugScenario; 12] = [
+    BugScenario {
         bug: "stale-read",
         workload: "w1",
         faults: "partition,pause",
         rules: &["witness", "witness-time", "linearizable"],
     },
-    Planted { bug: "double-apply", workload: "w6", faults: "none", rules: &["I-same", "I-once", "E-unique"] },
-    Planted { bug: "lease-timer-only", workload: "w2", faults: "pause-holder", rules: &["S-safe"] },
-    Planted { bug: "slot-leak", workload: "w2", faults: "none", rules: &["S-spurious", "S-live"] },
-    Planted { bug: "quota-refund", workload: "w4", faults: "none", rules: &["Q-bytes", "Q-under", "Q-live"] },
-    Planted { bug: "no-revoke", workload: "w3", faults: "none", rules: &["R-late"] },
-    Planted { bug: "refusal-without-barrier", workload: "w1", faults: "partition,pause", rules: &["linearizable"] },
-    Planted {
+    BugScenario { bug: "double-apply", workload: "w6", faults: "none", rules: &["I-same", "I-once", "E-unique"] },
+    BugScenario { bug: "lease-timer-only", workload: "w2", faults: "pause-holder", rules: &["S-safe"] },
+    BugScenario { bug: "slot-leak", workload: "w2", faults: "none", rules: &["S-spurious", "S-live"] },
+    BugScenario { bug: "quota-refund", workload: "w4", faults: "none", rules: &["Q-bytes", "Q-under", "Q-live"] },
+    BugScenario { bug: "no-revoke", workload: "w3", faults: "none", rules: &["R-late"] },
+    BugScenario { bug: "refusal-without-barrier", workload: "w1", faults: "partition,pause", rules: &["linearizable"] },
+    BugScenario {
         bug: "no-sync",
         workload: "w1",
         faults: "power-cut",
         rules: &["witness", "witness-time", "linearizable", "C-applied", "C-hash", "C-exit"],
     },
-    Planted { bug: "feed-duplicate", workload: "w6", faults: "none", rules: &["E-unique"] },
-    Planted { bug: "publish-at-first-write", workload: "w4", faults: "none", rules: &["F-whole", "F-aborted"] },
-    Planted {
+    BugScenario { bug: "feed-duplicate", workload: "w6", faults: "none", rules: &["E-unique"] },
+    BugScenario { bug: "publish-at-first-write", workload: "w4", faults: "none", rules: &["F-whole", "F-aborted"] },
+    BugScenario {
         bug: "credit-before-sync",
         workload: "w4",
         faults: "storage-power-cut",
         rules: &["F-stale", "Q-counted", "Q-bytes", "Q-under"],
     },
-    Planted { bug: "snapshot-cuts-nobody", workload: "w3,w6", faults: "behind", rules: &["R-late"] },
+    BugScenario { bug: "snapshot-cuts-nobody", workload: "w3,w6", faults: "behind", rules: &["R-late"] },
 ];
 
 /// The maximum median time to catch a bug.
@@ -136,7 +136,7 @@ pub fn run(binary: &Path, out: &Path, only: &[String], seeds: u64, seconds: u64,
 
 /// Executes one run and returns its results.
 fn one(
-    planted: &Planted,
+    planted: &BugScenario,
     bug: Option<&str>,
     binary: &Path,
     folder: &PathBuf,
@@ -171,7 +171,7 @@ fn one(
 }
 
 /// Returns the first violation of the bug's rules, as the seconds after `began_ns` and the rule.
-fn caught(planted: &Planted, results: &Value, began_ns: u64) -> Option<(f64, String)> {
+fn caught(planted: &BugScenario, results: &Value, began_ns: u64) -> Option<(f64, String)> {
     let violations = results["findings"].as_array().into_iter().flatten();
     let violations = violations.flat_map(|one| one["violations"].as_array().into_iter().flatten());
     let caught = violations.filter(|one| planted.rules.iter().any(|rule| one["rule"] == *rule));

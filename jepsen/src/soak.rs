@@ -29,7 +29,7 @@ pub struct Plan {
 
 /// The minimum number of slot-holder pauses in a valid soak. A run has about four, because each lasts until a lease has
 /// expired and other sessions hold all slots.
-const LEAST_PAUSES: u64 = 50;
+const MIN_PAUSES: u64 = 50;
 
 /// The sums over all runs.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -116,9 +116,9 @@ impl Summary {
     /// Returns the reason why the soak tested too little, if it did.
     fn vacuous(&self) -> Option<String> {
         let pauses = self.counts.get(&format!("faults: {ALL_TAKEN}")).copied().unwrap_or(0);
-        let wanted = self.faults.contains(HOLDER) && pauses < LEAST_PAUSES;
+        let wanted = self.faults.contains(HOLDER) && pauses < MIN_PAUSES;
         wanted.then(|| {
-            format!("vacuous: {pauses} pauses of a slot holder while others had all slots, {LEAST_PAUSES} are needed")
+            format!("vacuous: {pauses} pauses of a slot holder while others had all slots, {MIN_PAUSES} are needed")
         })
     }
 
@@ -216,8 +216,8 @@ fn page(summary: &Summary, plan: &Plan) -> String {
     }
     page += "\n## Times in milliseconds\n| of | measured | p50 | p99 | longest |\n|---|---|---|---|---|\n";
     for (name, values) in &summary.figures_ms {
-        let [half, most, longest] = [0.5, 0.99, 1.0].map(|share| percentile(values, share));
-        page += &format!("| {name} | {} | {half} | {most} | {longest} |\n", values.len());
+        let [half, max, longest] = [0.5, 0.99, 1.0].map(|share| percentile(values, share));
+        page += &format!("| {name} | {} | {half} | {max} | {longest} |\n", values.len());
     }
     page += "\n## Found\n";
     let found: Vec<String> = summary.found.iter().cloned().chain(summary.vacuous()).collect();

@@ -22,7 +22,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::cluster::Fleet;
+use crate::cluster::FaultCluster;
 use crate::history::Recorder;
 use crate::net::Place;
 use crate::net::balancer::Balancer;
@@ -40,22 +40,22 @@ pub enum Phase {
 
 /// A violation that the final operations found after the recovery.
 #[derive(Debug)]
-pub struct Broken {
+pub struct FinalViolation {
     pub rule: &'static str,
     pub text: String,
 }
 
-impl std::fmt::Display for Broken {
+impl std::fmt::Display for FinalViolation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for FinalViolation {}
 
 /// The state that all clients of a run share.
 pub struct World {
-    pub fleet: Arc<Fleet>,
+    pub fleet: Arc<FaultCluster>,
     pub recorder: Recorder,
     pub seed: u64,
     /// Every user's `filesystem` as JSON, with `{user}` for the name. `None` selects the nodes' shared folder.
@@ -63,14 +63,14 @@ pub struct World {
     pub balancer: Balancer,
     phase: watch::Sender<Phase>,
     /// The active sessions of users with a session limit. The nemesis picks its victims from them.
-    pub serving: Mutex<BTreeMap<u64, Serving>>,
+    pub serving: Mutex<BTreeMap<u64, ServedSession>>,
     /// Excludes network faults during a slot takeover, which needs a quorum for longer than a lease.
     pub network_fault: tokio::sync::Mutex<()>,
 }
 
 /// A session that is being served.
 #[derive(Clone, Debug)]
-pub struct Serving {
+pub struct ServedSession {
     pub user: String,
     pub node: Place,
     pub since_ns: u64,
@@ -80,10 +80,10 @@ pub struct Serving {
 pub const AFTER_RECOVERY: Duration = Duration::from_secs(20);
 
 /// The delay between retries of a mandatory operation.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl World {
-    pub async fn start(fleet: Arc<Fleet>, seed: u64, filesystem: Option<String>) -> Result<Arc<World>> {
+    pub async fn start(fleet: Arc<FaultCluster>, seed: u64, filesystem: Option<String>) -> Result<Arc<World>> {
         let (recorder, balancer) = (fleet.recorder.clone(), Balancer::start(Arc::clone(&fleet)).await?);
         let (phase, serving) = (watch::Sender::new(Phase::CalmBefore), Mutex::default());
         let network_fault = tokio::sync::Mutex::default();
@@ -131,17 +131,17 @@ impl World {
         random.random_range(1..=self.fleet.size())
     }
 
-    pub fn serves(&self, session: u64, serving: Serving) {
+    pub fn serves(&self, session: u64, serving: ServedSession) {
         self.table().insert(session, serving);
     }
     pub fn served(&self, session: u64) {
         self.table().remove(&session);
     }
-    fn table(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u64, Serving>> {
+    fn table(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u64, ServedSession>> {
         self.serving.lock()
     }
     /// Returns the active sessions.
-    pub fn sessions(&self) -> Vec<Serving> {
+    pub fn sessions(&self) -> Vec<ServedSession> {
         self.table().values().cloned().collect()
     }
 
@@ -167,7 +167,7 @@ impl World {
                 Ok(answer) => bail!("making {name}: {} {}", answer.status, answer.body),
                 Err(error) => last = error.text,
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         bail!("making {name}: {last}")
     }
@@ -237,16 +237,16 @@ pub async fn login_after_recovery(world: &World, node: Place, user: &str) -> Res
     loop {
         match ssh::login(world.fleet.sftp(node), user, Duration::from_secs(12)).await {
             Ok(session) => return Ok(session),
-            Err(ssh::Refused::Unavailable(text)) if tokio::time::Instant::now() > end => {
+            Err(ssh::ConnectFailure::Unavailable(text)) if tokio::time::Instant::now() > end => {
                 bail!("{user} on node {node} after the recovery: {text}")
             }
-            Err(ssh::Refused::Unavailable(_)) => {}
+            Err(ssh::ConnectFailure::Unavailable(_)) => {}
             Err(refused) => {
                 let text = format!("{user} on node {node} after the recovery: {refused:?}");
-                return Err(Broken { rule: "S-live", text }.into());
+                return Err(FinalViolation { rule: "S-live", text }.into());
             }
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

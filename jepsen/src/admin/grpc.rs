@@ -10,11 +10,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 use tonic_types::StatusExt;
 
-use super::{Admin, NoAnswer};
+use super::{Admin, AdminCallError};
 
 /// A failed gRPC call.
 #[derive(Clone, Debug)]
-pub struct Refused {
+pub struct GrpcFailure {
     pub code: Code,
     /// Whether the call certainly has no effect, now or later.
     pub definite: bool,
@@ -23,18 +23,18 @@ pub struct Refused {
     pub text: String,
 }
 
-impl From<Refused> for NoAnswer {
-    fn from(refused: Refused) -> NoAnswer {
-        NoAnswer { definite: refused.definite, text: format!("{:?} {}", refused.code, refused.text) }
+impl From<GrpcFailure> for AdminCallError {
+    fn from(refused: GrpcFailure) -> AdminCallError {
+        AdminCallError { definite: refused.definite, text: format!("{:?} {}", refused.code, refused.text) }
     }
 }
 
-impl Refused {
+impl GrpcFailure {
     /// Converts a status. One without details comes from tonic and is not definite: the request may have arrived.
-    fn of(status: &Status) -> Refused {
+    fn of(status: &Status) -> GrpcFailure {
         let details = status.get_error_details();
         let fact = |name: &str| details.error_info().and_then(|info| info.metadata.get(name).cloned());
-        Refused {
+        GrpcFailure {
             code: status.code(),
             definite: fact("definite").is_some_and(|text| text == "true"),
             index: fact("log_index").and_then(|text| text.parse().ok()),
@@ -44,25 +44,33 @@ impl Refused {
 }
 
 impl Admin {
-    pub async fn user_by_grpc(&self, username: &str, limit: Duration) -> Result<v1::GetUserResponse, Refused> {
+    pub async fn user_by_grpc(&self, username: &str, limit: Duration) -> Result<v1::GetUserResponse, GrpcFailure> {
         let request = v1::GetUserRequest { username: username.to_owned(), consistency: 0 };
         self.ask(request, limit, async |channel, request| UsersClient::new(channel).get_user(request).await).await
     }
-    pub async fn create_by_grpc(&self, ask: v1::CreateUserRequest, limit: Duration) -> Result<v1::UserChange, Refused> {
+    pub async fn create_by_grpc(
+        &self,
+        ask: v1::CreateUserRequest,
+        limit: Duration,
+    ) -> Result<v1::UserChange, GrpcFailure> {
         self.ask(ask, limit, async |channel, request| UsersClient::new(channel).create_user(request).await).await
     }
-    pub async fn update_by_grpc(&self, ask: v1::UpdateUserRequest, limit: Duration) -> Result<v1::UserChange, Refused> {
+    pub async fn update_by_grpc(
+        &self,
+        ask: v1::UpdateUserRequest,
+        limit: Duration,
+    ) -> Result<v1::UserChange, GrpcFailure> {
         self.ask(ask, limit, async |channel, request| UsersClient::new(channel).update_user(request).await).await
     }
     pub async fn delete_by_grpc(
         &self,
         ask: v1::DeleteUserRequest,
         limit: Duration,
-    ) -> Result<v1::DeleteUserResponse, Refused> {
+    ) -> Result<v1::DeleteUserResponse, GrpcFailure> {
         self.ask(ask, limit, async |channel, request| UsersClient::new(channel).delete_user(request).await).await
     }
     /// Returns the usage and scan status of a user's account.
-    pub async fn quota(&self, username: &str, limit: Duration) -> Result<v1::Quota, Refused> {
+    pub async fn quota(&self, username: &str, limit: Duration) -> Result<v1::Quota, GrpcFailure> {
         let request = v1::GetQuotaRequest { username: username.to_owned(), consistency: 0 };
         let call = async |channel, request| QuotasClient::new(channel).get_quota(request).await;
         Ok(self.ask(request, limit, call).await?.quota.unwrap_or_default())
@@ -74,8 +82,9 @@ impl Admin {
         ask: Q,
         limit: Duration,
         call: impl AsyncFnOnce(Channel, Request<Q>) -> Result<Response<A>, Status>,
-    ) -> Result<A, Refused> {
-        let failed = |definite: bool, text: String| Refused { code: Code::Unavailable, definite, index: None, text };
+    ) -> Result<A, GrpcFailure> {
+        let failed =
+            |definite: bool, text: String| GrpcFailure { code: Code::Unavailable, definite, index: None, text };
         let end = tokio::time::Instant::now() + limit;
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address));
         let endpoint = endpoint.map_err(|error| failed(true, error.to_string()))?;
@@ -91,7 +100,7 @@ impl Admin {
         request.metadata_mut().insert("authorization", bearer);
         match tokio::time::timeout_at(end, call(channel, request)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) => Err(Refused::of(&status)),
+            Ok(Err(status)) => Err(GrpcFailure::of(&status)),
             Err(_) => Err(failed(false, format!("no answer within {limit:?}"))),
         }
     }
@@ -110,10 +119,10 @@ mod tests {
         let told = |definite: &str| {
             let facts = HashMap::from([("definite".into(), definite.into()), ("log_index".into(), "7".into())]);
             let details = ErrorDetails::with_error_info("NOT_FOUND", "flotilla", facts);
-            Refused::of(&Status::with_error_details(Code::NotFound, "gone", details))
+            GrpcFailure::of(&Status::with_error_details(Code::NotFound, "gone", details))
         };
         assert_eq!((told("true").definite, told("true").index), (true, Some(7)));
         assert!(!told("false").definite);
-        assert!(!Refused::of(&Status::unavailable("the connection broke")).definite);
+        assert!(!GrpcFailure::of(&Status::unavailable("the connection broke")).definite);
     }
 }

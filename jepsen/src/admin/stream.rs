@@ -10,7 +10,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
-use super::{Admin, Ask};
+use super::{Admin, AdminRequest};
 
 /// One server-sent event. Its `id` is the token for resuming the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,13 +27,13 @@ pub struct Stream {
 }
 
 /// The maximum length of a frame, in bytes.
-const LONGEST: usize = 1 << 20;
+const MAX_FRAME_BYTES: usize = 1 << 20;
 
 impl Admin {
     /// Subscribes to the events after number `since`, or after the event that `token` names.
     pub async fn events(&self, since: u64, token: Option<&str>, limit: Duration) -> Result<Stream> {
         let path = format!("/api/v2/events?since={since}");
-        let mut request = self.request(&Ask { method: "GET", path: &path, ..Ask::default() })?;
+        let mut request = self.request(&AdminRequest { method: "GET", path: &path, ..AdminRequest::default() })?;
         request.headers_mut().insert("accept", "text/event-stream".parse()?);
         if let Some(token) = token {
             request.headers_mut().insert("last-event-id", token.parse()?);
@@ -58,7 +58,7 @@ impl Stream {
             if !frames.is_empty() {
                 return Ok(frames);
             }
-            ensure!(self.unread.len() < LONGEST, "a frame of more than {LONGEST} bytes");
+            ensure!(self.unread.len() < MAX_FRAME_BYTES, "a frame of more than {MAX_FRAME_BYTES} bytes");
             let frame = self.body.frame().await.context("the stream has ended")??;
             if let Ok(data) = frame.into_data() {
                 self.unread.extend_from_slice(&data);

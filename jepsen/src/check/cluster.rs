@@ -51,20 +51,20 @@ pub struct View {
 
 /// The running maximum of a value that one node reports.
 #[derive(Default)]
-struct Highest {
+struct RunningMax {
     /// Pairs of a reply's time and the maximum until then. Both increase.
     steps: Vec<(u64, u64)>,
 }
 
-impl Highest {
+impl RunningMax {
     /// Records a value. If a higher one was reported before this request began, returns the highest.
     fn take(&mut self, asked: u64, answered: u64, value: u64) -> Option<u64> {
         let before = self.steps.partition_point(|(at, _)| *at < asked);
-        let most = before.checked_sub(1).map(|at| self.steps[at].1);
+        let max = before.checked_sub(1).map(|at| self.steps[at].1);
         if self.steps.last().is_none_or(|(_, last)| *last < value) {
             self.steps.push((answered, value));
         }
-        most.filter(|most| value < *most)
+        max.filter(|max| value < *max)
     }
 }
 
@@ -78,12 +78,12 @@ pub struct Resources {
 }
 
 /// The number of descriptors allowed above the baseline, because peer connections come and go.
-const DESCRIPTORS: u64 = 10;
+const MAX_EXTRA_DESCRIPTORS: u64 = 10;
 /// The allowed growth of an idle node's memory, in KiB.
 ///
 /// Password hashing retains 76 MiB, and the log store caches up to 64 MiB. The rest is for records, events, replies and
 /// allocator overhead. The measured growth was 92 MiB after 170 s of all workloads, plus 3 MiB a minute.
-const GROWTH_KIB: u64 = 256 << 10;
+const MAX_GROWTH_KIB: u64 = 256 << 10;
 
 /// Checks all observations of a history.
 pub fn check(records: &[Record]) -> Findings {
@@ -135,8 +135,8 @@ fn check_views(views: &[(u64, View)], findings: &mut Findings) {
     findings.checked += views.len() as u64;
     let mut leaders: BTreeMap<u64, u64> = BTreeMap::new();
     let mut hashes: BTreeMap<u64, (&str, u64)> = BTreeMap::new();
-    let mut terms: BTreeMap<u64, Highest> = BTreeMap::new();
-    let mut applied: BTreeMap<(u64, u64), Highest> = BTreeMap::new();
+    let mut terms: BTreeMap<u64, RunningMax> = BTreeMap::new();
+    let mut applied: BTreeMap<(u64, u64), RunningMax> = BTreeMap::new();
     for (at, view) in views {
         if let Some(leader) = view.leader {
             let first = *leaders.entry(view.term).or_insert(leader);
@@ -173,16 +173,16 @@ fn check_resources(resources: &[Resources], findings: &mut Findings) {
     for one in resources {
         first.entry(one.node).or_insert(one);
     }
-    let most = |of: fn(&Resources) -> u64| first.values().map(|one| of(one)).max().unwrap_or(0);
-    let (baseline, small) = (most(|one| one.descriptors), most(|one| one.resident_kib));
+    let max = |of: fn(&Resources) -> u64| first.values().map(|one| of(one)).max().unwrap_or(0);
+    let (baseline, small) = (max(|one| one.descriptors), max(|one| one.resident_kib));
     for now in resources {
-        if now.descriptors > baseline + DESCRIPTORS {
+        if now.descriptors > baseline + MAX_EXTRA_DESCRIPTORS {
             let text = format!("node {}: {} descriptors at rest, at most {baseline} before", now.node, now.descriptors);
             findings.violated("C-descriptors", 0, text);
         }
         let grown = now.resident_kib.saturating_sub(small);
         findings.count("MiB by which nodes had grown at rest", grown >> 10);
-        if grown > GROWTH_KIB {
+        if grown > MAX_GROWTH_KIB {
             let text = format!("node {}: {} KiB resident at rest, at most {small} before", now.node, now.resident_kib);
             findings.violated("C-memory", 0, text);
         }

@@ -39,7 +39,7 @@ pub struct Change {
 }
 
 /// Events by number, each with the name of the first subscription that saw it.
-type Known<'a> = BTreeMap<u64, (&'a Event, &'a str)>;
+type EventsByNumber<'a> = BTreeMap<u64, (&'a Event, &'a str)>;
 
 /// Checks all rules for events.
 ///
@@ -51,7 +51,7 @@ pub fn check(
     last: u64,
     findings: &mut Findings,
 ) {
-    let mut known = Known::new();
+    let mut known = EventsByNumber::new();
     for subscription in subscriptions {
         findings.checked += subscription.events.len() as u64;
         gapless(subscription, last, findings);
@@ -66,17 +66,17 @@ pub fn check(
             }
         }
     }
-    together(&known, findings);
+    check_adjacent(&known, findings);
     let mut events: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
     for (event, _) in known.values() {
         events.entry(&event.id).or_default().push(event);
     }
-    changed(changes, &events, ours, findings);
-    against_time(changes, &events, findings);
+    check_changes(changes, &events, ours, findings);
+    check_real_time(changes, &events, findings);
 }
 
 /// Checks that the events of one log entry are adjacent.
-fn together(known: &Known<'_>, findings: &mut Findings) {
+fn check_adjacent(known: &EventsByNumber<'_>, findings: &mut Findings) {
     let events: Vec<&Event> = known.values().map(|(event, _)| *event).filter(|event| event.index != 0).collect();
     let mut highest = 0;
     for event in events {
@@ -107,7 +107,7 @@ fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
 
 /// The counts of the changes that share an id.
 #[derive(Default)]
-struct Asked {
+struct ChangeCounts {
     acknowledged: usize,
     uncertain: usize,
     /// The time of the last request.
@@ -116,13 +116,13 @@ struct Asked {
 
 /// Checks that an acknowledged change has one event, a failed one none, and an uncertain one at most one. Every event
 /// must have a change.
-fn changed(
+fn check_changes(
     changes: &[Change],
     events: &BTreeMap<&str, Vec<&Event>>,
     ours: impl Fn(&str) -> bool,
     findings: &mut Findings,
 ) {
-    let mut asked: BTreeMap<&str, Asked> = BTreeMap::new();
+    let mut asked: BTreeMap<&str, ChangeCounts> = BTreeMap::new();
     for change in changes {
         let one = asked.entry(&change.id).or_default();
         one.at = one.at.max(change.invoked);
@@ -132,7 +132,7 @@ fn changed(
             (false, _) => one.acknowledged += 1,
         }
     }
-    for (id, Asked { acknowledged, uncertain, at }) in &asked {
+    for (id, ChangeCounts { acknowledged, uncertain, at }) in &asked {
         let times = events.get(id).map_or(0, Vec::len);
         let text = format!("{id} has {times} events, of {acknowledged} acknowledged and {uncertain} uncertain changes");
         if times < *acknowledged {
@@ -152,7 +152,7 @@ fn changed(
 }
 
 /// Checks real-time order: a change that was acknowledged before another began has the earlier event.
-fn against_time(changes: &[Change], events: &BTreeMap<&str, Vec<&Event>>, findings: &mut Findings) {
+fn check_real_time(changes: &[Change], events: &BTreeMap<&str, Vec<&Event>>, findings: &mut Findings) {
     let mut asked: BTreeMap<&str, usize> = BTreeMap::new();
     changes.iter().for_each(|change| *asked.entry(&change.id).or_default() += 1);
     // Changes that share an id cannot be matched to their events.

@@ -20,14 +20,14 @@ pub struct Write {
 /// A read of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
-    pub saw: Seen,
+    pub saw: ReadOutcome,
     pub invoked: u64,
     pub returned: u64,
 }
 
 /// The result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum ReadOutcome {
     Absent,
     /// The whole content of one upload.
     Whole(u64),
@@ -42,9 +42,9 @@ pub fn check(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findin
     findings.checked += (writes.len() + reads.len()) as u64;
     for read in reads {
         match &read.saw {
-            Seen::Broken(what) => findings.violated("F-whole", read.invoked, format!("{path}: read {what}")),
-            Seen::Whole(content) => whole(path, *content, writes, read, findings),
-            Seen::OneOf(contents) => {
+            ReadOutcome::Broken(what) => findings.violated("F-whole", read.invoked, format!("{path}: read {what}")),
+            ReadOutcome::Whole(content) => whole(path, *content, writes, read, findings),
+            ReadOutcome::OneOf(contents) => {
                 let explained = |content: &u64| {
                     let mut own = Findings::default();
                     whole(path, *content, writes, read, &mut own);
@@ -55,7 +55,7 @@ pub fn check(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findin
                     whole(path, contents.last().copied().unwrap_or(0), writes, read, findings);
                 }
             }
-            Seen::Absent => absent(path, writes, read, findings),
+            ReadOutcome::Absent => absent(path, writes, read, findings),
         }
     }
     orders(path, writes, reads, findings);
@@ -120,7 +120,7 @@ fn name(write: &Write) -> String {
 /// Checks that no read returns older content after another read returned newer content.
 fn orders(path: &str, writes: &[Write], reads: &[Read], findings: &mut Findings) {
     let write_of = |read: &Read| match read.saw {
-        Seen::Whole(content) => writes.iter().find(|write| write.content == Some(content)),
+        ReadOutcome::Whole(content) => writes.iter().find(|write| write.content == Some(content)),
         _ => None,
     };
     let mut in_order: Vec<(&Read, &Write)> =

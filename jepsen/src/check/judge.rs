@@ -25,13 +25,13 @@ pub const BROKEN: &str = "run.broken";
 /// The name of the record that marks a run on an object store, where no file grows in place.
 pub const ON_A_STORE: &str = "run.store";
 /// The rules of `BROKEN` records.
-const AT_THE_END: [&str; 2] = ["S-live", "R-live"];
+const FINAL_RULES: [&str; 2] = ["S-live", "R-live"];
 
 /// Runs all checkers on a history. Workloads that did not run get no findings.
-pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
+pub fn check_history(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
     let operations = pair(records)?;
     // A run below these minimum counts tested too little, and is unknown.
-    let least = |mut findings: Findings, what: &str, number: u64| {
+    let min = |mut findings: Findings, what: &str, number: u64| {
         findings.require(what, number);
         findings
     };
@@ -39,34 +39,34 @@ pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
     let succeeded =
         |f: &str| operations.iter().filter(|operation| operation.f == f && operation.is_ok()).count() as u64;
     let at_rest = u64::from(faults::recovered(&operations).is_some());
-    let mut always = least(cluster::check(records), "states compared", 1);
+    let mut always = min(cluster::check(records), "states compared", 1);
     if succeeded("nemesis.behind") > 2 {
         always.require("snapshots installed", 1);
     }
     let mut all = vec![always, faults::check(records, &operations), recovery(records)];
     if ran("W1.") {
-        let mut findings = least(users::check(&operations, budget), "logins", 10);
+        let mut findings = min(users::check(&operations, budget), "logins", 10);
         [users::OVER_REST, users::OVER_GRPC, users::BALANCED].into_iter().for_each(|way| findings.require(way, 1));
         all.push(findings);
     }
     if ran("W2.") {
-        let findings = least(slots::check(records, &operations), "sessions that served", 10);
-        all.push(least(least(findings, "refusals judged", 5), JUDGED_AT_REST, at_rest));
+        let findings = min(slots::check(records, &operations), "sessions that served", 10);
+        all.push(min(min(findings, "refusals judged", 5), JUDGED_AT_REST, at_rest));
     }
     if ran("W3.") {
-        let findings = least(revocation::of(records, &operations), "sessions alive at a revocation", 3);
-        let mut findings = least(findings, "revocations with nothing disturbed", 1);
+        let findings = min(revocation::of(records, &operations), "sessions alive at a revocation", 3);
+        let mut findings = min(findings, "revocations with nothing disturbed", 1);
         if at_rest > 0 {
             let behind_relays = findings.counts.get("readers behind a relay").is_some_and(|number| *number > 0);
             findings.require(revocation::READERS, u64::from(!behind_relays));
             // A client's connection is found by its address, which a relay hides.
-            let ways = revocation::WAYS.iter().filter(|way| !behind_relays || **way != "kick");
+            let ways = revocation::REVOCATION_KINDS.iter().filter(|way| !behind_relays || **way != "kick");
             ways.for_each(|way| findings.require(&format!("revoked by: {way}"), 1));
         }
         all.push(findings);
     }
     if ran("W4.") {
-        all.push(least(least(storage::check_quota(records, &operations), "samples", 20), "refusals judged", 3));
+        all.push(min(min(storage::check_quota(records, &operations), "samples", 20), "refusals judged", 3));
         let quota = all.last_mut().expect("just pushed");
         quota.require(JUDGED_AT_REST, at_rest);
         quota.require("times that the ledger was read beside the storage", 3);
@@ -74,23 +74,23 @@ pub fn judge(records: &[Record], budget: Budget) -> Result<Vec<Findings>> {
         if at_rest > 0 {
             // The fault-free period after the recovery is long enough for each of these.
             quota.require(in_use::SCANNED, 1);
-            quota.require(in_use::MET, 1);
-            in_use::WAYS.iter().for_each(|way| quota.require(&format!("shared names: {way}"), 1));
+            quota.require(in_use::CONCURRENT_CHANGES, 1);
+            in_use::CHANGE_KINDS.iter().for_each(|way| quota.require(&format!("shared names: {way}"), 1));
         }
-        all.push(least(storage::check_files(&operations), "uploads stored", 10));
+        all.push(min(storage::check_files(&operations), "uploads stored", 10));
     }
     if ran("W5.") {
-        let findings = least(storage::check_exclusive(&operations), "uploads stored", 10);
+        let findings = min(storage::check_exclusive(&operations), "uploads stored", 10);
         let grows = u64::from(records.iter().all(|record| record.f != ON_A_STORE));
-        let findings = least(findings, grown::SYNCED, 3 * grows);
-        all.push(least(findings, grown::RESUMED, at_rest * grows));
+        let findings = min(findings, grown::SYNCED, 3 * grows);
+        all.push(min(findings, grown::RESUMED, at_rest * grows));
     }
     if ran("W6.") {
-        all.push(least(least(events::of(records, &operations), "changes", 20), "repetitions answered", 3));
+        all.push(min(min(events::of(records, &operations), "changes", 20), "repetitions answered", 3));
     }
     if ran("W10.") {
-        let findings = least(balanced::of(records, &operations), "uploads stored", 20);
-        all.push(least(findings, "uploads judged for slots", 5));
+        let findings = min(balanced::of(records, &operations), "uploads stored", 20);
+        all.push(min(findings, "uploads judged for slots", 5));
     }
     Ok(all)
 }
@@ -104,7 +104,7 @@ fn recovery(records: &[Record]) -> Findings {
             findings.unknown.push(record.value.as_str().unwrap_or_default().to_owned());
         } else if record.f == BROKEN {
             let text = record.value["text"].as_str().unwrap_or_default();
-            match AT_THE_END.iter().find(|rule| record.value["rule"] == **rule) {
+            match FINAL_RULES.iter().find(|rule| record.value["rule"] == **rule) {
                 Some(rule) => findings.violated(rule, record.time, text),
                 None => findings.unknown.push(format!("record {}: no such rule: {text}", record.index)),
             }

@@ -57,9 +57,9 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Op>], budget: Budget) -> Verd
     let end = Instant::now() + budget.time;
     let mut list = List::new(calls);
     let mut missing = calls.iter().filter(|call| call.returned != u64::MAX).count();
-    let mut done = Done::new(calls.len());
+    let mut done = CallSet::new(calls.len());
     let mut state = model.initial();
-    let mut seen: HashSet<(Done, M::State)> = HashSet::new();
+    let mut seen: HashSet<(CallSet, M::State)> = HashSet::new();
     let mut stack: Vec<(usize, M::State)> = Vec::new();
     let mut longest = Vec::new();
     let mut at = list.first();
@@ -100,11 +100,11 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Op>], budget: Budget) -> Verd
 
 /// A bit set of the calls that have been linearized.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Done(Vec<u64>);
+struct CallSet(Vec<u64>);
 
-impl Done {
-    fn new(calls: usize) -> Done {
-        Done(vec![0; calls.div_ceil(64)])
+impl CallSet {
+    fn new(calls: usize) -> CallSet {
+        CallSet(vec![0; calls.div_ceil(64)])
     }
     fn set(&mut self, call: usize, value: bool) {
         let bit = 1 << (call % 64);

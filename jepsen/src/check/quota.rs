@@ -18,7 +18,7 @@ pub struct Sample {
 
 /// An account's counted and stored usage after all activity has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rest {
+pub struct IdleUsage {
     pub at_ns: u64,
     pub stored_bytes: u64,
     pub stored_files: u64,
@@ -80,16 +80,16 @@ pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap
 
 /// An account's used plus granted amounts, read while all files of `sample` existed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct UsageSample {
     pub sample: Sample,
     pub bytes: u64,
     pub files: u64,
 }
 
 /// Checks `Q-counted`: the used plus granted amounts are never less than the stored ones.
-pub fn counted(user: &str, all: &[Counted], findings: &mut Findings) {
+pub fn counted(user: &str, all: &[UsageSample], findings: &mut Findings) {
     findings.count("times that the ledger was read beside the storage", all.len() as u64);
-    for Counted { sample, bytes, files } in all {
+    for UsageSample { sample, bytes, files } in all {
         if *bytes < sample.bytes || *files < sample.files {
             let (stored, of) = (sample.bytes, sample.files);
             let text =
@@ -100,7 +100,7 @@ pub fn counted(user: &str, all: &[Counted], findings: &mut Findings) {
 }
 
 /// Checks that an idle account's usage equals its stored data, and that the whole quota can be used.
-pub fn at_rest(user: &str, quota: Quota, rest: &Rest, findings: &mut Findings) {
+pub fn at_rest(user: &str, quota: Quota, rest: &IdleUsage, findings: &mut Findings) {
     findings.checked += 1;
     let counted = (rest.used_bytes, rest.used_files);
     let stored = (rest.stored_bytes, rest.stored_files);

@@ -36,7 +36,7 @@ impl Revocation {
 
 /// An acknowledged operation or a successful login.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Acknowledged {
+pub struct AcknowledgedOp {
     pub user: String,
     pub node: u64,
     pub session: u64,
@@ -46,7 +46,7 @@ pub struct Acknowledged {
 
 /// The bytes that a stalled reader received after a revocation's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Received {
+pub struct LateBytes {
     pub user: String,
     pub node: u64,
     pub session: u64,
@@ -55,7 +55,7 @@ pub struct Received {
 }
 
 /// Checks `R-bytes`: a revoked session sends nothing. Returns whether a confirmed revocation applied to the session.
-pub fn received(revocations: &[Revocation], one: &Received, findings: &mut Findings) -> bool {
+pub fn received(revocations: &[Revocation], one: &LateBytes, findings: &mut Findings) -> bool {
     let ends_it = |revocation: &&Revocation| {
         revocation.user == one.user && revocation.concerns(one.session) && revocation.keeps == 0
     };
@@ -63,7 +63,7 @@ pub fn received(revocations: &[Revocation], one: &Received, findings: &mut Findi
         return false;
     };
     if one.bytes > 0 {
-        let Received { user, node, bytes, .. } = one;
+        let LateBytes { user, node, bytes, .. } = one;
         let since = one.at_ns.saturating_sub(revocation.returned) as f64 / 1e9;
         let text = format!("{user}: {bytes} bytes came from node {node} in {since:.3} s after the reply");
         findings.violated("R-bytes", one.at_ns, text);
@@ -72,7 +72,7 @@ pub fn received(revocations: &[Revocation], one: &Received, findings: &mut Findi
 }
 
 /// Checks each acknowledged operation against the revocation of its user, if any.
-pub fn check(revocations: &[Revocation], acknowledged: &[Acknowledged], findings: &mut Findings) {
+pub fn check(revocations: &[Revocation], acknowledged: &[AcknowledgedOp], findings: &mut Findings) {
     for revocation in revocations {
         findings.checked += 1;
         let own = || acknowledged.iter().filter(|one| one.user == revocation.user);
@@ -97,13 +97,13 @@ pub fn check(revocations: &[Revocation], acknowledged: &[Acknowledged], findings
             let text = format!("{}: the reply took {took:.3} s although nothing was disturbed", revocation.user);
             findings.violated("R-slow", revocation.returned, text);
         }
-        let late = |one: &&Acknowledged| {
+        let late = |one: &&AcknowledgedOp| {
             let named = revocation.unconfirmed.contains(&one.node);
             one.invoked > revocation.returned && (one.login || !named || one.invoked - revocation.returned > TTL)
         };
         let logins = own().filter(|one| one.login && revocation.bars).filter(late);
         // Each session's first late operation. The server chooses which sessions may continue.
-        let mut going_on: BTreeMap<u64, &Acknowledged> = BTreeMap::new();
+        let mut going_on: BTreeMap<u64, &AcknowledgedOp> = BTreeMap::new();
         for one in concerned().filter(|one| !one.login).filter(late) {
             going_on.entry(one.session).or_insert(one);
         }

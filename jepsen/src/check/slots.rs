@@ -91,21 +91,21 @@ pub fn spurious(user: &str, refusals: &[Refusal], sessions: &[Session], limits: 
         findings.count(JUDGED_AT_REST, u64::from(!excused && refusal.at_rest));
         let within = |limit: &&Limit| limit.from <= refusal.answered && refusal.asked <= limit.until;
         let lowest = limits.iter().filter(within).map(|limit| limit.max_sessions).min();
-        let (mut now, mut most) = (0i64, 0i64);
+        let (mut now, mut max) = (0i64, 0i64);
         for (at, change) in &changes {
             if *at > refusal.answered {
                 break;
             }
             if *at >= refusal.asked {
-                most = most.max(now);
+                max = max.max(now);
             }
             now += change;
         }
-        most = most.max(now);
+        max = max.max(now);
         if let Some(lowest) = lowest
-            && most < lowest as i64
+            && max < lowest as i64
         {
-            let text = format!("{user}: refused although at most {most} of {lowest} slots can have been taken");
+            let text = format!("{user}: refused although at most {max} of {lowest} slots can have been taken");
             findings.violated("S-spurious", refusal.asked, text);
         }
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Findings;
 use super::linear::{self, Budget, Call, Model, Verdict};
-use super::witness::{self, Witnessed};
+use super::witness::{self, IndexedCall};
 use crate::history::{Kind, Operation};
 
 /// The `node` of a login that goes through a balancer.
@@ -15,7 +15,7 @@ pub const BALANCER: usize = 0;
 /// A client's request. Each `value` is written once per run, and determines the password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
-pub enum Ask {
+pub enum UserOp {
     Create { user: String, value: u64, enabled: bool },
     Update { user: String, value: u64, enabled: bool, expect: Option<u64> },
     Delete { user: String, expect: Option<u64> },
@@ -23,29 +23,29 @@ pub enum Ask {
     Login { user: String, value: u64, node: usize },
 }
 
-impl Ask {
+impl UserOp {
     pub fn user(&self) -> &str {
         match self {
-            Ask::Create { user, .. } | Ask::Update { user, .. } | Ask::Delete { user, .. } => user,
-            Ask::Get { user, .. } | Ask::Login { user, .. } => user,
+            UserOp::Create { user, .. } | UserOp::Update { user, .. } | UserOp::Delete { user, .. } => user,
+            UserOp::Get { user, .. } | UserOp::Login { user, .. } => user,
         }
     }
     fn writes(&self) -> bool {
-        matches!(self, Ask::Create { .. } | Ask::Update { .. } | Ask::Delete { .. })
+        matches!(self, UserOp::Create { .. } | UserOp::Update { .. } | UserOp::Delete { .. })
     }
     /// Returns the value that the request writes if it succeeds.
     fn leaves(&self) -> Option<u64> {
         match self {
-            Ask::Create { value, .. } | Ask::Update { value, .. } => Some(*value),
+            UserOp::Create { value, .. } | UserOp::Update { value, .. } => Some(*value),
             _ => None,
         }
     }
 }
 
-/// The reply to an [`Ask`]. A refusal because of the record's state is a reply, not a failure.
+/// The reply to an [`UserOp`]. A refusal because of the record's state is a reply, not a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "told", rename_all = "snake_case")]
-pub enum Told {
+pub enum UserReply {
     /// The record changed at this log index, which is its new revision.
     Done {
         index: u64,
@@ -71,14 +71,14 @@ pub enum Told {
 
 /// The state of an existing user. `revision` is `None` if the last change lost its reply and was never read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Present {
+pub struct RegisterState {
     value: u64,
     enabled: bool,
     revision: Option<u64>,
 }
 
 /// A request with its reply, if that is known.
-pub type Step = (Ask, Option<Told>);
+pub type Step = (UserOp, Option<UserReply>);
 
 /// The model of one user record. It knows the revision of a change with a lost reply if a later read returned it.
 #[derive(Default)]
@@ -87,33 +87,33 @@ pub struct Users {
 }
 
 impl Model for Users {
-    type State = Option<Present>;
+    type State = Option<RegisterState>;
     type Op = Step;
 
     fn initial(&self) -> Self::State {
         None
     }
 
-    fn step(&self, state: &Self::State, (ask, told): &Step) -> Option<Self::State> {
+    fn step(&self, state: &Self::State, (ask, reply): &Step) -> Option<Self::State> {
         match ask {
-            Ask::Create { value, enabled, .. } => match (state, told) {
-                (None, None | Some(Told::Done { .. })) => Some(self.changed(*value, *enabled, told)),
-                (Some(_), None | Some(Told::Exists)) => Some(state.clone()),
+            UserOp::Create { value, enabled, .. } => match (state, reply) {
+                (None, None | Some(UserReply::Done { .. })) => Some(self.changed(*value, *enabled, reply)),
+                (Some(_), None | Some(UserReply::Exists)) => Some(state.clone()),
                 _ => None,
             },
-            Ask::Update { value, enabled, expect, .. } => match (state, told) {
-                (Some(now), None | Some(Told::Done { .. })) if fits(now, *expect) => {
-                    Some(self.changed(*value, *enabled, told))
+            UserOp::Update { value, enabled, expect, .. } => match (state, reply) {
+                (Some(now), None | Some(UserReply::Done { .. })) if fits(now, *expect) => {
+                    Some(self.changed(*value, *enabled, reply))
                 }
-                _ => unchanged(state, *expect, told),
+                _ => unchanged(state, *expect, reply),
             },
-            Ask::Delete { expect, .. } => match (state, told) {
-                (Some(now), None | Some(Told::Done { .. })) if fits(now, *expect) => Some(None),
-                _ => unchanged(state, *expect, told),
+            UserOp::Delete { expect, .. } => match (state, reply) {
+                (Some(now), None | Some(UserReply::Done { .. })) if fits(now, *expect) => Some(None),
+                _ => unchanged(state, *expect, reply),
             },
-            Ask::Get { .. } => match (state, told) {
-                (None, Some(Told::Absent { .. })) => Some(None),
-                (Some(now), Some(Told::Found { value, enabled, revision, .. }))
+            UserOp::Get { .. } => match (state, reply) {
+                (None, Some(UserReply::Absent { .. })) => Some(None),
+                (Some(now), Some(UserReply::Found { value, enabled, revision, .. }))
                     if now.value == *value
                         && now.enabled == *enabled
                         && now.revision.is_none_or(|r| r == *revision) =>
@@ -122,11 +122,11 @@ impl Model for Users {
                 }
                 _ => None,
             },
-            Ask::Login { value, .. } => {
+            UserOp::Login { value, .. } => {
                 let allowed = state.as_ref().is_some_and(|now| now.enabled && now.value == *value);
-                let fits = match told {
-                    Some(Told::LoggedIn) => allowed,
-                    Some(Told::Denied) => !allowed,
+                let fits = match reply {
+                    Some(UserReply::LoggedIn) => allowed,
+                    Some(UserReply::Denied) => !allowed,
                     _ => false,
                 };
                 fits.then(|| state.clone())
@@ -136,26 +136,30 @@ impl Model for Users {
 }
 
 impl Users {
-    fn changed(&self, value: u64, enabled: bool, told: &Option<Told>) -> Option<Present> {
-        let revision = match told {
-            Some(Told::Done { index }) => Some(*index),
+    fn changed(&self, value: u64, enabled: bool, reply: &Option<UserReply>) -> Option<RegisterState> {
+        let revision = match reply {
+            Some(UserReply::Done { index }) => Some(*index),
             _ => self.revisions.get(&value).copied(),
         };
-        Some(Present { value, enabled, revision })
+        Some(RegisterState { value, enabled, revision })
     }
 }
 
 /// Returns whether the expected revision matches. An unknown revision never does, because no client has seen it.
-fn fits(now: &Present, expect: Option<u64>) -> bool {
+fn fits(now: &RegisterState, expect: Option<u64>) -> bool {
     expect.is_none_or(|expect| now.revision == Some(expect))
 }
 
 /// Steps over a change without effect. It was either refused for a valid reason, or its reply was lost.
-fn unchanged(state: &Option<Present>, expect: Option<u64>, told: &Option<Told>) -> Option<Option<Present>> {
-    let legal = match (state, told) {
+fn unchanged(
+    state: &Option<RegisterState>,
+    expect: Option<u64>,
+    reply: &Option<UserReply>,
+) -> Option<Option<RegisterState>> {
+    let legal = match (state, reply) {
         (_, None) => true,
-        (None, Some(Told::Absent { .. })) => true,
-        (Some(now), Some(Told::Stale)) => !fits(now, expect),
+        (None, Some(UserReply::Absent { .. })) => true,
+        (Some(now), Some(UserReply::Stale)) => !fits(now, expect),
         _ => false,
     };
     legal.then(|| state.clone())
@@ -167,28 +171,28 @@ pub const OVER_GRPC: &str = "answered over gRPC";
 pub const BALANCED: &str = "logins answered through the balancer";
 
 /// An operation of W1 with its times.
-struct Timed {
+struct TimedStep {
     step: Step,
     invoked: u64,
     returned: u64,
 }
 
-fn timed(operation: &Operation) -> Result<Option<Timed>, String> {
+fn timed(operation: &Operation) -> Result<Option<TimedStep>, String> {
     let wrong = |error: serde_json::Error| format!("record {}: {error}", operation.index);
-    let ask: Ask = serde_json::from_value(operation.asked.clone()).map_err(wrong)?;
+    let ask: UserOp = serde_json::from_value(operation.asked.clone()).map_err(wrong)?;
     // Failed changes and unanswered reads constrain nothing. `aborted` detects reads of a failed change's value.
-    let told = match operation.outcome {
+    let reply = match operation.outcome {
         Kind::Ok => Some(serde_json::from_value(operation.answer.clone()).map_err(wrong)?),
         Kind::Info if ask.writes() => None,
         _ => return Ok(None),
     };
-    Ok(Some(Timed { step: (ask, told), invoked: operation.invoked, returned: operation.returned }))
+    Ok(Some(TimedStep { step: (ask, reply), invoked: operation.invoked, returned: operation.returned }))
 }
 
 /// Runs the witness check and the black-box check on every user in a history.
 pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     let mut findings = Findings::new("W1 users and logins");
-    let mut keys: BTreeMap<String, Vec<Timed>> = BTreeMap::new();
+    let mut keys: BTreeMap<String, Vec<TimedStep>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.f.starts_with("W1.")) {
         match timed(operation) {
             Ok(Some(one)) => keys.entry(one.step.0.user().to_owned()).or_default().push(one),
@@ -217,17 +221,19 @@ fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
         operations.iter().filter(|operation| operation.outcome == Kind::Fail && operation.f.starts_with("W1."));
     failed
         .filter_map(|operation| {
-            let ask: Ask = serde_json::from_value(operation.asked.clone()).ok()?;
+            let ask: UserOp = serde_json::from_value(operation.asked.clone()).ok()?;
             Some((ask.leaves()?, operation.index))
         })
         .collect()
 }
 
 /// Checks that the value of a failed change is never read or accepted at a login.
-fn aborted(user: &str, calls: &[Timed], failed: &BTreeMap<u64, u64>, findings: &mut Findings) {
+fn aborted(user: &str, calls: &[TimedStep], failed: &BTreeMap<u64, u64>, findings: &mut Findings) {
     for call in calls {
         let seen = match &call.step {
-            (_, Some(Told::Found { value, .. })) | (Ask::Login { value, .. }, Some(Told::LoggedIn)) => value,
+            (_, Some(UserReply::Found { value, .. })) | (UserOp::Login { value, .. }, Some(UserReply::LoggedIn)) => {
+                value
+            }
             _ => continue,
         };
         if let Some(record) = failed.get(seen) {
@@ -238,31 +244,31 @@ fn aborted(user: &str, calls: &[Timed], failed: &BTreeMap<u64, u64>, findings: &
     }
 }
 
-fn check_key(user: &str, calls: &[Timed], budget: Budget, findings: &mut Findings) {
+fn check_key(user: &str, calls: &[TimedStep], budget: Budget, findings: &mut Findings) {
     let mut model = Users::default();
     for call in calls {
         match &call.step {
-            (_, Some(Told::Found { value, revision, .. })) => {
+            (_, Some(UserReply::Found { value, revision, .. })) => {
                 model.revisions.insert(*value, *revision);
             }
-            (ask, Some(Told::Done { index })) => {
+            (ask, Some(UserReply::Done { index })) => {
                 model.revisions.extend(ask.leaves().map(|value| (value, *index)));
             }
             (_, None) => findings.count("answers lost", 1),
-            (Ask::Login { .. }, _) => findings.count("logins", 1),
+            (UserOp::Login { .. }, _) => findings.count("logins", 1),
             _ => {}
         }
     }
-    let witnessed: Vec<Witnessed<Step>> = calls.iter().filter_map(|call| witness_of(call, &model)).collect();
+    let witnessed: Vec<IndexedCall<Step>> = calls.iter().filter_map(|call| witness_of(call, &model)).collect();
     // If a change lost its reply and was never read, both its outcome and its index are unknown.
-    let untraced = |call: &Timed| match &call.step {
+    let untraced = |call: &TimedStep| match &call.step {
         (ask, None) => ask.leaves().is_none_or(|value| !model.revisions.contains_key(&value)),
         _ => false,
     };
     if calls.iter().any(untraced) {
         findings.count("users without a witness check", 1);
     } else {
-        let show = |step: &Step, state: &Option<Present>| format!("{step:?} cannot be in state {state:?}");
+        let show = |step: &Step, state: &Option<RegisterState>| format!("{step:?} cannot be in state {state:?}");
         witness::check(&model, user, &witnessed, show, findings);
     }
     let black_box: Vec<Call<Step>> = calls
@@ -283,13 +289,13 @@ fn check_key(user: &str, calls: &[Timed], budget: Budget, findings: &mut Finding
 }
 
 /// Returns the operation with its log index, if known. Only the black-box check covers refusals and logins.
-fn witness_of(call: &Timed, model: &Users) -> Option<Witnessed<Step>> {
+fn witness_of(call: &TimedStep, model: &Users) -> Option<IndexedCall<Step>> {
     let (at, writes) = match &call.step {
-        (_, Some(Told::Done { index })) => (*index, true),
-        (_, Some(Told::Found { index, .. })) => (*index, false),
-        (Ask::Get { .. }, Some(Told::Absent { index })) => ((*index)?, false),
+        (_, Some(UserReply::Done { index })) => (*index, true),
+        (_, Some(UserReply::Found { index, .. })) => (*index, false),
+        (UserOp::Get { .. }, Some(UserReply::Absent { index })) => ((*index)?, false),
         (ask, None) => (*model.revisions.get(&ask.leaves()?)?, true),
         _ => return None,
     };
-    Some(Witnessed { op: call.step.clone(), at, writes, invoked: call.invoked, returned: call.returned })
+    Some(IndexedCall { op: call.step.clone(), at, writes, invoked: call.invoked, returned: call.returned })
 }

@@ -10,7 +10,7 @@ use super::{Findings, Violation};
 
 /// An operation with a known log index.
 #[derive(Clone, Debug)]
-pub struct Witnessed<Op> {
+pub struct IndexedCall<Op> {
     pub op: Op,
     /// The index of the entry that made the change, or of the state that was read.
     pub at: u64,
@@ -21,26 +21,26 @@ pub struct Witnessed<Op> {
 }
 
 /// The maximum number of changes to one key in one log entry. Their order is unknown, so all orders are tried.
-const GROUPED: usize = 6;
+const MAX_CHANGES_PER_ENTRY: usize = 6;
 
 /// Checks one key. `key` and `show` are used to describe violations.
 pub fn check<M: Model>(
     model: &M,
     key: &str,
-    calls: &[Witnessed<M::Op>],
+    calls: &[IndexedCall<M::Op>],
     show: impl Fn(&M::Op, &M::State) -> String,
     findings: &mut Findings,
 ) {
     findings.checked += calls.len() as u64;
-    findings.violations.extend(against_time(key, calls));
-    let mut order: Vec<&Witnessed<M::Op>> = calls.iter().collect();
+    findings.violations.extend(check_real_time(key, calls));
+    let mut order: Vec<&IndexedCall<M::Op>> = calls.iter().collect();
     order.sort_by_key(|call| (call.at, !call.writes, call.invoked));
     // More than one only after changes in one entry whose order the answers leave open.
     let mut states = vec![model.initial()];
     let mut rest = order.as_slice();
     while let Some(first) = rest.first() {
         let together = rest.iter().take_while(|call| call.writes && call.at == first.at).count();
-        if together > GROUPED {
+        if together > MAX_CHANGES_PER_ENTRY {
             findings.unknown.push(format!("{key}: {together} changes in entry {}", first.at));
             return;
         }
@@ -60,7 +60,7 @@ pub fn check<M: Model>(
 }
 
 /// Collects the states that result from each legal order of `group`.
-fn every_order<M: Model>(model: &M, state: &M::State, group: &[&Witnessed<M::Op>], found: &mut HashSet<M::State>) {
+fn every_order<M: Model>(model: &M, state: &M::State, group: &[&IndexedCall<M::Op>], found: &mut HashSet<M::State>) {
     if group.is_empty() {
         found.insert(state.clone());
     }
@@ -74,10 +74,10 @@ fn every_order<M: Model>(model: &M, state: &M::State, group: &[&Witnessed<M::Op>
 }
 
 /// Checks real-time order. If A returned before B began, B's index is at least A's, and greater if B is a change.
-fn against_time<Op>(key: &str, calls: &[Witnessed<Op>]) -> Vec<Violation> {
-    let mut by_return: Vec<&Witnessed<Op>> = calls.iter().filter(|call| call.returned != u64::MAX).collect();
+fn check_real_time<Op>(key: &str, calls: &[IndexedCall<Op>]) -> Vec<Violation> {
+    let mut by_return: Vec<&IndexedCall<Op>> = calls.iter().filter(|call| call.returned != u64::MAX).collect();
     by_return.sort_by_key(|call| call.returned);
-    let mut by_invocation: Vec<&Witnessed<Op>> = calls.iter().collect();
+    let mut by_invocation: Vec<&IndexedCall<Op>> = calls.iter().collect();
     by_invocation.sort_by_key(|call| call.invoked);
     let mut returned = by_return.into_iter().peekable();
     let mut highest = 0;

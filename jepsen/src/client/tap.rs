@@ -29,14 +29,14 @@ struct Shared {
     own: SocketAddr,
     server: SocketAddr,
     stream: TcpStream,
-    closed: Mutex<Closed>,
+    closed: Mutex<ValveState>,
     received: AtomicU64,
     /// Set when the connection ends. The inner `None` means a clean end.
     ended: watch::Sender<Option<Option<io::ErrorKind>>>,
 }
 
 #[derive(Default)]
-struct Closed {
+struct ValveState {
     closed: bool,
     reader: Option<Waker>,
 }
@@ -161,7 +161,7 @@ fn hex(address: SocketAddr) -> String {
 }
 
 impl Shared {
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Closed> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, ValveState> {
         self.closed.lock()
     }
 

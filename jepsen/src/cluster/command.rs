@@ -6,12 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-use super::{Fleet, prepare};
+use super::{FaultCluster, prepare};
 use crate::net::{Network, Place, Plane};
 
 const COMMAND: Duration = Duration::from_secs(35);
 
-impl Fleet {
+impl FaultCluster {
     /// Returns the node id at `place`. The two are equal until the machine is replaced.
     pub fn id_of(&self, place: Place) -> u64 {
         self.ids.lock()[place - 1]

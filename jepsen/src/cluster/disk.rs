@@ -8,14 +8,14 @@ use anyhow::{Context, Result, ensure};
 
 use rand::rngs::StdRng;
 
-use super::Fleet;
-use crate::disk::Lost;
+use super::FaultCluster;
+use crate::disk::DataLoss;
 use crate::net::Place;
 
 /// The capacity of a node's data folder, in MiB. It exceeds the needs of a run without `disk-full`.
-pub(super) const NODE_ROOM: u32 = 384;
+pub(super) const NODE_DISK_MIB: u32 = 384;
 /// The capacity of the storage, in MiB. W10 retains every upload, about 400 MiB in five minutes.
-pub(super) const STORAGE_ROOM: u32 = 3_072;
+pub(super) const STORAGE_DISK_MIB: u32 = 3_072;
 const BALLAST: &str = ".ballast";
 
 /// The disk to fill.
@@ -51,7 +51,7 @@ impl FaultDisk {
     }
 }
 
-impl Fleet {
+impl FaultCluster {
     fn disk(&self, disk: Disk) -> PathBuf {
         match disk {
             Disk::Node(place) => self.folder.join(format!("node{place}/data")),
@@ -74,13 +74,13 @@ impl Fleet {
     }
 
     /// Simulates a power cut: kills the process and discards a random part of the unsynced data.
-    pub async fn cut_power(&self, place: Place, random: &mut StdRng) -> Result<Lost> {
+    pub async fn cut_power(&self, place: Place, random: &mut StdRng) -> Result<DataLoss> {
         self.kill(place).await?;
         Ok(self.fault_disk(place)?.cut_power(random))
     }
 
     /// Cuts the power of the storage, which must be on a fault disk and have no open files.
-    pub fn cut_storage(&self, random: &mut StdRng) -> Result<Lost> {
+    pub fn cut_storage(&self, random: &mut StdRng) -> Result<DataLoss> {
         Ok(self.storage.as_ref().context("this run's storage has no power to cut")?.disk.cut_power(random))
     }
 
@@ -92,7 +92,7 @@ impl Fleet {
         }
         let room = rustix::fs::statvfs(self.disk(disk))?;
         ensure!(
-            room.f_blocks * room.f_frsize <= u64::from(STORAGE_ROOM) << 20,
+            room.f_blocks * room.f_frsize <= u64::from(STORAGE_DISK_MIB) << 20,
             "{disk:?} is no small disk of this run"
         );
         let file = self.disk(disk).join(BALLAST);
@@ -108,7 +108,7 @@ impl Fleet {
         Ok(Some(filled))
     }
 
-    /// Undoes [`Fleet::fill`], if the disk was filled.
+    /// Undoes [`FaultCluster::fill`], if the disk was filled.
     pub fn empty(&self, disk: Disk) -> Result<()> {
         if let Some(disk) = self.can_fail(disk) {
             disk.be_full(false);

@@ -7,17 +7,17 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 
 use super::Options;
-use crate::launch::{self, Dev, PATIENCE};
+use crate::launch::{self, Dev, PROCESS_TIMEOUT};
 use crate::net::bridge::{ip, port};
 use crate::net::{Network, Place, Plane, wire};
 
 /// The admin token and ports of the cluster that `flotilla dev` created.
-pub struct Prepared {
+pub struct PreparedCluster {
     pub token: String,
     offset: u16,
 }
 
-impl Prepared {
+impl PreparedCluster {
     /// Returns the address that `flotilla dev` gave a listener. The admin listener always stays there.
     pub fn listener(&self, plane: Plane, node: Place) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], launch::port(self.offset, plane, node)))
@@ -25,14 +25,14 @@ impl Prepared {
 }
 
 /// Runs `flotilla dev` until it is ready, to create the identities, certificates and first records, and stops it.
-pub async fn prepare(options: &Options, folder: &Path) -> Result<Prepared> {
+pub async fn prepare(options: &Options, folder: &Path) -> Result<PreparedCluster> {
     let offset = if options.namespaces { 0 } else { options.port_offset };
     let mut dev = Dev::start(&options.binary, folder, options.nodes, offset, &[]).await?;
     dev.process.signal(Signal::TERM)?;
-    let ended = dev.process.wait(PATIENCE).await?;
+    let ended = dev.process.wait(PROCESS_TIMEOUT).await?;
     ensure!(ended.success(), "dev was asked to end and ended with {ended}: its nodes may still be there");
     let token = std::fs::read_to_string(folder.join("admin.token"))?.trim().to_owned();
-    Ok(Prepared { token, offset })
+    Ok(PreparedCluster { token, offset })
 }
 
 /// Removes the node id from a configuration file, so that the machine can join anew. Returns its data folder.
@@ -57,9 +57,9 @@ pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()
         let mut routes = toml::Table::new();
         for other in (1..=options.nodes).filter(|other| *other != node) {
             let door = match network {
-                Network::Bridge(_) if options.wires => wire::door(other),
+                Network::Bridge(_) if options.wires => wire::relay_address(other),
                 Network::Bridge(_) => SocketAddr::from((ip(other), port(Plane::Peers))),
-                Network::Switch(switch) => switch.peer_door(node, other),
+                Network::Switch(switch) => switch.peer_relay(node, other),
             };
             routes.insert(other.to_string(), door.to_string().into());
         }

@@ -12,11 +12,11 @@ use tokio::process::Command;
 use super::clocks::Clocks;
 use crate::check::cluster::{EXIT, Exit};
 use crate::history::Recorder;
-use crate::launch::{self, PATIENCE};
+use crate::launch::{self, PROCESS_TIMEOUT};
 use crate::net::{Network, Place};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum ProcessState {
     /// Not started, or killed by us.
     Down,
     Running,
@@ -36,7 +36,7 @@ pub struct Process {
     /// Whether the exit has been recorded.
     noted: bool,
     /// Why it may end without being killed.
-    excuse: Option<Excuse>,
+    excuse: Option<ExpectedExit>,
     clocks: Clocks,
     /// The length of the stderr file before the last start.
     earlier_words: u64,
@@ -45,7 +45,7 @@ pub struct Process {
 }
 
 /// The reason why an exit is allowed: a shutdown request or a disk fault.
-struct Excuse {
+struct ExpectedExit {
     why: &'static str,
     until: Option<Instant>,
 }
@@ -53,7 +53,7 @@ struct Excuse {
 const ERRORS: &str = "stderr.log";
 
 /// The exit reason for a requested shutdown.
-pub const ASKED: &str = "asked";
+pub const SHUTDOWN_REQUESTED: &str = "asked";
 
 impl Process {
     pub fn new(node: Place, binary: PathBuf, clocks: Clocks, cluster: &Path, recorder: Recorder) -> Process {
@@ -80,7 +80,7 @@ impl Process {
     pub fn may_end(&mut self, why: &'static str, time: Option<Duration>) {
         // Record any earlier exit first, so that it is not allowed retroactively.
         self.life();
-        self.excuse = Some(Excuse { why, until: time.map(|time| Instant::now() + time) });
+        self.excuse = Some(ExpectedExit { why, until: time.map(|time| Instant::now() + time) });
     }
     pub fn must_live(&mut self) {
         self.life();
@@ -89,7 +89,7 @@ impl Process {
 
     /// Starts the process on `network`, unless it is already running.
     pub fn start(&mut self, network: &Network) -> Result<()> {
-        if self.life() == Life::Running || self.life() == Life::Frozen {
+        if self.life() == ProcessState::Running || self.life() == ProcessState::Frozen {
             return Ok(());
         }
         ensure!(!self.condemned, "node {} has damaged files and was not replaced", self.node);
@@ -107,19 +107,19 @@ impl Process {
 
     pub fn start_excused(&mut self, network: &Network, why: &'static str) -> Result<()> {
         self.start(network)?;
-        self.excuse = Some(Excuse { why, until: None });
+        self.excuse = Some(ExpectedExit { why, until: None });
         Ok(())
     }
 
     /// Returns the state of the process, and records an exit when it first sees one.
-    pub fn life(&mut self) -> Life {
-        let Some(child) = &mut self.child else { return Life::Down };
+    pub fn life(&mut self) -> ProcessState {
+        let Some(child) = &mut self.child else { return ProcessState::Down };
         match child.status() {
-            None if self.frozen => Life::Frozen,
-            None => Life::Running,
+            None if self.frozen => ProcessState::Frozen,
+            None => ProcessState::Running,
             Some(status) => {
                 self.note(status);
-                Life::Ended
+                ProcessState::Ended
             }
         }
     }
@@ -135,7 +135,7 @@ impl Process {
     }
 
     /// Returns the last non-empty line written to stderr since the last start.
-    pub fn last_words(&self) -> String {
+    pub fn last_stderr_line(&self) -> String {
         let text = std::fs::read(self.folder.join(ERRORS)).unwrap_or_default();
         let text = String::from_utf8_lossy(text.get(self.earlier_words as usize..).unwrap_or_default());
         text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().to_owned()
@@ -153,7 +153,7 @@ impl Process {
         self.frozen = false;
         if let Some(mut child) = self.child.take() {
             let _ = child.signal(Signal::KILL);
-            let status = child.wait(PATIENCE).await?;
+            let status = child.wait(PROCESS_TIMEOUT).await?;
             if status.signal() != Some(Signal::KILL.as_raw()) {
                 self.note(status);
             }
@@ -162,8 +162,8 @@ impl Process {
     }
 
     pub async fn stop(&mut self, limit: Duration) -> Result<()> {
-        ensure!(self.life() != Life::Ended, "node {} had ended by itself", self.node);
-        self.may_end(ASKED, None);
+        ensure!(self.life() != ProcessState::Ended, "node {} had ended by itself", self.node);
+        self.may_end(SHUTDOWN_REQUESTED, None);
         self.running()?.signal(Signal::TERM)?;
         self.await_end(limit).await
     }
@@ -178,7 +178,7 @@ impl Process {
     }
 
     pub async fn freeze(&mut self) -> Result<()> {
-        self.frozen = matches!(self.life(), Life::Running | Life::Frozen);
+        self.frozen = matches!(self.life(), ProcessState::Running | ProcessState::Frozen);
         self.running()?.freeze().await
     }
 

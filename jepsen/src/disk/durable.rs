@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use super::{Body, Done, Entries, Error, Ino, Lost, Node, PAGE, ROOT};
+use super::{Body, DataLoss, DiskResult, Entries, Error, Ino, Node, PAGE, ROOT};
 
 /// A change of a folder.
 #[derive(Clone, Debug)]
@@ -96,8 +96,8 @@ impl Folders for BTreeMap<Ino, Node> {
 
 impl Inner {
     /// Simulates a power cut and restart.
-    pub(super) fn cut(&mut self, random: &mut StdRng) -> Lost {
-        let mut lost = Lost::default();
+    pub(super) fn cut(&mut self, random: &mut StdRng) -> DataLoss {
+        let mut lost = DataLoss::default();
         let kept = random.random_range(0..=self.journal.len());
         lost.names = (self.journal.len() - kept) as u64;
         self.commit(kept);
@@ -112,13 +112,13 @@ impl Inner {
         lost
     }
 
-    pub(super) fn node(&self, ino: Ino) -> Done<&Node> {
+    pub(super) fn node(&self, ino: Ino) -> DiskResult<&Node> {
         self.nodes.get(&ino).ok_or(Error::Missing)
     }
-    pub(super) fn node_mut(&mut self, ino: Ino) -> Done<&mut Node> {
+    pub(super) fn node_mut(&mut self, ino: Ino) -> DiskResult<&mut Node> {
         self.nodes.get_mut(&ino).ok_or(Error::Missing)
     }
-    pub(super) fn folder(&self, ino: Ino) -> Done<&Entries> {
+    pub(super) fn folder(&self, ino: Ino) -> DiskResult<&Entries> {
         match &self.node(ino)?.body {
             Body::Folder(entries) => Ok(entries),
             _ => Err(Error::NotFolder),
@@ -126,7 +126,7 @@ impl Inner {
     }
 
     /// Makes a change visible and appends it to the journal.
-    pub(super) fn change(&mut self, change: Change) -> Done<()> {
+    pub(super) fn change(&mut self, change: Change) -> DiskResult<()> {
         match &change {
             Change::Put { ino, .. } => *self.links.entry(*ino).or_default() += 1,
             Change::Take { folder, name } => self.unlinked(*folder, name),

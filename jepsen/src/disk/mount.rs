@@ -14,7 +14,7 @@ use fuser::{
     ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 
-use super::share::{Client, Line};
+use super::share::{Client, ShareLink};
 use super::{Body, Disk, Error, Ino, Stat, empty_file};
 
 /// The number of FUSE threads. With several, one slow sync does not block all other files.
@@ -25,17 +25,22 @@ pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<BackgroundSession> {
     mount_as(disk, at, Client::default(), Arc::default())
 }
 
-pub(super) fn mount_as(disk: Arc<Disk>, at: &Path, client: Client, line: Arc<Line>) -> io::Result<BackgroundSession> {
+pub(super) fn mount_as(
+    disk: Arc<Disk>,
+    at: &Path,
+    client: Client,
+    line: Arc<ShareLink>,
+) -> io::Result<BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName("flotilla-jepsen".into()), MountOption::DefaultPermissions];
     config.n_threads = Some(THREADS);
-    fuser::spawn_mount(Mounted { disk, client, line }, at, &config)
+    fuser::spawn_mount(FuseDisk { disk, client, line }, at, &config)
 }
 
-struct Mounted {
+struct FuseDisk {
     disk: Arc<Disk>,
     client: Client,
-    line: Arc<Line>,
+    line: Arc<ShareLink>,
 }
 
 impl From<Error> for Errno {
@@ -62,7 +67,7 @@ fn kind(stat: &Stat) -> FileType {
     }
 }
 
-impl Mounted {
+impl FuseDisk {
     /// Returns the disk, blocking while the client's link is frozen.
     fn disk(&self) -> &Disk {
         self.line.pass();
@@ -139,7 +144,7 @@ fn answer(done: Result<(), Error>, reply: ReplyEmpty) {
     }
 }
 
-impl Filesystem for Mounted {
+impl Filesystem for FuseDisk {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         self.entry(self.disk().lookup(parent.0, name), reply);
     }

@@ -28,7 +28,7 @@ pub struct Client {
 
 /// The link between a client and the disk.
 #[derive(Default)]
-pub(super) struct Line {
+pub(super) struct ShareLink {
     /// The time until which requests hang.
     frozen: Mutex<Option<Instant>>,
     thawed: Condvar,
@@ -37,7 +37,7 @@ pub(super) struct Line {
     lost: AtomicU32,
 }
 
-impl Line {
+impl ShareLink {
     /// Counts a request, and blocks while the link is frozen.
     pub fn pass(&self) {
         self.asked.fetch_add(1, Ordering::Relaxed);
@@ -54,20 +54,20 @@ impl Line {
 }
 
 /// A client's mount. Dropping it thaws and unmounts it, even if it is in use.
-pub struct Mounted {
+pub struct ShareMount {
     path: PathBuf,
     disk: Arc<Disk>,
-    line: Arc<Line>,
+    line: Arc<ShareLink>,
     _session: BackgroundSession,
 }
 
-impl Mounted {
+impl ShareMount {
     /// Makes the folder and mounts there. Needs the right to mount FUSE file systems.
-    pub fn at(path: &Path, disk: &Arc<Disk>, client: Client) -> io::Result<Mounted> {
+    pub fn at(path: &Path, disk: &Arc<Disk>, client: Client) -> io::Result<ShareMount> {
         std::fs::create_dir_all(path)?;
         let line = Arc::default();
         let session = mount_as(Arc::clone(disk), path, client, Arc::clone(&line))?;
-        Ok(Mounted { path: path.to_owned(), disk: Arc::clone(disk), line, _session: session })
+        Ok(ShareMount { path: path.to_owned(), disk: Arc::clone(disk), line, _session: session })
     }
 
     pub fn path(&self) -> &Path {
@@ -102,7 +102,7 @@ impl Mounted {
     }
 }
 
-impl Drop for Mounted {
+impl Drop for ShareMount {
     fn drop(&mut self) {
         self.thaw();
         // Force the unmount, so that it does not wait for remaining users.

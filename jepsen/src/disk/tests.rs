@@ -14,7 +14,7 @@ fn folder(disk: &Disk, name: &str) -> Ino {
     disk.make(ROOT, OsStr::new(name), Body::Folder(Entries::new()), 0o040_700, (0, 0)).unwrap()
 }
 
-fn cut(disk: &Disk, seed: u64) -> Lost {
+fn cut(disk: &Disk, seed: u64) -> DataLoss {
     disk.cut_power(&mut StdRng::seed_from_u64(seed))
 }
 

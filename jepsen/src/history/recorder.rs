@@ -29,7 +29,7 @@ struct Inner {
 
 /// An operation that awaits its reply. If it is dropped, it stays open in the history.
 #[must_use = "an operation is closed by ok, fail or info"]
-pub struct Open {
+pub struct OpenOperation {
     recorder: Recorder,
     f: String,
     process: u64,
@@ -56,9 +56,9 @@ impl Recorder {
         self.began.elapsed().as_nanos() as u64
     }
 
-    pub fn invoke(&self, process: u64, f: &str, value: Value) -> Open {
+    pub fn invoke(&self, process: u64, f: &str, value: Value) -> OpenOperation {
         let invoked_ns = self.push(Kind::Invoke, f, process, value);
-        Open { recorder: self.clone(), f: f.to_owned(), process, invoked_ns }
+        OpenOperation { recorder: self.clone(), f: f.to_owned(), process, invoked_ns }
     }
 
     /// Records an observation of the cluster or the storage.
@@ -100,7 +100,7 @@ impl Recorder {
     }
 }
 
-impl Open {
+impl OpenOperation {
     /// Records success, and returns the record's time in nanoseconds since the run began.
     pub fn ok(self, value: Value) -> u64 {
         self.recorder.push(Kind::Ok, &self.f, self.process, value)

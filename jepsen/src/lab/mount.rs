@@ -22,13 +22,13 @@ impl Mount {
     }
 
     /// Fills the file system until the returned guard is dropped.
-    pub fn fill(&self) -> Result<Filling> {
+    pub fn fill(&self) -> Result<FillGuard> {
         let path = self.path.join("filling");
         let mut file = std::fs::File::create(&path).with_context(|| path.display().to_string())?;
         for size in [1 << 20, 4096, 1] {
             while std::io::Write::write_all(&mut file, &vec![0; size]).is_ok() {}
         }
-        Ok(Filling { path })
+        Ok(FillGuard { path })
     }
 }
 
@@ -42,11 +42,11 @@ impl Drop for Mount {
 }
 
 /// A file that takes all free space. Removed when dropped.
-pub struct Filling {
+pub struct FillGuard {
     path: PathBuf,
 }
 
-impl Drop for Filling {
+impl Drop for FillGuard {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.path);
     }

@@ -8,7 +8,7 @@ use rustix::process::Pid;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{ChildStdout, Command};
 
-use super::{PATIENCE, Process};
+use super::{PROCESS_TIMEOUT, Process};
 
 /// A running `flotilla dev` and its nodes.
 pub struct Dev {
@@ -26,7 +26,7 @@ impl Dev {
         let mut process = Process::spawn(command.arg(folder).args(arguments).stdout(Stdio::piped()), errors.path())?;
         let output = process.child.as_mut().and_then(|child| child.stdout.take()).context("a pipe was asked for")?;
         let mut dev = Dev { process, nodes: Vec::new(), restarts: Vec::new(), output: BufReader::new(output).lines() };
-        match tokio::time::timeout(PATIENCE, dev.read_until_ready()).await {
+        match tokio::time::timeout(PROCESS_TIMEOUT, dev.read_until_ready()).await {
             Ok(Ok(())) => Ok(dev),
             failed => bail!("dev did not become ready: {failed:?}\n{}", std::fs::read_to_string(errors.path())?),
         }

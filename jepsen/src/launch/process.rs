@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
-use super::{PATIENCE, until};
+use super::{PROCESS_TIMEOUT, until};
 use crate::rest::Rest;
 
 /// A handle to a process. A direct child is killed when its handle is dropped.
@@ -71,12 +71,12 @@ impl Process {
     }
 
     pub async fn gone(&mut self) -> Result<()> {
-        until(PATIENCE, "the process is gone", async || Ok(self.is_gone())).await
+        until(PROCESS_TIMEOUT, "the process is gone", async || Ok(self.is_gone())).await
     }
 
     /// Waits for `/livez`.
     pub async fn answers(&mut self, admin_port: u16) -> Result<()> {
-        until(PATIENCE, "the node answers", async || match self.status() {
+        until(PROCESS_TIMEOUT, "the node answers", async || match self.status() {
             Some(status) => bail!("it ended with {status}"),
             None => Ok(Rest::new(admin_port, None).get("/livez").await.is_ok_and(|(status, _)| status == 200)),
         })

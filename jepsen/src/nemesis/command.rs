@@ -7,12 +7,12 @@ use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::Nemesis;
-use crate::cluster::{ASKED, Life};
+use crate::cluster::{ProcessState, SHUTDOWN_REQUESTED};
 use crate::net::Place;
 
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 /// How long a removed node keeps running after the reply to its removal.
-const LINGERS: Duration = Duration::from_secs(2);
+const LINGER_TIME: Duration = Duration::from_secs(2);
 /// The text that `cluster remove` prints if it did not wait for the node's lease to end.
 const LEASE_RUNS: &str = "until its lease is over";
 /// How long a failed command is retried. This covers a partition of ten seconds and the election after it.
@@ -35,7 +35,7 @@ impl Nemesis {
     pub(super) async fn drain(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let (node, asked) = (self.target().await, self.any_node());
-        fleet.may_end(node, ASKED, None).await;
+        fleet.may_end(node, SHUTDOWN_REQUESTED, None).await;
         let drained = fleet.command(asked, &["cluster", "drain", &fleet.id_of(node).to_string()]).await;
         match &drained {
             Ok(_) => fleet.await_end(node, ENDS_WITHIN).await?,
@@ -63,9 +63,9 @@ impl Nemesis {
     /// Shrinks the cluster from five machines to three, or from three to two, and later joins as many new ones.
     pub(super) async fn resize(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
-        let most = if fleet.size() < 5 { 1 } else { 2 };
+        let max = if fleet.size() < 5 { 1 } else { 2 };
         let first = self.target().await;
-        let places = (0..most).map(|further| (first - 1 + further) % fleet.size() + 1);
+        let places = (0..max).map(|further| (first - 1 + further) % fleet.size() + 1);
         let mut removed = Vec::new();
         for node in places {
             removed.push(self.remove_machine(node).await?);
@@ -96,9 +96,9 @@ impl Nemesis {
         let removed = removed.each_ref().map(String::as_str);
         let said = self.ask_others(node, &["cluster", "remove", &old.to_string()], &removed).await.context("remove")?;
         let mut what = json!({"node": node, "old": old});
-        if fleet.life(node).await.0 == Life::Running && !said.contains(LEASE_RUNS) {
+        if fleet.life(node).await.0 == ProcessState::Running && !said.contains(LEASE_RUNS) {
             what["removed_ns"] = json!(self.world.recorder.now_ns());
-            tokio::time::sleep(LINGERS).await;
+            tokio::time::sleep(LINGER_TIME).await;
             what["killed_ns"] = json!(self.world.recorder.now_ns());
         }
         fleet.kill(node).await?;

@@ -15,7 +15,7 @@ use crate::net::Place;
 const FAILS_WITHIN: Duration = Duration::from_secs(20);
 /// The log events of a node that abandons a file after a failed sync. It retries the snapshot or log move in a new
 /// file.
-const GIVES_UP_A_FILE: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
+const ABANDONED_FILE_EVENTS: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
 
 /// How long a node may still exit after its full disk was emptied.
 const ENDS_AFTER: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ impl Nemesis {
                     fleet.must_live(node).await;
                     return Ok(None);
                 }
-                if GIVES_UP_A_FILE.iter().any(|event| fleet.log_since(node, told).contains(event)) {
+                if ABANDONED_FILE_EVENTS.iter().any(|event| fleet.log_since(node, told).contains(event)) {
                     fleet.must_live(node).await;
                     return Ok(Some(json!({"node": node, "gave_up_a_file": true})));
                 }

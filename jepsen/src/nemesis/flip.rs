@@ -15,7 +15,7 @@ use super::Nemesis;
 /// The exit reason for a node with flipped bits.
 const FLIPPED: &str = "flipped-bits";
 /// How long to wait for a node to refuse its files.
-const SHOWS: Duration = Duration::from_secs(8);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl Nemesis {
     /// Damages a node's files, restarts it, and records its reaction.
@@ -30,12 +30,12 @@ impl Nemesis {
         fleet.begin_excused(node, FLIPPED).await?;
         let began = tokio::time::Instant::now();
         let mut every = tokio::time::interval(Duration::from_millis(50));
-        while !fleet.has_ended(node).await && began.elapsed() < SHOWS {
+        while !fleet.has_ended(node).await && began.elapsed() < REFUSAL_TIMEOUT {
             every.tick().await;
         }
         let mut what = json!({"node": node, "flipped": flipped, "refused": fleet.has_ended(node).await});
         if what["refused"] == true {
-            what["said"] = json!(fleet.last_words(node).await);
+            what["said"] = json!(fleet.last_stderr_line(node).await);
             what["code"] = json!(fleet.exit_code(node).await);
         } else {
             what["ready"] = json!(fleet.is_ready(node).await);

@@ -8,18 +8,18 @@ use rand::seq::{IteratorRandom, SliceRandom};
 use serde_json::{Value, json};
 
 use super::Nemesis;
-use crate::admin::Ask;
+use crate::admin::AdminRequest;
 use crate::net::wire::Quality;
 use crate::net::{Cut, Place, Plane, both};
 
 /// The lag in entries at which a node needs a snapshot. It exceeds the number retained for followers.
-const LACKS: u64 = 60;
+const MIN_LAG_ENTRIES: u64 = 60;
 /// The minimum isolation. The leader retains sent entries for two seconds while it waits for a reply.
-const GIVEN_UP: Duration = Duration::from_millis(2_400);
+const MIN_ISOLATION: Duration = Duration::from_millis(2_400);
 /// The maximum isolation. The last renewal may be a quarter of a lease old, and the snapshot must beat the expiry.
-const SHORTER_THAN_A_LEASE: Duration = Duration::from_millis(3_200);
+const MAX_ISOLATION: Duration = Duration::from_millis(3_200);
 /// The user whose changes fill the log meanwhile.
-const FILLS: &str = "fills-the-log";
+const FILLER_USER: &str = "fills-the-log";
 
 #[derive(Clone, Copy, Debug)]
 enum Shape {
@@ -63,22 +63,22 @@ impl Nemesis {
         let node = fleet.places().filter(|node| *node != leader).choose(&mut self.random).unwrap_or(1);
         let Some(before) = fleet.view(leader).await else { return Ok(None) };
         // The user already exists after the first time.
-        let _ = self.world.make_user(FILLS, 0, 0, 0).await;
+        let _ = self.world.make_user(FILLER_USER, 0, 0, 0).await;
         let others = fleet.places().filter(|other| *other != node);
         self.cuts = others.flat_map(|other| both(Plane::Peers, node, other)).collect();
         fleet.network.cut(&self.cuts).await?;
         let began = tokio::time::Instant::now();
         let (mut every, mut lacks) = (tokio::time::interval(Duration::from_millis(50)), 0);
-        let enough = |lacks: u64| lacks >= LACKS && began.elapsed() >= GIVEN_UP;
-        while !enough(lacks) && began.elapsed() < SHORTER_THAN_A_LEASE && !self.world.faults_over() {
+        let enough = |lacks: u64| lacks >= MIN_LAG_ENTRIES && began.elapsed() >= MIN_ISOLATION;
+        while !enough(lacks) && began.elapsed() < MAX_ISOLATION && !self.world.faults_over() {
             every.tick().await;
             let admin = fleet.admin(leader);
-            let body = json!({"username": FILLS, "status": 1, "permissions": {"/": ["*"]}});
-            let path = format!("/api/v2/users/{FILLS}");
+            let body = json!({"username": FILLER_USER, "status": 1, "permissions": {"/": ["*"]}});
+            let path = format!("/api/v2/users/{FILLER_USER}");
             // The replies do not matter, because the applied index shows the progress.
             let changes = (0..4).map(|_| {
                 let (path, body) = (path.as_str(), Some(&body));
-                let change = Ask { method: "PUT", path, body, ..Ask::default() };
+                let change = AdminRequest { method: "PUT", path, body, ..AdminRequest::default() };
                 admin.call(change, Duration::from_millis(500))
             });
             futures::future::join_all(changes).await;

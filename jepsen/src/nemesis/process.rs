@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use super::Nemesis;
 use crate::net::Place;
-use crate::workload::Serving;
+use crate::workload::ServedSession;
 
 /// The earliest time at which a lease's expiry may be proposed: TTL(1 + 2ρ) + margin.
 const EXPIRY: Duration = Duration::from_millis(6_620);
 /// How long the other sessions work before the thaw, so that the frozen session's client sends a request meanwhile.
 const OVERLAP: Duration = Duration::from_millis(350);
 /// Three lease times.
-const LONGEST_PAUSE: Duration = Duration::from_secs(18);
+const MAX_PAUSE: Duration = Duration::from_secs(18);
 const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
 impl Nemesis {
@@ -80,7 +80,7 @@ impl Nemesis {
         let node = if self.random.random_bool(0.5) { leader } else { None }.unwrap_or_else(|| self.any_node());
         let all_but_one = self.random.random_ratio(1, 5);
         let nodes: Vec<Place> = fleet.places().filter(|other| (*other == node) != all_but_one).collect();
-        let ranges = [(0.1, 1.0), (1.0, 6.0), (6.0, LONGEST_PAUSE.as_secs_f64())];
+        let ranges = [(0.1, 1.0), (1.0, 6.0), (6.0, MAX_PAUSE.as_secs_f64())];
         let (from, to) = self.choose(&ranges)?;
         let time = self.seconds(from, to);
         for node in &nodes {
@@ -101,7 +101,7 @@ impl Nemesis {
     pub(super) async fn pause_holder(&mut self) -> Result<Option<Value>> {
         let mut held = self.world.sessions();
         // Prefer users with one slot, because any takeover then fills all their slots.
-        let one_slot = |session: &Serving| matches!(session.user.as_str(), "w2-1" | "w5");
+        let one_slot = |session: &ServedSession| matches!(session.user.as_str(), "w2-1" | "w5");
         let any = held.iter().any(one_slot);
         held.retain(|session| if any { one_slot(session) } else { session.user == "w2-2" });
         if held.is_empty() {
@@ -116,7 +116,7 @@ impl Nemesis {
         // The time since which sessions on other nodes have filled all slots, including the freed one.
         let mut full: Option<tokio::time::Instant> = None;
         let mut takeover = false;
-        while began.elapsed() < LONGEST_PAUSE && !self.world.faults_over() {
+        while began.elapsed() < MAX_PAUSE && !self.world.faults_over() {
             every.tick().await;
             let others = self.world.sessions();
             let others = others.iter().filter(|other| other.user == victim.user && other.node != victim.node);

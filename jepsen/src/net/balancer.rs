@@ -11,9 +11,9 @@ use anyhow::{Context, Result};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::cluster::Fleet;
+use crate::cluster::FaultCluster;
 
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT: Duration = Duration::from_secs(1);
 
 /// A running balancer. Dropping it aborts its tasks.
@@ -26,7 +26,7 @@ pub struct Balancer {
 
 impl Balancer {
     /// Listens on ports that the kernel chooses: one for all nodes, one for each.
-    pub async fn start(fleet: Arc<Fleet>) -> Result<Balancer> {
+    pub async fn start(fleet: Arc<FaultCluster>) -> Result<Balancer> {
         let ready: Arc<Vec<AtomicBool>> = Arc::new(fleet.places().map(|_| AtomicBool::new(true)).collect());
         let mut tasks = JoinSet::new();
         for place in fleet.places() {
@@ -34,7 +34,7 @@ impl Balancer {
             tasks.spawn(async move {
                 loop {
                     ready[place - 1].store(fleet.is_ready(place).await, Ordering::Release);
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             });
         }
@@ -81,7 +81,7 @@ async fn accept(listener: TcpListener, nodes: Vec<(usize, SocketAddr)>, ready: A
             accepted = listener.accept() => {
                 let Ok((client, _)) = accepted else { continue };
                 let (nodes, ready, turn) = (Arc::clone(&nodes), Arc::clone(&ready), Arc::clone(&turn));
-                open.spawn(async move { hand_on(client, &nodes, &ready, &turn).await });
+                open.spawn(async move { forward(client, &nodes, &ready, &turn).await });
             }
             Some(_) = open.join_next() => {}
         }
@@ -89,7 +89,7 @@ async fn accept(listener: TcpListener, nodes: Vec<(usize, SocketAddr)>, ready: A
 }
 
 /// Forwards a connection to the next ready node that accepts it, or closes it if none does.
-async fn hand_on(mut client: TcpStream, nodes: &[(usize, SocketAddr)], ready: &[AtomicBool], turn: &AtomicUsize) {
+async fn forward(mut client: TcpStream, nodes: &[(usize, SocketAddr)], ready: &[AtomicBool], turn: &AtomicUsize) {
     let first = turn.fetch_add(1, Ordering::AcqRel);
     let order = (0..nodes.len()).map(|step| nodes[(first + step) % nodes.len()]);
     for (_, address) in order.filter(|(at, _)| ready[*at].load(Ordering::Acquire)) {

@@ -55,7 +55,7 @@ impl Switch {
     }
 
     /// Returns the address of the relay from one node to another.
-    pub fn peer_door(&self, from: Place, to: Place) -> SocketAddr {
+    pub fn peer_relay(&self, from: Place, to: Place) -> SocketAddr {
         self.doors[&(Plane::Peers, from, to)]
     }
 }

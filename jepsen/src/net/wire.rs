@@ -22,9 +22,9 @@ use super::bridge::{Bridge, ip, port};
 use super::{Place, Plane};
 
 /// The maximum size of a chunk, in bytes.
-const PIECE: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 /// The maximum number of chunks in flight in one direction of a connection.
-const ON_THE_WIRE: usize = 512;
+const MAX_CHUNKS_IN_FLIGHT: usize = 512;
 /// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 512;
 const CONNECT: Duration = Duration::from_secs(10);
@@ -54,7 +54,7 @@ impl Quality {
 }
 
 /// Returns the loopback address of a node's relay to the peer `to`.
-pub fn door(to: Place) -> SocketAddr {
+pub fn relay_address(to: Place) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 9_100 + to as u16))
 }
 
@@ -89,7 +89,7 @@ pub async fn run(nodes: &[Place]) -> Result<()> {
     let quality = watch::Sender::new(Quality::default());
     let mut doors = tokio::task::JoinSet::new();
     for node in nodes {
-        let listener = TcpListener::bind(door(*node)).await.with_context(|| format!("wire to node {node}"))?;
+        let listener = TcpListener::bind(relay_address(*node)).await.with_context(|| format!("wire to node {node}"))?;
         doors.spawn(serve(listener, SocketAddr::from((ip(*node), port(Plane::Peers))), quality.subscribe()));
     }
     let input = std::os::fd::AsFd::as_fd(&std::io::stdin()).try_clone_to_owned()?;
@@ -126,9 +126,9 @@ async fn relay(from: TcpStream, to: SocketAddr, quality: &watch::Receiver<Qualit
 
 /// Copies one direction of a connection until all data is delivered or a write fails.
 async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, quality: &watch::Receiver<Quality>) {
-    let (sender, mut wire) = mpsc::channel::<(Instant, Vec<u8>)>(ON_THE_WIRE);
+    let (sender, mut wire) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_FLIGHT);
     let send = async move {
-        let (mut buffer, mut last) = (vec![0; PIECE], Instant::now());
+        let (mut buffer, mut last) = (vec![0; CHUNK_BYTES], Instant::now());
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
             let now = *quality.borrow();
             let mut piece = buffer[..length].to_vec();

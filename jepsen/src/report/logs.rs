@@ -7,9 +7,9 @@ use super::html::escape;
 use super::zoom::AROUND;
 
 /// The maximum number of lines per node.
-const LINES: usize = 200;
+const MAX_LINES: usize = 200;
 /// The maximum number of characters per line.
-const LETTERS: usize = 500;
+const MAX_LINE_CHARS: usize = 500;
 const DAY_MS: i64 = 86_400_000;
 
 /// Renders each node's log lines within [`AROUND`] of `at_ns`. It goes by wall time, so a clock fault shifts the
@@ -24,10 +24,10 @@ pub fn around(folder: &Path, began_ms: u64, at_ns: u64) -> String {
             since.is_some_and(|since| since.min(DAY_MS - since) as u64 <= AROUND / 1_000_000)
         };
         let lines = BufReader::new(log).split(b'\n').map_while(Result::ok);
-        let lines = lines.map(|line| String::from_utf8_lossy(&line).chars().take(LETTERS).collect::<String>());
-        let mut lines: Vec<String> = lines.filter(near).take(LINES + 1).collect();
-        if lines.len() > LINES {
-            lines[LINES] = "further lines are left out".to_owned();
+        let lines = lines.map(|line| String::from_utf8_lossy(&line).chars().take(MAX_LINE_CHARS).collect::<String>());
+        let mut lines: Vec<String> = lines.filter(near).take(MAX_LINES + 1).collect();
+        if lines.len() > MAX_LINES {
+            lines[MAX_LINES] = "further lines are left out".to_owned();
         }
         text += &format!("<h3>Log of node {node}</h3><pre>{}</pre>", escape(&lines.join("\n")));
     }

@@ -10,7 +10,7 @@ use rand::RngExt;
 use serde_json::json;
 
 use super::World;
-use super::ssh::{self, Ended, Refused};
+use super::ssh::{self, ChangeOutcome, ConnectFailure};
 use crate::content::{content, recognise};
 
 const USER: &str = "w10";
@@ -18,7 +18,7 @@ const USER: &str = "w10";
 const CLIENTS: u64 = 4;
 const LOGIN: Duration = Duration::from_secs(10);
 const STEP: Duration = Duration::from_secs(15);
-const AGAIN: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// How long an upload is retried. This outlasts a node's loss, a lease, an election and a recovery.
 const UPLOAD: Duration = Duration::from_secs(50);
 
@@ -61,7 +61,7 @@ async fn upload(world: &World, address: std::net::SocketAddr, path: &str, size: 
                     world.recorder.invoke(process, "W10.put", json!({"path": path, "content": id, "size": size}));
                 let ended = ssh::upload(&session, path, &content(id, size), None, STEP).await;
                 ended.close(open);
-                if let Ended::Failed(text) | Ended::Unknown(text) = &ended {
+                if let ChangeOutcome::Failed(text) | ChangeOutcome::Unknown(text) = &ended {
                     last = text.clone();
                     drop(session);
                 } else {
@@ -70,13 +70,13 @@ async fn upload(world: &World, address: std::net::SocketAddr, path: &str, size: 
                     return;
                 }
             }
-            Err(Refused::Limit(text)) => {
+            Err(ConnectFailure::Limit(text)) => {
                 limits += 1;
                 last = text;
             }
             Err(refused) => last = format!("{refused:?}"),
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     whole.info(format!("after {tries} tries, {limits} of them refused for the limit: {last}"));
 }

@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
 use super::World;
-use crate::admin::{self, Answer, Frame, NoAnswer};
+use crate::admin::{self, AdminCallError, AdminResponse, Frame};
 
 const WRITERS: u64 = 2;
 const FOLLOWERS: u64 = 3;
@@ -19,7 +19,7 @@ const FOLLOWERS: u64 = 3;
 const ADMIN: Duration = Duration::from_secs(1);
 const OPEN: Duration = Duration::from_secs(3);
 /// The maximum number of retries under one request id.
-const AGAIN: usize = 40;
+const MAX_RETRIES: usize = 40;
 /// The time after the stop in which the last change must reach every subscriber, including any recovery.
 const END_WITHIN: Duration = Duration::from_secs(58);
 /// The folder whose creation is the last event that all subscribers must see.
@@ -60,7 +60,7 @@ pub async fn settle(world: &World) -> Result<()> {
             }
             let Some(last) = page.body["events"].as_array().and_then(|events| events.last()) else { break };
             after = last["number"].as_u64().unwrap_or(u64::MAX);
-            let events: Vec<Value> = page.body["events"].as_array().into_iter().flatten().map(seen).collect();
+            let events: Vec<Value> = page.body["events"].as_array().into_iter().flatten().map(event_record).collect();
             world.recorder.observe("W6.events", json!({"name": name, "events": events}));
         }
     }
@@ -68,7 +68,7 @@ pub async fn settle(world: &World) -> Result<()> {
 }
 
 /// Converts an event to its form in a history: number, hash, id and log index.
-fn seen(event: &Value) -> Value {
+fn event_record(event: &Value) -> Value {
     let name = event["object_name"].as_str().unwrap_or_default();
     let kind = event["kind"].as_str().unwrap_or_default();
     let changes = event["changes"].as_array().into_iter().flatten();
@@ -109,7 +109,7 @@ async fn follow(world: &World, number: u64) {
             if let Some(last) = events.last() {
                 after = last.data["number"].as_u64().unwrap_or(after);
                 token = Some(last.id.clone());
-                let told: Vec<Value> = events.iter().map(|frame| seen(&frame.data)).collect();
+                let told: Vec<Value> = events.iter().map(|frame| event_record(&frame.data)).collect();
                 world.recorder.observe("W6.events", json!({"name": name, "node": node, "events": told}));
             }
             if events.iter().any(|frame| frame.kind == "folder_created" && frame.data["object_name"] == END) {
@@ -125,7 +125,7 @@ async fn follow(world: &World, number: u64) {
 /// Makes the final change, retrying until it succeeds.
 async fn last_change(world: &World) {
     let mut writer = Writer::new(world, 6_400);
-    while !writer.change(1, Change::Create(END.to_owned()), AGAIN).await {
+    while !writer.change(1, Change::Create(END.to_owned()), MAX_RETRIES).await {
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
 }
@@ -171,7 +171,7 @@ async fn write(world: &World, number: u64) {
         let made = if let Change::Create(name) = &change { Some(name.clone()) } else { None };
         let changed = if let Change::Update(name, _) = &change { Some(name.clone()) } else { None };
         let node = world.any_node(&mut writer.random);
-        let again = if writer.random.random_bool(0.7) { AGAIN } else { 0 };
+        let again = if writer.random.random_bool(0.7) { MAX_RETRIES } else { 0 };
         if writer.change(node, change, again).await {
             own.extend(made);
         } else if let Some(name) = changed {
@@ -201,22 +201,22 @@ impl<'a> Writer<'a> {
             tokio::time::sleep(Duration::from_millis(250)).await;
             let other = (node - 1 + attempt) % self.world.fleet.size() + 1;
             // The first attempt may have succeeded even if a retry definitely fails.
-            last = self.ask(&change, other, request).await.map_err(|error| NoAnswer { definite: false, ..error });
+            last = self.ask(&change, other, request).await.map_err(|error| AdminCallError { definite: false, ..error });
         }
         match last {
             Ok(answer) => {
-                open.ok(told(&answer));
+                open.ok(reply_record(&answer));
                 if self.random.random_ratio(1, 3) {
                     let other = node % self.world.fleet.size() + 1;
                     self.repeat(&change, other, request, asked).await;
                 }
                 (200..300).contains(&answer.status)
             }
-            Err(NoAnswer { definite: true, text }) => {
+            Err(AdminCallError { definite: true, text }) => {
                 open.fail(text);
                 false
             }
-            Err(NoAnswer { text, .. }) => {
+            Err(AdminCallError { text, .. }) => {
                 open.info(text);
                 self.process = self.world.recorder.process();
                 false
@@ -228,7 +228,7 @@ impl<'a> Writer<'a> {
     async fn repeat(&mut self, change: &Change, node: usize, request: uuid::Uuid, asked: Value) {
         let open = self.world.recorder.invoke(self.process, "W6.again", asked);
         match self.ask(change, node, request).await {
-            Ok(answer) => _ = open.ok(told(&answer)),
+            Ok(answer) => _ = open.ok(reply_record(&answer)),
             Err(error) => {
                 open.info(error.text);
                 self.process = self.world.recorder.process();
@@ -236,7 +236,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    async fn ask(&self, change: &Change, node: usize, request: uuid::Uuid) -> Result<Answer, NoAnswer> {
+    async fn ask(&self, change: &Change, node: usize, request: uuid::Uuid) -> Result<AdminResponse, AdminCallError> {
         let body = |name: &str, value: u64| json!({"name": name, "description": value.to_string()});
         let one = |name: &str| format!("/api/v2/folders/{name}");
         let (method, path, body) = match change {
@@ -244,8 +244,13 @@ impl<'a> Writer<'a> {
             Change::Update(name, value) => ("PUT", one(name), Some(body(name, *value))),
             Change::Delete(name) => ("DELETE", one(name), None),
         };
-        let ask =
-            admin::Ask { method, path: &path, body: body.as_ref(), request_id: Some(request), ..admin::Ask::default() };
+        let ask = admin::AdminRequest {
+            method,
+            path: &path,
+            body: body.as_ref(),
+            request_id: Some(request),
+            ..admin::AdminRequest::default()
+        };
         let answer = self.world.fleet.admin(node).call(ask, ADMIN).await?;
         match answer.status {
             200..300 => Ok(answer),
@@ -253,12 +258,12 @@ impl<'a> Writer<'a> {
             404 | 409 if answer.body["definite"] != false => Ok(answer),
             status => {
                 let definite = answer.body["definite"].as_bool().unwrap_or(true);
-                Err(NoAnswer { definite, text: format!("{status} {}", answer.body) })
+                Err(AdminCallError { definite, text: format!("{status} {}", answer.body) })
             }
         }
     }
 }
 
-fn told(answer: &Answer) -> Value {
+fn reply_record(answer: &AdminResponse) -> Value {
     json!({"status": answer.status, "index": answer.index})
 }

@@ -13,8 +13,8 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use self::grown::{Files, Writer};
-use super::ssh::{self, Ended};
-use super::{Serving, World};
+use super::ssh::{self, ChangeOutcome};
+use super::{ServedSession, World};
 use crate::client::Sftp;
 use crate::content::{content, recognise};
 
@@ -63,7 +63,7 @@ async fn one_client(world: &World, files: &Files, number: u64) {
             continue;
         };
         let since_ns = world.recorder.now_ns();
-        world.serves(process, Serving { user: USER.to_owned(), node, since_ns });
+        world.serves(process, ServedSession { user: USER.to_owned(), node, since_ns });
         let end = tokio::time::Instant::now() + Duration::from_millis(random.random_range(200..5_000));
         let mut next = process << 20;
         let mut well = true;
@@ -101,10 +101,10 @@ async fn remove(world: &World, process: u64, session: &Sftp, node: usize, path: 
     close(open, &ssh::remove(session, path, STEP).await)
 }
 
-fn close(open: crate::history::Open, ended: &Ended) -> bool {
+fn close(open: crate::history::OpenOperation, ended: &ChangeOutcome) -> bool {
     ended.close(open);
     // If the failure also broke the session, the next request detects that.
-    !matches!(ended, Ended::Unknown(_))
+    !matches!(ended, ChangeOutcome::Unknown(_))
 }
 
 async fn read(world: &World, process: u64, session: &Sftp, node: usize, path: &str) -> Result<()> {
@@ -130,7 +130,7 @@ pub async fn settle(world: &World) -> Result<()> {
             let path = format!("/n{name}");
             read(world, process, &session, node, &path).await.with_context(|| format!("{path} on node {node}"))?;
         }
-        grown::look_at_all(&Writer { world, process, session: &session, node }).await?;
+        grown::read_all(&Writer { world, process, session: &session, node }).await?;
         // A store may go on losing requests, and a node does not repeat a lost PUT.
         let mut is_answered = false;
         for _ in 0..if world.filesystem.is_some() { 5 } else { 1 } {

@@ -18,8 +18,8 @@ use serde_json::json;
 
 use super::World;
 use super::sampler::Account;
-use super::ssh::{self, Ended};
-use crate::check::quota::{Quota, Rest};
+use super::ssh::{self, ChangeOutcome};
+use crate::check::quota::{IdleUsage, Quota};
 use crate::client::Sftp;
 use crate::content::{content, recognise};
 
@@ -32,9 +32,9 @@ const USERS: [(&str, Quota); 3] = [
 ];
 const CLIENTS: u64 = 3;
 /// The maximum number of private files per client.
-const OWN: usize = 2;
+const MAX_PRIVATE_FILES: usize = 2;
 /// The folder for private files. It is rarely synced, so a power cut can expose an unsynced removal.
-const APART: &str = "/apart";
+const PRIVATE_FOLDER: &str = "/apart";
 /// The number of names that a user's clients share.
 const NAMES: u64 = 8;
 const STEP: Duration = Duration::from_secs(20);
@@ -47,7 +47,7 @@ fn probe_size(user: &str) -> Option<usize> {
 }
 
 /// An upper bound on the size of a probe upload.
-pub const LONGEST_PROBE: u64 = (PROBE + USERS.len()) as u64;
+pub const MAX_PROBE_BYTES: u64 = (PROBE + USERS.len()) as u64;
 /// How long clients provoke refusals at the end.
 const CALM: Duration = Duration::from_secs(5);
 /// How long usage may take to become exact after the last session: closes, settlements, an expiry and an idle scan.
@@ -132,7 +132,7 @@ impl<'a> Client<'a> {
         ssh::login(self.world.sftp(self.node, self.login), self.user, LOGIN).await.ok()
     }
 
-    async fn put(&mut self, session: &Sftp, path: &str, size: usize, cut_after: Option<usize>) -> Ended {
+    async fn put(&mut self, session: &Sftp, path: &str, size: usize, cut_after: Option<usize>) -> ChangeOutcome {
         self.next_content += 1;
         let id = self.next_content;
         let mut asked = self.asked(path);
@@ -143,7 +143,7 @@ impl<'a> Client<'a> {
         ended
     }
 
-    async fn remove(&mut self, session: &Sftp, path: &str) -> Ended {
+    async fn remove(&mut self, session: &Sftp, path: &str) -> ChangeOutcome {
         let open = self.world.recorder.invoke(self.process, "W4.remove", self.asked(path));
         let ended = ssh::remove(session, path, STEP).await;
         ended.close(open);
@@ -151,12 +151,12 @@ impl<'a> Client<'a> {
     }
 
     /// Creates, renames or removes a private file. The history uses its original name, which is unique.
-    async fn move_own(&mut self, session: &Sftp) -> Ended {
-        if self.own.is_empty() || (self.own.len() < OWN && self.random.random_ratio(1, 3)) {
+    async fn move_own(&mut self, session: &Sftp) -> ChangeOutcome {
+        if self.own.is_empty() || (self.own.len() < MAX_PRIVATE_FILES && self.random.random_ratio(1, 3)) {
             self.next_content += 1;
-            let path = format!("{APART}/own-{}", self.next_content);
+            let path = format!("{PRIVATE_FOLDER}/own-{}", self.next_content);
             // The folder may already exist.
-            let _ = tokio::time::timeout(STEP, session.raw.mkdir(APART, FileAttributes::empty())).await;
+            let _ = tokio::time::timeout(STEP, session.raw.mkdir(PRIVATE_FOLDER, FileAttributes::empty())).await;
             self.own.push((path.clone(), vec![path.clone()]));
             let size = self.random.random_range(100..60_000);
             return self.put(session, &path, size, None).await;
@@ -164,39 +164,39 @@ impl<'a> Client<'a> {
         let (path, mut names) = self.own.swap_remove(self.random.random_range(0..self.own.len()));
         if self.random.random_bool(0.5) {
             self.next_content += 1;
-            let to = format!("{APART}/moved-{}", self.next_content);
+            let to = format!("{PRIVATE_FOLDER}/moved-{}", self.next_content);
             let mut asked = self.asked(&path);
             asked["to"] = json!(to);
             let open = self.world.recorder.invoke(self.process, "W4.move", asked);
-            let mut ended = Ended::Failed(String::new());
+            let mut ended = ChangeOutcome::Failed(String::new());
             for from in names.iter().rev() {
                 ended = ssh::rename(session, from, &to, STEP).await;
-                if !matches!(ended, Ended::Failed(_)) {
+                if !matches!(ended, ChangeOutcome::Failed(_)) {
                     break;
                 }
             }
             ended.close(open);
             match ended {
-                Ended::Done => names = vec![to],
-                Ended::Failed(_) => {}
+                ChangeOutcome::Done => names = vec![to],
+                ChangeOutcome::Failed(_) => {}
                 _ => names.push(to),
             }
             self.own.push((path, names));
             return ended;
         }
         let open = self.world.recorder.invoke(self.process, "W4.remove", self.asked(&path));
-        let mut ended = Ended::Failed(String::new());
+        let mut ended = ChangeOutcome::Failed(String::new());
         for name in names.iter().rev() {
             ended = ssh::remove(session, name, STEP).await;
-            if ended == Ended::Done {
+            if ended == ChangeOutcome::Done {
                 self.gone = Some((path.clone(), name.clone()));
             }
-            if !matches!(ended, Ended::Failed(_)) {
+            if !matches!(ended, ChangeOutcome::Failed(_)) {
                 break;
             }
         }
         ended.close(open);
-        if matches!(ended, Ended::Unknown(_)) {
+        if matches!(ended, ChangeOutcome::Unknown(_)) {
             self.own.push((path, names));
         }
         ended
@@ -232,17 +232,17 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
         };
         let path = format!("/n{}", client.random.random_range(0..NAMES));
         // The user with a file limit uploads many small files.
-        let most = if user == "w4-files" { 2_000 } else { 1_200_000 };
-        let size = client.random.random_range(200..most);
+        let max = if user == "w4-files" { 2_000 } else { 1_200_000 };
+        let size = client.random.random_range(200..max);
         let goes_on = match client.random.random_range(0..100) {
-            0..50 => !matches!(client.put(&session, &path, size, None).await, Ended::Unknown(_)),
+            0..50 => !matches!(client.put(&session, &path, size, None).await, ChangeOutcome::Unknown(_)),
             // Abort no uploads in calm phases, because that could explain a refusal.
             50..58 if !world.is_calm() && !world.stopping() => {
                 client.put(&session, &path, size, Some(1)).await;
                 false
             }
-            72..84 => !matches!(client.move_own(&session).await, Ended::Unknown(_)),
-            50..84 => !matches!(client.remove(&session, &path).await, Ended::Unknown(_)),
+            72..84 => !matches!(client.move_own(&session).await, ChangeOutcome::Unknown(_)),
+            50..84 => !matches!(client.remove(&session, &path).await, ChangeOutcome::Unknown(_)),
             84..96 => match client.gone.clone().filter(|_| client.random.random_bool(0.5)) {
                 Some((path, name)) => client.read_at(&session, &path, &name).await,
                 None => client.read(&session, &path).await,
@@ -375,7 +375,7 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
     read_all(world, user).await?;
     let filled = Some(fill(world, user, quota, (used_bytes, used_files)).await?);
     let at_ns = world.recorder.now_ns();
-    let rest = Rest { at_ns, stored_bytes, stored_files, used_bytes, used_files, filled };
+    let rest = IdleUsage { at_ns, stored_bytes, stored_files, used_bytes, used_files, filled };
     world.recorder.observe("W4.rest", json!({"user": user, "rest": rest}));
     refuse_in_calm(world, user).await
 }
@@ -386,7 +386,7 @@ async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let session = super::login_after_recovery(world, 1, user).await?;
     for path in paths(world, user) {
         let removed = client.remove(&session, &path).await;
-        ensure!(!matches!(removed, Ended::Unknown(_)), "removing {path} after the recovery: {removed:?}");
+        ensure!(!matches!(removed, ChangeOutcome::Unknown(_)), "removing {path} after the recovery: {removed:?}");
     }
     session.leave().await;
     let credited = async || Ok(used(world, user).await? == (0, 0));
@@ -405,14 +405,14 @@ fn paths(world: &World, user: &str) -> Vec<String> {
         let files = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
         files.map(|file| format!("{folder}/{}", file.file_name().to_string_lossy())).collect::<Vec<_>>()
     };
-    [files_in(""), files_in(APART)].concat()
+    [files_in(""), files_in(PRIVATE_FOLDER)].concat()
 }
 
 async fn make_room(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;
     for path in paths(world, user) {
-        if client.remove(&session, &path).await == Ended::Done {
+        if client.remove(&session, &path).await == ChangeOutcome::Done {
             break;
         }
     }
@@ -440,28 +440,28 @@ async fn fill(world: &World, user: &'static str, quota: Quota, used: (u64, u64))
     let mut stored = true;
     if quota.bytes != 0 {
         let left = quota.bytes.saturating_sub(used.0) as usize;
-        stored &= client.put(&session, "/fill", left, None).await == Ended::Done;
+        stored &= client.put(&session, "/fill", left, None).await == ChangeOutcome::Done;
     } else {
         for number in used.1..quota.files {
-            stored &= client.put(&session, &format!("/fill{number}"), 100, None).await == Ended::Done;
+            stored &= client.put(&session, &format!("/fill{number}"), 100, None).await == ChangeOutcome::Done;
         }
     }
     let over = client.put(&session, "/over", 1, None).await;
     session.leave().await;
-    Ok(stored && matches!(over, Ended::Failed(_)))
+    Ok(stored && matches!(over, ChangeOutcome::Failed(_)))
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{LONGEST_PROBE, USERS, probe_size};
+    use super::{MAX_PROBE_BYTES, USERS, probe_size};
 
     #[test]
     fn no_two_users_are_found_by_the_same_size() {
         let sizes: BTreeSet<u64> = USERS.iter().map(|(user, _)| probe_size(user).expect("a size") as u64).collect();
         assert_eq!(sizes.len(), USERS.len());
-        assert!(sizes.iter().all(|size| *size <= LONGEST_PROBE));
+        assert!(sizes.iter().all(|size| *size <= MAX_PROBE_BYTES));
         assert_eq!(probe_size("someone else"), None);
     }
 }

@@ -15,24 +15,25 @@ use russh::keys::ssh_key::private::Ed25519Keypair;
 use serde_json::{Value, json};
 
 use self::reader::Reader;
-use super::ssh::{self, Refused};
-use super::{Broken, World};
+use super::ssh::{self, ConnectFailure};
+use super::{FinalViolation, World};
 use crate::admin;
 use crate::client::Sftp;
 use crate::net::Network;
 
 const LOGIN: Duration = Duration::from_secs(6);
 /// The timeout of a request. It exceeds a lease, so that a session that outlives the reply is observed to its end.
-const ASK: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a revocation. It may wait for an election, and then up to a second for confirmations.
 const REVOKE: Duration = Duration::from_secs(8);
 /// How long sessions are observed after the reply. An unconfirmed node may serve for one lease time.
-const AFTER: Duration = Duration::from_secs(8);
+const OBSERVE_TIME: Duration = Duration::from_secs(8);
 /// How long surviving sessions are observed if every node has confirmed.
-const GOES_ON: Duration = Duration::from_millis(500);
+const SURVIVOR_TIME: Duration = Duration::from_millis(500);
 
 /// The hash of a different password. Hashing takes a second on a busy machine, which would distort the reply time.
-const ANOTHER: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$5TZ+mW+AO1BlZwUWNl8M0gQQ6hY4rPpr0rT3zpMmWXk";
+const OTHER_PASSWORD_HASH: &str =
+    "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$5TZ+mW+AO1BlZwUWNl8M0gQQ6hY4rPpr0rT3zpMmWXk";
 
 /// The number of users that are revoked concurrently.
 const CLIENTS: u64 = 2;
@@ -40,7 +41,7 @@ const CLIENTS: u64 = 2;
 /// A kind of revocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
-enum How {
+enum RevocationKind {
     Disable,
     Delete,
     /// Changes the password.
@@ -55,15 +56,26 @@ enum How {
     Kick,
 }
 
-const ALL: [How; 7] = [How::Disable, How::Kick, How::Password, How::Limit, How::Key, How::Permissions, How::Delete];
+const ALL: [RevocationKind; 7] = [
+    RevocationKind::Disable,
+    RevocationKind::Kick,
+    RevocationKind::Password,
+    RevocationKind::Limit,
+    RevocationKind::Key,
+    RevocationKind::Permissions,
+    RevocationKind::Delete,
+];
 
-impl How {
+impl RevocationKind {
     /// Returns whether the revocation prevents new logins with the same credential.
     fn bars(self) -> bool {
-        matches!(self, How::Disable | How::Delete | How::Password | How::Key)
+        matches!(
+            self,
+            RevocationKind::Disable | RevocationKind::Delete | RevocationKind::Password | RevocationKind::Key
+        )
     }
     fn ends_all(self) -> bool {
-        !matches!(self, How::Limit | How::Kick)
+        !matches!(self, RevocationKind::Limit | RevocationKind::Kick)
     }
     /// Returns the method, path and body of the request. `connection` is the id of the session to kick.
     fn request(self, user: &str, connection: &str) -> (&'static str, String, Option<Value>) {
@@ -74,21 +86,21 @@ impl How {
             ("PUT", one.clone(), Some(body))
         };
         match self {
-            How::Disable => changed("status", json!(0)),
-            How::Delete => ("DELETE", one, None),
-            How::Password => changed("password", json!(ANOTHER)),
-            How::Key => changed("public_keys", json!([])),
-            How::Permissions => changed("permissions", json!({"/": ["list", "download"]})),
-            How::Limit => changed("max_sessions", json!(1)),
-            How::Kick => ("DELETE", format!("/api/v2/connections/{connection}"), None),
+            RevocationKind::Disable => changed("status", json!(0)),
+            RevocationKind::Delete => ("DELETE", one, None),
+            RevocationKind::Password => changed("password", json!(OTHER_PASSWORD_HASH)),
+            RevocationKind::Key => changed("public_keys", json!([])),
+            RevocationKind::Permissions => changed("permissions", json!({"/": ["list", "download"]})),
+            RevocationKind::Limit => changed("max_sessions", json!(1)),
+            RevocationKind::Kick => ("DELETE", format!("/api/v2/connections/{connection}"), None),
         }
     }
 }
 
 /// Returns the kinds that this run supports. A relay hides the client address that a kick needs.
-fn ways(world: &World) -> Vec<How> {
+fn ways(world: &World) -> Vec<RevocationKind> {
     let direct = matches!(world.fleet.network, Network::Bridge(_));
-    ALL.into_iter().filter(|how| direct || *how != How::Kick).collect()
+    ALL.into_iter().filter(|how| direct || *how != RevocationKind::Kick).collect()
 }
 
 pub async fn run(world: Arc<World>) {
@@ -115,7 +127,7 @@ pub async fn settle(world: &World) -> Result<()> {
         let unconfirmed = one_user(world, &user, node, how, Duration::from_millis(300)).await?;
         if !unconfirmed.is_empty() {
             let text = format!("{how:?} through node {node} after the recovery: {unconfirmed:?} did not confirm");
-            return Err(Broken { rule: "R-live", text }.into());
+            return Err(FinalViolation { rule: "R-live", text }.into());
         }
     }
     Ok(())
@@ -128,16 +140,16 @@ struct Credentials {
 }
 
 impl Credentials {
-    fn of(user: &str, how: How) -> Credentials {
+    fn of(user: &str, how: RevocationKind) -> Credentials {
         let mut seed = [7; 32];
         seed.iter_mut().zip(user.bytes()).for_each(|(to, from)| *to = from);
-        let key = (how == How::Key).then(|| Arc::new(PrivateKey::from(Ed25519Keypair::from_seed(&seed))));
+        let key = (how == RevocationKind::Key).then(|| Arc::new(PrivateKey::from(Ed25519Keypair::from_seed(&seed))));
         Credentials { user: user.to_owned(), key }
     }
     fn public_keys(&self) -> Result<Vec<String>> {
         self.key.iter().map(|key| Ok(key.public_key().to_openssh()?)).collect()
     }
-    async fn login(&self, address: SocketAddr) -> Result<Sftp, Refused> {
+    async fn login(&self, address: SocketAddr) -> Result<Sftp, ConnectFailure> {
         match &self.key {
             Some(key) => ssh::login_by_key(address, &self.user, Arc::clone(key), LOGIN).await,
             None => ssh::login(address, &self.user, LOGIN).await,
@@ -146,14 +158,14 @@ impl Credentials {
 }
 
 /// Creates a user, opens sessions, and revokes access after `time`. Returns the nodes that did not confirm.
-async fn one_user(world: &World, user: &str, node: usize, how: How, time: Duration) -> Result<Vec<u64>> {
+async fn one_user(world: &World, user: &str, node: usize, how: RevocationKind, time: Duration) -> Result<Vec<u64>> {
     let credentials = Credentials::of(user, how);
     world.make(user, json!({"public_keys": credentials.public_keys()?})).await?;
     let credentials = &credentials;
     let logins = world.fleet.places().map(|node| async move {
         let process = world.recorder.process();
         // A kick finds its session by the client's address, so bypass the balancer.
-        let address = if how == How::Kick { world.fleet.sftp(node) } else { world.sftp(node, process) };
+        let address = if how == RevocationKind::Kick { world.fleet.sftp(node) } else { world.sftp(node, process) };
         (node, process, credentials.login(address).await)
     });
     let reader = Reader::stall(world, credentials, node % world.fleet.size() + 1);
@@ -171,7 +183,7 @@ async fn one_user(world: &World, user: &str, node: usize, how: How, time: Durati
     }
     tokio::time::sleep(time).await;
     let revoked = match how {
-        How::Kick => kick(world, user, node, there.get(node % there.len().max(1)).copied()).await,
+        RevocationKind::Kick => kick(world, user, node, there.get(node % there.len().max(1)).copied()).await,
         _ => revoke(world, user, node, how, "", None).await,
     };
     let reading = async {
@@ -187,7 +199,7 @@ async fn one_user(world: &World, user: &str, node: usize, how: How, time: Durati
     tokio::join!(reading, coming_back);
     let confirmed = revoked.as_ref().is_ok_and(Vec::is_empty);
     let all = async { while sessions.join_next().await.is_some() {} };
-    let _ = tokio::time::timeout(if confirmed && !how.ends_all() { GOES_ON } else { AFTER }, all).await;
+    let _ = tokio::time::timeout(if confirmed && !how.ends_all() { SURVIVOR_TIME } else { OBSERVE_TIME }, all).await;
     over.send_replace(true);
     sessions.shutdown().await;
     revoked
@@ -199,7 +211,7 @@ async fn come_back(world: &World, credentials: &Credentials, node: usize) {
     let open = world.recorder.invoke(world.recorder.process(), "W3.login", asked);
     match credentials.login(world.fleet.sftp(node)).await {
         Ok(_) => open.ok(json!("in")),
-        Err(Refused::Denied) => open.fail("denied"),
+        Err(ConnectFailure::Denied) => open.fail("denied"),
         Err(other) => open.fail(format!("{other:?}")),
     };
 }
@@ -216,7 +228,7 @@ async fn ask(
     while !*over.borrow() {
         every.tick().await;
         let open = recorder.invoke(process, "W3.ask", json!({"user": user, "node": node}));
-        match tokio::time::timeout(ASK, sftp.raw.stat("/")).await {
+        match tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")).await {
             Ok(Ok(_)) => open.ok(json!(null)),
             other => {
                 open.info(format!("{other:?}"));
@@ -236,22 +248,22 @@ async fn kick(world: &World, user: &str, node: usize, victim: Option<(u64, Socke
     let row = rows.filter(|row| row["username"] == user).find(|row| row["remote_address"] == address.to_string());
     let id =
         row.and_then(|row| row["connection_id"].as_str()).with_context(|| format!("no connection of {address}"))?;
-    revoke(world, user, node, How::Kick, id, Some(process)).await
+    revoke(world, user, node, RevocationKind::Kick, id, Some(process)).await
 }
 
 async fn revoke(
     world: &World,
     user: &str,
     node: usize,
-    how: How,
+    how: RevocationKind,
     connection: &str,
     only: Option<u64>,
 ) -> Result<Vec<u64>> {
     let (method, path, body) = how.request(user, connection);
-    let keeps = u64::from(how == How::Limit);
+    let keeps = u64::from(how == RevocationKind::Limit);
     let asked = json!({"user": user, "how": how, "only": only, "keeps": keeps, "bars": how.bars()});
     let open = world.recorder.invoke(world.recorder.process(), "W3.revoke", asked);
-    let request = admin::Ask { method, path: &path, body: body.as_ref(), ..admin::Ask::default() };
+    let request = admin::AdminRequest { method, path: &path, body: body.as_ref(), ..admin::AdminRequest::default() };
     match world.fleet.admin(node).call(request, REVOKE).await {
         Ok(answer) if answer.status == 200 => {
             let unconfirmed = answer.body["unconfirmed_nodes"].as_array().cloned().unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::check::quota::Sample;
 
 /// A file's metadata in one walk. If two walks find the same inode and change time, the file did not change in between.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct SampledFile {
     size: u64,
     changed: (i64, i64),
     /// The creation time, which is needed because inode numbers are reused at once.
@@ -19,7 +19,7 @@ pub struct Seen {
 }
 
 /// Files by inode.
-pub type Walk = BTreeMap<u64, Seen>;
+pub type Walk = BTreeMap<u64, SampledFile>;
 
 /// An account's root and staging folders.
 pub struct Account {
@@ -87,14 +87,14 @@ impl Account {
 }
 
 /// Adds the files under `folder` to `found`, skipping any that vanish meanwhile.
-fn walk(folder: &Path, only_grows: bool, found: &mut BTreeMap<u64, Seen>) {
+fn walk(folder: &Path, only_grows: bool, found: &mut BTreeMap<u64, SampledFile>) {
     let Ok(entries) = std::fs::read_dir(folder) else { return };
     for entry in entries.flatten() {
         let Ok(meta) = entry.path().symlink_metadata() else { continue };
         if meta.is_dir() {
             walk(&entry.path(), only_grows, found);
         } else {
-            let seen = Seen {
+            let seen = SampledFile {
                 size: meta.size(),
                 changed: (meta.ctime(), meta.ctime_nsec()),
                 born: meta.created().ok(),

@@ -9,22 +9,22 @@ use rand::RngExt;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::ssh::{self, Refused};
-use super::{Broken, Serving, World};
+use super::ssh::{self, ConnectFailure};
+use super::{FinalViolation, ServedSession, World};
 use crate::client::Sftp;
 
 /// The session limits. Each has its own user, with at least two more clients than slots.
 const LIMITS: [u64; 3] = [1, 2, 5];
 /// The minimum number of clients per user, so that some are free while others wait for a frozen node.
-const LEAST_CLIENTS: u64 = 5;
+const MIN_CLIENTS: u64 = 5;
 /// The timeout of a login, which may wait 8 s for a dead session's slot and 5 s for an election.
 const LOGIN: Duration = Duration::from_secs(16);
 /// The timeout of a request. It outlasts any pause, because closing the connection would discard the request in the
 /// frozen node's socket, which the pause is meant to test.
-const ASK: Duration = Duration::from_secs(40);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The maximum number of requests in flight per session. Pipelining keeps requests arriving at a frozen node until the
 /// pause ends, even after another session has taken the slot.
-const UNDER_WAY: usize = 72;
+const MAX_IN_FLIGHT: usize = 72;
 /// The number of requests in flight that are sent 40 ms apart. More follow every 300 ms, to span the longest pause.
 const QUICK: usize = 8;
 const SLOW: Duration = Duration::from_millis(300);
@@ -43,7 +43,7 @@ pub async fn prepare(world: &World) -> Result<()> {
 
 pub async fn run(world: Arc<World>) {
     let clients =
-        LIMITS.into_iter().flat_map(|limit| (0..LEAST_CLIENTS.max(limit + 2)).map(move |client| (limit, client)));
+        LIMITS.into_iter().flat_map(|limit| (0..MIN_CLIENTS.max(limit + 2)).map(move |client| (limit, client)));
     let clients = clients.map(|(limit, client)| {
         let world = Arc::clone(&world);
         tokio::spawn(async move { one_client(&world, limit, 2_000 + limit * 100 + client).await })
@@ -70,20 +70,20 @@ async fn one_client(world: &World, limit: u64, number: u64) {
 }
 
 /// Logs in and completes one request.
-async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Sftp, Refused> {
+async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Sftp, ConnectFailure> {
     let open = world.recorder.invoke(process, "W2.acquire", json!({"user": user, "node": node}));
     let sftp = match ssh::login(world.sftp(node, process), user, LOGIN).await {
         Ok(sftp) => sftp,
         Err(refused) => {
             match &refused {
-                Refused::Limit(text) => open.fail(json!({"limit": text})),
-                Refused::Denied => open.fail(json!({"denied": true})),
-                Refused::Unavailable(text) => open.info(text.clone()),
+                ConnectFailure::Limit(text) => open.fail(json!({"limit": text})),
+                ConnectFailure::Denied => open.fail(json!({"denied": true})),
+                ConnectFailure::Unavailable(text) => open.info(text.clone()),
             };
             return Err(refused);
         }
     };
-    match tokio::time::timeout(ASK, sftp.raw.stat("/")).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")).await {
         Ok(Ok(_)) => {
             open.ok(json!({"node": node}));
             Ok(sftp)
@@ -91,14 +91,14 @@ async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result
         other => {
             let text = format!("logged in, no answer: {other:?}");
             open.info(text.clone());
-            Err(Refused::Unavailable(text))
+            Err(ConnectFailure::Unavailable(text))
         }
     }
 }
 
 /// Sends requests for `time`, then disconnects cleanly or drops the connection.
 async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp, time: Duration, drops: bool) {
-    world.serves(process, Serving { user: user.to_owned(), node, since_ns: world.recorder.now_ns() });
+    world.serves(process, ServedSession { user: user.to_owned(), node, since_ns: world.recorder.now_ns() });
     let answered = ask_ahead(world, process, user, node, &sftp, time).await;
     world.served(process);
     if !answered {
@@ -115,11 +115,11 @@ async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp,
     }
 }
 
-/// Sends a request every 40 ms, with up to `UNDER_WAY` in flight, and waits for the replies. Returns `false` if one
+/// Sends a request every 40 ms, with up to `MAX_IN_FLIGHT` in flight, and waits for the replies. Returns `false` if one
 /// fails, which ends the session.
 async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &Sftp, time: Duration) -> bool {
     let (over, _) = watch::channel(false);
-    let mut idle: Vec<u64> = (0..UNDER_WAY).map(|_| world.recorder.process()).collect();
+    let mut idle: Vec<u64> = (0..MAX_IN_FLIGHT).map(|_| world.recorder.process()).collect();
     let mut under_way = FuturesUnordered::new();
     let end = tokio::time::Instant::now() + time;
     let mut every = tokio::time::interval(Duration::from_millis(40));
@@ -147,7 +147,7 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
                     let mut over = over.subscribe();
                     under_way.push(async move {
                         let answer = tokio::select! {
-                            answer = tokio::time::timeout(ASK, sftp.raw.stat("/")) => answer,
+                            answer = tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")) => answer,
                             _ = over.wait_for(|over| *over) => {
                                 open.info("the session is over");
                                 return (process, false);
@@ -164,12 +164,12 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
 }
 
 /// Like [`acquire`], but retries while the cluster is unavailable after the recovery.
-async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Sftp, Refused>) {
+async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Sftp, ConnectFailure>) {
     let end = tokio::time::Instant::now() + super::AFTER_RECOVERY;
     loop {
         let process = world.recorder.process();
         match acquire(world, process, user, node).await {
-            Err(Refused::Unavailable(_)) if tokio::time::Instant::now() < end => {}
+            Err(ConnectFailure::Unavailable(_)) if tokio::time::Instant::now() < end => {}
             other => return (process, other),
         }
         tokio::time::sleep(Duration::from_millis(250)).await;
@@ -177,11 +177,11 @@ async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<S
 }
 
 /// Returns the error for a slot that should be free. A refusal is a violation, but unavailability is only unknown.
-fn not_had(refused: &Refused, number: u64, limit: u64) -> anyhow::Error {
+fn slot_error(refused: &ConnectFailure, number: u64, limit: u64) -> anyhow::Error {
     let text = format!("slot {number} of {limit}: {refused:?}");
     match refused {
-        Refused::Unavailable(_) => anyhow::Error::msg(text),
-        _ => Broken { rule: "S-live", text }.into(),
+        ConnectFailure::Unavailable(_) => anyhow::Error::msg(text),
+        _ => FinalViolation { rule: "S-live", text }.into(),
     }
 }
 
@@ -192,15 +192,15 @@ pub async fn settle(world: &World) -> Result<()> {
         for number in 0..limit {
             let node = number as usize % world.fleet.size() + 1;
             let (process, got) = acquire_again(world, &user(limit), node).await;
-            held.push((process, node, got.map_err(|refused| not_had(&refused, number + 1, limit))?));
+            held.push((process, node, got.map_err(|refused| slot_error(&refused, number + 1, limit))?));
         }
         let (_, more) = acquire_again(world, &user(limit), 1).await;
         match more {
-            Err(Refused::Limit(_)) => {}
+            Err(ConnectFailure::Limit(_)) => {}
             Err(refused) => bail!("login {} of {limit}: {refused:?}", limit + 1),
             Ok(_) => {
                 let text = format!("login {} of {limit} was let in", limit + 1);
-                return Err(Broken { rule: "S-live", text }.into());
+                return Err(FinalViolation { rule: "S-live", text }.into());
             }
         }
         for (process, node, sftp) in held {

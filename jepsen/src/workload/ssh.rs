@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use crate::client::{Greeted, NoLogin, Sftp};
-use crate::history::Open;
+use crate::client::{PreAuthClient, Sftp, SshLoginError};
+use crate::history::OpenOperation;
 
 /// The reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum ConnectFailure {
     /// The credential is wrong, or the user may not log in.
     Denied,
     /// The session limit is reached.
@@ -26,17 +26,27 @@ pub enum Refused {
 }
 
 /// Logs in with the password derived from the user's name.
-pub async fn login(address: SocketAddr, user: &str, limit: Duration) -> Result<Sftp, Refused> {
+pub async fn login(address: SocketAddr, user: &str, limit: Duration) -> Result<Sftp, ConnectFailure> {
     login_with(address, user, &crate::lab::password_of(user), limit).await
 }
 
-pub async fn login_with(address: SocketAddr, user: &str, password: &str, limit: Duration) -> Result<Sftp, Refused> {
-    told(timeout(limit, Sftp::login_at(address, user, password)).await, limit)
+pub async fn login_with(
+    address: SocketAddr,
+    user: &str,
+    password: &str,
+    limit: Duration,
+) -> Result<Sftp, ConnectFailure> {
+    classify_login(timeout(limit, Sftp::login_at(address, user, password)).await, limit)
 }
 
 /// Logs in over an existing connection.
-pub async fn login_over(greeted: Greeted, user: &str, password: &str, limit: Duration) -> Result<Sftp, Refused> {
-    told(timeout(limit, greeted.login(user, password)).await, limit)
+pub async fn login_over(
+    greeted: PreAuthClient,
+    user: &str,
+    password: &str,
+    limit: Duration,
+) -> Result<Sftp, ConnectFailure> {
+    classify_login(timeout(limit, greeted.login(user, password)).await, limit)
 }
 
 pub async fn login_by_key(
@@ -44,29 +54,29 @@ pub async fn login_by_key(
     user: &str,
     key: Arc<PrivateKey>,
     limit: Duration,
-) -> Result<Sftp, Refused> {
-    told(timeout(limit, Sftp::login_at_by_key(address, user, key)).await, limit)
+) -> Result<Sftp, ConnectFailure> {
+    classify_login(timeout(limit, Sftp::login_at_by_key(address, user, key)).await, limit)
 }
 
-type Login = Result<anyhow::Result<Result<Sftp, NoLogin>>, Elapsed>;
+type Login = Result<anyhow::Result<Result<Sftp, SshLoginError>>, Elapsed>;
 
-fn told(login: Login, limit: Duration) -> Result<Sftp, Refused> {
+fn classify_login(login: Login, limit: Duration) -> Result<Sftp, ConnectFailure> {
     match login {
         Ok(Ok(Ok(sftp))) => Ok(sftp),
-        Ok(Ok(Err(NoLogin::Denied))) => Err(Refused::Denied),
+        Ok(Ok(Err(SshLoginError::Denied))) => Err(ConnectFailure::Denied),
         // The state machine reports the session limit as "NAME has N of M sessions".
-        Ok(Ok(Err(NoLogin::Disconnected(text)))) if text.contains(" sessions") && text.contains(" of ") => {
-            Err(Refused::Limit(text))
+        Ok(Ok(Err(SshLoginError::Disconnected(text)))) if text.contains(" sessions") && text.contains(" of ") => {
+            Err(ConnectFailure::Limit(text))
         }
-        Ok(Ok(Err(NoLogin::Disconnected(text)))) => Err(Refused::Unavailable(text)),
-        Ok(Err(error)) => Err(Refused::Unavailable(format!("{error:#}"))),
-        Err(_) => Err(Refused::Unavailable(format!("no session within {limit:?}"))),
+        Ok(Ok(Err(SshLoginError::Disconnected(text)))) => Err(ConnectFailure::Unavailable(text)),
+        Ok(Err(error)) => Err(ConnectFailure::Unavailable(format!("{error:#}"))),
+        Err(_) => Err(ConnectFailure::Unavailable(format!("no session within {limit:?}"))),
     }
 }
 
 /// The outcome of a change to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum ChangeOutcome {
     Done,
     /// It failed before any effect could be visible.
     Failed(String),
@@ -76,14 +86,14 @@ pub enum Ended {
     ClosedAnyway(String),
 }
 
-impl Ended {
+impl ChangeOutcome {
     /// Records the outcome in the history.
-    pub fn close(&self, open: Open) {
+    pub fn close(&self, open: OpenOperation) {
         match self {
-            Ended::Done => open.ok(Value::Null),
-            Ended::Failed(text) => open.fail(text.clone()),
-            Ended::Unknown(text) => open.info(text.clone()),
-            Ended::ClosedAnyway(text) => open.ok(json!({"after_failed_write": text})),
+            ChangeOutcome::Done => open.ok(Value::Null),
+            ChangeOutcome::Failed(text) => open.fail(text.clone()),
+            ChangeOutcome::Unknown(text) => open.info(text.clone()),
+            ChangeOutcome::ClosedAnyway(text) => open.ok(json!({"after_failed_write": text})),
         };
     }
 }
@@ -97,18 +107,24 @@ fn status(error: Error) -> Result<String, String> {
 }
 
 /// Uploads `content` one chunk at a time and closes the file. Stops without closing after `cut_after` chunks.
-pub async fn upload(sftp: &Sftp, path: &str, content: &[u8], cut_after: Option<usize>, limit: Duration) -> Ended {
+pub async fn upload(
+    sftp: &Sftp,
+    path: &str,
+    content: &[u8],
+    cut_after: Option<usize>,
+    limit: Duration,
+) -> ChangeOutcome {
     let steps = async {
         let flags = OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::TRUNCATE;
         let handle = match sftp.raw.open(path, flags, FileAttributes::empty()).await.map_err(status) {
             Ok(handle) => handle.handle,
-            Err(Ok(text)) => return Ended::Failed(text),
-            Err(Err(text)) => return Ended::Failed(format!("cut before its close: {text}")),
+            Err(Ok(text)) => return ChangeOutcome::Failed(text),
+            Err(Err(text)) => return ChangeOutcome::Failed(format!("cut before its close: {text}")),
         };
         let mut failed = None;
         for (number, chunk) in content.chunks(CHUNK).enumerate() {
             if cut_after.is_some_and(|after| number >= after) {
-                return Ended::Failed("cut by the client".into());
+                return ChangeOutcome::Failed("cut by the client".into());
             }
             match sftp.raw.write(&handle, (number * CHUNK) as u64, chunk.to_vec()).await.map_err(status) {
                 Ok(_) => {}
@@ -116,45 +132,45 @@ pub async fn upload(sftp: &Sftp, path: &str, content: &[u8], cut_after: Option<u
                     failed = Some(text);
                     break;
                 }
-                Err(Err(text)) => return Ended::Failed(format!("cut before its close: {text}")),
+                Err(Err(text)) => return ChangeOutcome::Failed(format!("cut before its close: {text}")),
             }
         }
         match (failed, sftp.raw.close(handle).await.map_err(status)) {
-            (None, Ok(_)) => Ended::Done,
-            (Some(text), Err(_)) => Ended::Failed(text),
-            (Some(text), Ok(_)) => Ended::ClosedAnyway(text),
-            (None, Err(Ok(text) | Err(text))) => Ended::Unknown(text),
+            (None, Ok(_)) => ChangeOutcome::Done,
+            (Some(text), Err(_)) => ChangeOutcome::Failed(text),
+            (Some(text), Ok(_)) => ChangeOutcome::ClosedAnyway(text),
+            (None, Err(Ok(text) | Err(text))) => ChangeOutcome::Unknown(text),
         }
     };
-    timeout(limit, steps).await.unwrap_or_else(|_| Ended::Unknown(format!("no answer within {limit:?}")))
+    timeout(limit, steps).await.unwrap_or_else(|_| ChangeOutcome::Unknown(format!("no answer within {limit:?}")))
 }
 
 /// The size of one write, in bytes.
 pub const CHUNK: usize = 64 << 10;
 
 /// Removes a file. A missing file is a definite failure.
-pub async fn remove(sftp: &Sftp, path: &str, limit: Duration) -> Ended {
+pub async fn remove(sftp: &Sftp, path: &str, limit: Duration) -> ChangeOutcome {
     gone(timeout(limit, sftp.raw.remove(path)).await.map(|done| done.map(|_| ())), limit)
 }
 
-fn gone(answer: Result<Result<(), Error>, Elapsed>, limit: Duration) -> Ended {
+fn gone(answer: Result<Result<(), Error>, Elapsed>, limit: Duration) -> ChangeOutcome {
     match answer {
-        Ok(Ok(())) => Ended::Done,
+        Ok(Ok(())) => ChangeOutcome::Done,
         Ok(Err(Error::Status(status))) if status.status_code == StatusCode::NoSuchFile => {
-            Ended::Failed("no such file".into())
+            ChangeOutcome::Failed("no such file".into())
         }
-        Ok(Err(error)) => Ended::Unknown(error.to_string()),
-        Err(_) => Ended::Unknown(format!("no answer within {limit:?}")),
+        Ok(Err(error)) => ChangeOutcome::Unknown(error.to_string()),
+        Err(_) => ChangeOutcome::Unknown(format!("no answer within {limit:?}")),
     }
 }
 
 /// Renames a file to an unused name. A missing source is a definite failure.
-pub async fn rename(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> Ended {
+pub async fn rename(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> ChangeOutcome {
     gone(timeout(limit, sftp.raw.rename(from, to)).await.map(|done| done.map(|_| ())), limit)
 }
 
 /// Renames a file, replacing any target. A missing source is a definite failure.
-pub async fn rename_over(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> Ended {
+pub async fn rename_over(sftp: &Sftp, from: &str, to: &str, limit: Duration) -> ChangeOutcome {
     let name = |name: &str| [&(name.len() as u32).to_be_bytes(), name.as_bytes()].concat();
     let data = [name(from), name(to)].concat();
     let answer = timeout(limit, sftp.raw.extended("posix-rename@openssh.com", data)).await;
@@ -175,13 +191,13 @@ pub enum Change {
 }
 
 /// Opens an existing file, changes it with one request, and closes it. A refused request has no effect.
-pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) -> Ended {
+pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) -> ChangeOutcome {
     let steps = async {
         let append = if matches!(change, Change::Append { .. }) { OpenFlags::APPEND } else { OpenFlags::empty() };
         let opened = sftp.raw.open(path, OpenFlags::WRITE | append, FileAttributes::empty()).await;
         let handle = match opened.map_err(status) {
             Ok(handle) => handle.handle,
-            Err(Ok(text) | Err(text)) => return Ended::Failed(text),
+            Err(Ok(text) | Err(text)) => return ChangeOutcome::Failed(text),
         };
         let changed = match change {
             Change::Write { at, bytes } => sftp.raw.write(&handle, at, vec![1; bytes]).await,
@@ -193,12 +209,12 @@ pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) ->
         };
         let closed = sftp.raw.close(handle).await.map_err(status);
         match (changed.map_err(status), closed) {
-            (Ok(_), Ok(_)) => Ended::Done,
-            (Err(Ok(text)), _) => Ended::Failed(text),
-            (Err(Err(text)), _) | (_, Err(Ok(text) | Err(text))) => Ended::Unknown(text),
+            (Ok(_), Ok(_)) => ChangeOutcome::Done,
+            (Err(Ok(text)), _) => ChangeOutcome::Failed(text),
+            (Err(Err(text)), _) | (_, Err(Ok(text) | Err(text))) => ChangeOutcome::Unknown(text),
         }
     };
-    timeout(limit, steps).await.unwrap_or_else(|_| Ended::Unknown(format!("no answer within {limit:?}")))
+    timeout(limit, steps).await.unwrap_or_else(|_| ChangeOutcome::Unknown(format!("no answer within {limit:?}")))
 }
 
 /// Reads a whole file. Returns `None` if it does not exist.

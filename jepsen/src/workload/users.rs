@@ -18,10 +18,10 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use super::World;
-use super::ssh::{self, Refused};
-use crate::admin::{self, NoAnswer};
-use crate::check::users::{Ask, BALANCER, Told};
-use crate::client::Greeted;
+use super::ssh::{self, ConnectFailure};
+use crate::admin::{self, AdminCallError};
+use crate::check::users::{BALANCER, UserOp, UserReply};
+use crate::client::PreAuthClient;
 
 /// The number of users that are changed concurrently.
 const KEYS: u64 = 2;
@@ -30,12 +30,12 @@ const CLIENTS: u64 = 3;
 /// The number of rounds per client and user. It keeps the black-box search small.
 const ROUNDS: usize = 20;
 /// The number of lost replies beyond which a client abandons a user. Each open operation doubles the search.
-const LOST: usize = 2;
+const MAX_LOST_REPLIES: usize = 2;
 /// The timeout of an admin call. It is short, so that replies are often lost under faults.
 const ADMIN: Duration = Duration::from_secs(1);
 const LOGIN: Duration = Duration::from_secs(8);
 /// The maximum number of retries under one request id.
-const AGAIN: usize = 40;
+const MAX_RETRIES: usize = 40;
 
 pub async fn run(world: Arc<World>) {
     let address = world.balancer.address();
@@ -76,7 +76,7 @@ pub async fn settle(world: &World) -> Result<()> {
 async fn one_client(world: &World, user: &str, number: u64, balancer: SocketAddr) {
     let mut client = Client::new(world, user, number, Some(balancer));
     for _ in 0..ROUNDS {
-        if world.stopping() || client.lost > LOST {
+        if world.stopping() || client.lost > MAX_LOST_REPLIES {
             break;
         }
         let node = world.any_node(&mut client.random);
@@ -86,7 +86,7 @@ async fn one_client(world: &World, user: &str, number: u64, balancer: SocketAddr
             65..93 => Kind::Change,
             _ => Kind::Delete,
         };
-        let again = if client.random.random_bool(0.5) { AGAIN } else { 0 };
+        let again = if client.random.random_bool(0.5) { MAX_RETRIES } else { 0 };
         if client.greeted.is_none() {
             client.connect().await;
         }
@@ -105,7 +105,7 @@ async fn one_client(world: &World, user: &str, number: u64, balancer: SocketAddr
 /// The API that an operation and all its retries use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Over {
+enum ApiTransport {
     Rest,
     Grpc,
 }
@@ -129,7 +129,7 @@ struct Client<'a> {
     lost: usize,
     balancer: Option<SocketAddr>,
     /// A node and an open connection for the next login. A thawed node then gets the login before it has caught up.
-    greeted: Option<(usize, Greeted)>,
+    greeted: Option<(usize, PreAuthClient)>,
 }
 
 impl<'a> Client<'a> {
@@ -151,33 +151,33 @@ impl<'a> Client<'a> {
 
     async fn connect(&mut self) {
         let node = self.world.any_node(&mut self.random);
-        let connecting = tokio::time::timeout(ADMIN, Greeted::connect(self.world.fleet.sftp(node)));
+        let connecting = tokio::time::timeout(ADMIN, PreAuthClient::connect(self.world.fleet.sftp(node)));
         self.greeted = connecting.await.ok().and_then(Result::ok).map(|greeted| (node, greeted));
     }
 
     /// Performs one operation, and returns whether it got a reply.
     async fn do_one(&mut self, node: usize, again: usize, kind: Kind) -> bool {
         let ask = self.choose(node, kind);
-        let over = if self.random.random_bool(0.5) { Over::Rest } else { Over::Grpc };
+        let over = if self.random.random_bool(0.5) { ApiTransport::Rest } else { ApiTransport::Grpc };
         let mut asked = json!(ask);
-        if !matches!(ask, Ask::Login { .. }) {
+        if !matches!(ask, UserOp::Login { .. }) {
             asked["over"] = json!(over);
         }
         let open = self.world.recorder.invoke(self.process, name(&ask), asked);
-        let told = match &ask {
-            Ask::Login { value, node, .. } => self.login(*node, *value).await,
-            Ask::Get { .. } if over == Over::Grpc => self.get_by_grpc(node).await,
-            Ask::Get { .. } => self.get(node).await,
+        let reply = match &ask {
+            UserOp::Login { value, node, .. } => self.login(*node, *value).await,
+            UserOp::Get { .. } if over == ApiTransport::Grpc => self.get_by_grpc(node).await,
+            UserOp::Get { .. } => self.get(node).await,
             _ => self.change(&ask, over, node, again).await,
         };
-        match told {
-            Ok(told) => {
-                self.learn(&ask, &told);
-                open.ok(json!(told));
+        match reply {
+            Ok(reply) => {
+                self.learn(&ask, &reply);
+                open.ok(json!(reply));
                 return true;
             }
-            Err(NoAnswer { definite: true, text }) => _ = open.fail(text),
-            Err(NoAnswer { text, .. }) => {
+            Err(AdminCallError { definite: true, text }) => _ = open.fail(text),
+            Err(AdminCallError { text, .. }) => {
                 open.info(text);
                 self.lost += 1;
                 self.process = self.world.recorder.process();
@@ -186,38 +186,38 @@ impl<'a> Client<'a> {
         false
     }
 
-    fn choose(&mut self, node: usize, kind: Kind) -> Ask {
+    fn choose(&mut self, node: usize, kind: Kind) -> UserOp {
         let user = self.user.clone();
         let known = self.known.filter(|_| self.random.random_bool(0.5));
         self.next_value += 1;
         let (value, enabled) = (self.next_value, self.random.random_ratio(5, 6));
         match kind {
-            Kind::Read => Ask::Get { user, node },
+            Kind::Read => UserOp::Get { user, node },
             Kind::Login => {
                 let balanced = self.balancer.is_some() && self.random.random_ratio(1, 3);
                 let value = self.known.map_or(0, |(value, _)| value);
                 let node = self.greeted.as_ref().map_or(node, |(node, _)| *node);
-                Ask::Login { user, value, node: if balanced { BALANCER } else { node } }
+                UserOp::Login { user, value, node: if balanced { BALANCER } else { node } }
             }
-            Kind::Delete => Ask::Delete { user, expect: known.map(|(_, revision)| revision) },
-            Kind::Change if self.known.is_none() => Ask::Create { user, value, enabled },
-            Kind::Change => Ask::Update { user, value, enabled, expect: known.map(|(_, revision)| revision) },
+            Kind::Delete => UserOp::Delete { user, expect: known.map(|(_, revision)| revision) },
+            Kind::Change if self.known.is_none() => UserOp::Create { user, value, enabled },
+            Kind::Change => UserOp::Update { user, value, enabled, expect: known.map(|(_, revision)| revision) },
         }
     }
 
-    fn learn(&mut self, ask: &Ask, told: &Told) {
-        match (ask, told) {
-            (_, Told::Found { value, revision, .. }) => self.known = Some((*value, *revision)),
-            (Ask::Create { value, .. } | Ask::Update { value, .. }, Told::Done { index }) => {
+    fn learn(&mut self, ask: &UserOp, reply: &UserReply) {
+        match (ask, reply) {
+            (_, UserReply::Found { value, revision, .. }) => self.known = Some((*value, *revision)),
+            (UserOp::Create { value, .. } | UserOp::Update { value, .. }, UserReply::Done { index }) => {
                 self.known = Some((*value, *index));
             }
-            (Ask::Delete { .. }, Told::Done { .. }) | (_, Told::Absent { .. }) => self.known = None,
-            (Ask::Create { .. }, Told::Exists) => self.known = Some((0, 0)),
+            (UserOp::Delete { .. }, UserReply::Done { .. }) | (_, UserReply::Absent { .. }) => self.known = None,
+            (UserOp::Create { .. }, UserReply::Exists) => self.known = Some((0, 0)),
             _ => {}
         }
     }
 
-    async fn login(&mut self, node: usize, value: u64) -> Result<Told, NoAnswer> {
+    async fn login(&mut self, node: usize, value: u64) -> Result<UserReply, AdminCallError> {
         let balanced = self.balancer.filter(|_| node == BALANCER);
         let address = balanced.unwrap_or_else(|| self.world.fleet.sftp(node));
         let login = match self.greeted.take_if(|(at, _)| *at == node) {
@@ -227,26 +227,28 @@ impl<'a> Client<'a> {
         match login {
             Ok(sftp) => {
                 tokio::spawn(sftp.leave());
-                Ok(Told::LoggedIn)
+                Ok(UserReply::LoggedIn)
             }
-            Err(Refused::Denied) => Ok(Told::Denied),
+            Err(ConnectFailure::Denied) => Ok(UserReply::Denied),
             // A login never changes the record, so an unanswered one has no effect.
-            Err(Refused::Limit(text) | Refused::Unavailable(text)) => Err(NoAnswer { definite: true, text }),
+            Err(ConnectFailure::Limit(text) | ConnectFailure::Unavailable(text)) => {
+                Err(AdminCallError { definite: true, text })
+            }
         }
     }
 
-    async fn get(&self, node: usize) -> Result<Told, NoAnswer> {
-        let nothing = |text: String| NoAnswer { definite: true, text };
+    async fn get(&self, node: usize) -> Result<UserReply, AdminCallError> {
+        let nothing = |text: String| AdminCallError { definite: true, text };
         let path = format!("/api/v2/users/{}", self.user);
         let answer = self.world.fleet.admin(node).get(&path, ADMIN).await.map_err(|error| nothing(error.text))?;
         match answer.status {
-            404 => Ok(Told::Absent { index: answer.index }),
+            404 => Ok(UserReply::Absent { index: answer.index }),
             200 => {
                 let value = answer.body["description"].as_str().and_then(|text| text.parse().ok());
                 let enabled = answer.body["status"].as_u64().map(|status| status == 1);
                 match (value, enabled, answer.revision, answer.index) {
                     (Some(value), Some(enabled), Some(revision), Some(index)) => {
-                        Ok(Told::Found { value, enabled, revision, index })
+                        Ok(UserReply::Found { value, enabled, revision, index })
                     }
                     _ => Err(nothing(format!("a user without value, revision or index: {}", answer.body))),
                 }
@@ -255,11 +257,17 @@ impl<'a> Client<'a> {
         }
     }
 
-    async fn change(&self, ask: &Ask, over: Over, node: usize, again: usize) -> Result<Told, NoAnswer> {
+    async fn change(
+        &self,
+        ask: &UserOp,
+        over: ApiTransport,
+        node: usize,
+        again: usize,
+    ) -> Result<UserReply, AdminCallError> {
         let id = uuid::Uuid::now_v7();
         let once = async |node| match over {
-            Over::Rest => self.change_once(ask, node, id).await,
-            Over::Grpc => self.change_by_grpc(ask, node, id).await,
+            ApiTransport::Rest => self.change_once(ask, node, id).await,
+            ApiTransport::Grpc => self.change_by_grpc(ask, node, id).await,
         };
         let mut last = once(node).await;
         for attempt in 1..=again {
@@ -269,34 +277,36 @@ impl<'a> Client<'a> {
             tokio::time::sleep(Duration::from_millis(250)).await;
             let other = (node - 1 + attempt) % self.world.fleet.size() + 1;
             // The first attempt may have succeeded even if a retry definitely fails.
-            last = once(other).await.map_err(|error| NoAnswer { definite: false, ..error });
+            last = once(other).await.map_err(|error| AdminCallError { definite: false, ..error });
         }
         last
     }
 
-    async fn change_once(&self, ask: &Ask, node: usize, id: uuid::Uuid) -> Result<Told, NoAnswer> {
+    async fn change_once(&self, ask: &UserOp, node: usize, id: uuid::Uuid) -> Result<UserReply, AdminCallError> {
         let one = format!("/api/v2/users/{}", self.user);
         let (method, path, body, if_match) = match ask {
-            Ask::Create { value, enabled, .. } => ("POST", "/api/v2/users", self.body(*value, *enabled), None),
-            Ask::Update { value, enabled, expect, .. } => ("PUT", one.as_str(), self.body(*value, *enabled), *expect),
-            Ask::Delete { expect, .. } => ("DELETE", one.as_str(), json!({}), *expect),
-            Ask::Get { .. } | Ask::Login { .. } => unreachable!("these change nothing"),
+            UserOp::Create { value, enabled, .. } => ("POST", "/api/v2/users", self.body(*value, *enabled), None),
+            UserOp::Update { value, enabled, expect, .. } => {
+                ("PUT", one.as_str(), self.body(*value, *enabled), *expect)
+            }
+            UserOp::Delete { expect, .. } => ("DELETE", one.as_str(), json!({}), *expect),
+            UserOp::Get { .. } | UserOp::Login { .. } => unreachable!("these change nothing"),
         };
         let body = (method != "DELETE").then_some(&body);
-        let request = admin::Ask { method, path, body, if_match, request_id: Some(id) };
+        let request = admin::AdminRequest { method, path, body, if_match, request_id: Some(id) };
         let answer = self.world.fleet.admin(node).call(request, ADMIN).await?;
         match (answer.status, answer.index) {
-            (200 | 201, Some(index)) => Ok(Told::Done { index }),
+            (200 | 201, Some(index)) => Ok(UserReply::Done { index }),
             // A retry whose record was deleted in the meantime gets an indefinite error.
             (404 | 409 | 412, _) if answer.body["definite"] == false => {
-                Err(NoAnswer { definite: false, text: answer.body.to_string() })
+                Err(AdminCallError { definite: false, text: answer.body.to_string() })
             }
-            (404, index) => Ok(Told::Absent { index }),
-            (409, _) => Ok(Told::Exists),
-            (412, _) => Ok(Told::Stale),
+            (404, index) => Ok(UserReply::Absent { index }),
+            (409, _) => Ok(UserReply::Exists),
+            (412, _) => Ok(UserReply::Stale),
             (status, _) => {
                 let definite = answer.body["definite"].as_bool().unwrap_or(status < 500);
-                Err(NoAnswer { definite, text: format!("{status} {}", answer.body) })
+                Err(AdminCallError { definite, text: format!("{status} {}", answer.body) })
             }
         }
     }
@@ -313,12 +323,12 @@ fn password(value: u64) -> String {
     format!("password-of-{value}")
 }
 
-fn name(ask: &Ask) -> &'static str {
+fn name(ask: &UserOp) -> &'static str {
     match ask {
-        Ask::Create { .. } => "W1.create",
-        Ask::Update { .. } => "W1.update",
-        Ask::Delete { .. } => "W1.delete",
-        Ask::Get { .. } => "W1.get",
-        Ask::Login { .. } => "W1.login",
+        UserOp::Create { .. } => "W1.create",
+        UserOp::Update { .. } => "W1.update",
+        UserOp::Delete { .. } => "W1.delete",
+        UserOp::Get { .. } => "W1.get",
+        UserOp::Login { .. } => "W1.login",
     }
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flotilla_jepsen::balancer::{Balancer, Held, node_config};
+use flotilla_jepsen::balancer::{Balancer, OpenSshSession, node_config};
 use flotilla_jepsen::client::pattern;
 use flotilla_jepsen::lab::Lab;
 use rustix::process::Signal;
 
-use crate::life_restart::{Client, Seen};
+use crate::life_restart::{Client, ClientResults};
 
 const CLIENT: &str = "127.0.0.7";
 const SOON: Duration = Duration::from_secs(60);
@@ -22,8 +22,8 @@ async fn behind_a_balancer() -> (Lab, Balancer) {
     (lab, balancer)
 }
 
-async fn login(lab: &Lab, balancer: &Balancer) -> anyhow::Result<Held> {
-    Held::login(CLIENT, balancer.port(), "demo", &lab.folder().join("demo.key")).await
+async fn login(lab: &Lab, balancer: &Balancer) -> anyhow::Result<OpenSshSession> {
+    OpenSshSession::login(CLIENT, balancer.port(), "demo", &lab.folder().join("demo.key")).await
 }
 
 /// Returns the session count per node and the sessions' remote addresses.
@@ -136,7 +136,7 @@ async fn killed_balancer_frees_its_sessions_and_serves_again_when_restarted() {
     let mut held = login(&lab, &balancer).await.unwrap();
     balancer.kill().await.unwrap();
     // OpenSSH's sftp looks at its connection only when a command needs it.
-    held.answers().await.unwrap_err();
+    held.ping().await.unwrap_err();
     assert!(!held.leave().await.unwrap(), "the client notices");
     balancer.restart().unwrap();
     lab.until(Duration::from_secs(30), "three nodes are up", async || {
@@ -160,7 +160,7 @@ async fn a_rolling_restart_behind_the_balancer_fails_no_upload_of_fifty_clients_
     let source = lab.folder().join("source.bin");
     let content = pattern(0, 200_000);
     std::fs::write(&source, &content).unwrap();
-    let (seen, stop) = (Arc::new(Seen::default()), Arc::new(AtomicBool::new(false)));
+    let (seen, stop) = (Arc::new(ClientResults::default()), Arc::new(AtomicBool::new(false)));
     let clients: Vec<_> = (0..CLIENTS)
         .map(|number| {
             let (key, source, seen) = (lab.folder().join("demo.key"), source.clone(), Arc::clone(&seen));

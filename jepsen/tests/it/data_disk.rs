@@ -9,7 +9,7 @@ use futures::future::join_all;
 const SOON: Duration = Duration::from_secs(30);
 const AT_ONCE: usize = 16;
 /// Some 50 MiB of users: more than a log has room for.
-const MOST_BATCHES: usize = 400;
+const MAX_BATCHES: usize = 400;
 
 /// Once on a follower, once on the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,7 +24,7 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
         let filling = lab.mounted(&format!("node{victim}/data")).unwrap().fill().unwrap();
         // Changes that are acknowledged while the disk fills up must survive.
         let mut acknowledged = Vec::new();
-        for batch in 0..MOST_BATCHES {
+        for batch in 0..MAX_BATCHES {
             // The log's preallocated space must be used up first.
             let names: Vec<_> = (0..AT_ONCE).map(|n| format!("r{round}n{}", batch * AT_ONCE + n)).collect();
             let made = join_all(names.iter().map(|name| make(&lab, other, name))).await;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use flotilla_jepsen::balancer::Held;
+use flotilla_jepsen::balancer::OpenSshSession;
 use flotilla_jepsen::client::{openssh_sftp, openssh_sftp_by_password, pattern};
 use flotilla_jepsen::lab::{Lab, Ports, binary};
 use rustix::process::{Pid, Signal, kill_process};
@@ -72,7 +72,7 @@ async fn openssh_shows_why_a_second_session_is_refused_and_who_is_in_the_way() {
     let (ok, text) = lab.cli(2, &["user", "update", "demo", "--max-sessions", "1"]).await.unwrap();
     assert!(ok, "{text}");
     let (key, password) = (lab.folder().join("demo.key"), lab.demo_password().unwrap());
-    let first = Held::login("127.0.0.8", lab.sftp_port(1), "demo", &key).await.unwrap();
+    let first = OpenSshSession::login("127.0.0.8", lab.sftp_port(1), "demo", &key).await.unwrap();
     let by_key = openssh_sftp(lab.sftp_port(2), "demo", &key, "pwd\n").await.unwrap();
     let by_password = openssh_sftp_by_password(lab.sftp_port(3), "demo", &password, "pwd\n").await.unwrap();
     for (by, (ok, out, errors)) in [("key", by_key), ("password", by_password)] {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use flotilla_jepsen::client::{NoLogin, Sftp, Upload, openssh_sftp_by_password};
+use flotilla_jepsen::client::{Sftp, SshLoginError, Upload, openssh_sftp_by_password};
 use flotilla_jepsen::lab::{Lab, password_of};
 use serde_json::json;
 use tokio::sync::watch;
@@ -159,7 +159,7 @@ async fn minority_refuses_with_a_reason_and_recovers_without_a_hand() {
     .await
     .unwrap();
     match Sftp::login(lab.sftp_port(3), "minority").await.unwrap() {
-        Err(NoLogin::Disconnected(_)) => {}
+        Err(SshLoginError::Disconnected(_)) => {}
         other => panic!("broken promise P8: a minority must neither admit nor deny: {:?}", other.err()),
     }
     let password = password_of("minority");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_jepsen::client::{NoLogin, Sftp, Upload, pattern};
+use flotilla_jepsen::client::{Sftp, SshLoginError, Upload, pattern};
 use flotilla_jepsen::fleet::Fleet;
 use rustix::process::Signal;
 
@@ -46,8 +46,8 @@ async fn a_draining_leader_lets_its_transfers_end_and_hands_over_only_then() {
     fleet
         .until("logins are refused", async || match Sftp::login(fleet.sftp_port(going), "drainer").await? {
             Ok(_) => anyhow::bail!("a login was taken"),
-            Err(NoLogin::Denied) => anyhow::bail!("broken promise P4: a right credential was denied"),
-            Err(NoLogin::Disconnected(why)) => Ok(why.contains("refused")),
+            Err(SshLoginError::Denied) => anyhow::bail!("broken promise P4: a right credential was denied"),
+            Err(SshLoginError::Disconnected(why)) => Ok(why.contains("refused")),
         })
         .await
         .unwrap();

@@ -10,7 +10,7 @@ use flotilla_jepsen::fleet::Fleet;
 
 /// The clients' results during the restarts.
 #[derive(Default)]
-pub struct Seen {
+pub struct ClientResults {
     pub uploads: AtomicU64,
     pub retried: AtomicU64,
     /// Valid credentials that were denied.
@@ -38,7 +38,7 @@ pub struct Client {
     pub user: &'static str,
     pub key: PathBuf,
     pub source: PathBuf,
-    pub seen: Arc<Seen>,
+    pub seen: Arc<ClientResults>,
 }
 
 impl Client {
@@ -146,7 +146,7 @@ async fn rolling_restart_refuses_no_login_and_loses_no_upload_that_is_retried() 
             .unwrap();
     }
 
-    let (seen, stop) = (Arc::new(Seen::default()), Arc::new(AtomicBool::new(false)));
+    let (seen, stop) = (Arc::new(ClientResults::default()), Arc::new(AtomicBool::new(false)));
     let ports: Vec<u16> = (1..=3).map(|machine| fleet.sftp_port(machine)).collect();
     let clients: Vec<_> = (0..3)
         .map(|number| {

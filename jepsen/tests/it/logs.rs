@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_jepsen::client::{NoLogin, Sftp, Upload};
+use flotilla_jepsen::client::{Sftp, SshLoginError, Upload};
 use flotilla_jepsen::lab::Lab;
 
 const SOON: Duration = Duration::from_secs(30);
@@ -25,7 +25,7 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
     let mut lab = Lab::start(3).await.unwrap();
     lab.user("logged", 1, 64 << 20, 0).await.unwrap();
     let denied = Sftp::login_with(lab.sftp_port(1), "logged", "wrong").await.unwrap();
-    assert!(matches!(denied, Err(NoLogin::Denied)));
+    assert!(matches!(denied, Err(SshLoginError::Denied)));
     tells(
         &lab,
         1,

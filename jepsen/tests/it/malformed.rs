@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_jepsen::client::{LoggedIn, Sftp, Upload, pattern};
+use flotilla_jepsen::client::{Sftp, SshClient, Upload, pattern};
 use flotilla_jepsen::lab::Lab;
 use russh::ChannelMsg;
 use russh_sftp::protocol::{FileAttributes, OpenFlags};
@@ -29,7 +29,7 @@ fn packet(length: u32, padding: u8, body: &[u8]) -> Vec<u8> {
 }
 
 /// Sends bytes on a raw SFTP channel, and returns the reply bytes once the server closes it.
-async fn frames(own: &LoggedIn, bytes: &[u8]) -> Vec<u8> {
+async fn frames(own: &SshClient, bytes: &[u8]) -> Vec<u8> {
     let mut channel = own.ssh.channel_open_session().await.expect("the connection lives on");
     channel.request_subsystem(true, "sftp").await.unwrap();
     channel.data(bytes).await.unwrap();
@@ -64,7 +64,7 @@ async fn malformed_bytes_end_what_sent_them_and_nothing_else() {
     assert!(matches!(good.upload("/good", 1 << 20, 32768).await, Upload::Stored));
 
     banners_and_packets(port).await;
-    let own = LoggedIn::login(port, "good").await.unwrap().expect("login");
+    let own = SshClient::login(port, "good").await.unwrap().expect("login");
     sftp_frames(&own).await;
     names(&good).await;
 
@@ -91,7 +91,7 @@ async fn banners_and_packets(port: u16) {
     futures::future::join_all(cases.iter().map(|(what, bytes)| is_closed_on(port, what, bytes))).await;
 }
 
-async fn sftp_frames(own: &LoggedIn) {
+async fn sftp_frames(own: &SshClient) {
     let init = frame(1, &3u32.to_be_bytes());
     let read_id = 7u32.to_be_bytes();
     let cases: [(&str, Vec<u8>); 8] = [

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use flotilla_jepsen::client::LoggedIn;
+use flotilla_jepsen::client::SshClient;
 use flotilla_jepsen::lab::Lab;
 use tokio::process::Command;
 
@@ -19,7 +19,7 @@ async fn the_document_is_valid_and_what_a_node_answers_is_as_it_says() {
     std::fs::write(&file, document).unwrap();
     // A live session, so that there is a connection to show.
     lab.user("walker", 0, 0, 0).await.unwrap();
-    let session = LoggedIn::login(lab.sftp_port(1), "walker").await.unwrap().unwrap();
+    let session = SshClient::login(lab.sftp_port(1), "walker").await.unwrap().unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/openapi/judge.py");
     let base = format!("http://127.0.0.1:{}/api/v2", lab.admin_port(1));
     let mut judge = Command::new(python);

@@ -32,9 +32,9 @@ async fn openssh(folder: &Path) -> (tokio::process::Child, RawSftpSession) {
 
 /// A transcript of requests and results that does not depend on the server's folder.
 #[derive(Default)]
-struct Told(Vec<(String, String)>);
+struct ReplyTranscript(Vec<(String, String)>);
 
-impl Told {
+impl ReplyTranscript {
     fn note<T>(&mut self, asked: &str, answer: Result<T, Error>, shown: impl FnOnce(&T) -> String) -> Option<T> {
         let (text, kept) = match answer {
             Ok(value) => (shown(&value), Some(value)),
@@ -88,7 +88,7 @@ async fn content(raw: &RawSftpSession, path: &str) -> Result<Vec<u8>, Error> {
 }
 
 /// Opens an existing or missing file, uses it as `flags` allow, and closes it. Records each result and the content.
-async fn open_with(told: &mut Told, raw: &RawSftpSession, flags: OpenFlags, there: bool) {
+async fn open_with(told: &mut ReplyTranscript, raw: &RawSftpSession, flags: OpenFlags, there: bool) {
     let name = format!("flags{}{there}", flags.bits());
     if there {
         write(raw, &name, b"0123456789").await;
@@ -110,7 +110,7 @@ async fn open_with(told: &mut Told, raw: &RawSftpSession, flags: OpenFlags, ther
     }
 }
 
-fn left_behind(told: &Told) -> bool {
+fn left_behind(told: &ReplyTranscript) -> bool {
     told.0.last().is_some_and(|(_, left)| left != "NoSuchFile")
 }
 
@@ -124,8 +124,8 @@ fn is_sound(flags: OpenFlags) -> bool {
     flags.contains(OpenFlags::WRITE) || !flags.intersects(OpenFlags::TRUNCATE | OpenFlags::APPEND)
 }
 
-async fn every_flag(raw: &RawSftpSession) -> Told {
-    let mut told = Told::default();
+async fn every_flag(raw: &RawSftpSession) -> ReplyTranscript {
+    let mut told = ReplyTranscript::default();
     for (flags, there) in every_combination().filter(|(flags, _)| is_sound(*flags)) {
         open_with(&mut told, raw, flags, there).await;
     }
@@ -135,9 +135,9 @@ async fn every_flag(raw: &RawSftpSession) -> Told {
 /// Checks the deliberate differences from OpenSSH: APPEND implies WRITE, and TRUNCATE without WRITE is refused.
 async fn unsound_flags(raw: &RawSftpSession) {
     for (flags, there) in every_combination().filter(|(flags, _)| !is_sound(*flags)) {
-        let (mut told, mut sound) = (Told::default(), Told::default());
+        let (mut told, mut sound) = (ReplyTranscript::default(), ReplyTranscript::default());
         open_with(&mut told, raw, flags, there).await;
-        let answers = |told: Told| told.0.into_iter().map(|(_, answer)| answer).collect::<Vec<_>>();
+        let answers = |told: ReplyTranscript| told.0.into_iter().map(|(_, answer)| answer).collect::<Vec<_>>();
         if flags.contains(OpenFlags::APPEND) {
             open_with(&mut sound, raw, flags | OpenFlags::WRITE, there).await;
             assert_eq!(answers(told), answers(sound), "{flags:?}, there {there}");
@@ -148,8 +148,8 @@ async fn unsound_flags(raw: &RawSftpSession) {
     }
 }
 
-async fn attributes_and_links(raw: &RawSftpSession) -> Told {
-    let mut told = Told::default();
+async fn attributes_and_links(raw: &RawSftpSession) -> ReplyTranscript {
+    let mut told = ReplyTranscript::default();
     let none = FileAttributes::empty;
     told.done("mkdir", raw.mkdir("d", none()).await);
     told.done("mkdir of what is there", raw.mkdir("d", none()).await);
@@ -196,8 +196,8 @@ async fn attributes_and_links(raw: &RawSftpSession) -> Told {
     told
 }
 
-async fn names(raw: &RawSftpSession) -> Told {
-    let mut told = Told::default();
+async fn names(raw: &RawSftpSession) -> ReplyTranscript {
+    let mut told = ReplyTranscript::default();
     let none = FileAttributes::empty;
     raw.mkdir("n", none()).await.unwrap();
     raw.mkdir("n/inner", none()).await.unwrap();
@@ -274,7 +274,7 @@ fn is_otherwise(asked: &str, own: &str, other: &str) -> bool {
 }
 
 /// Returns the differences and the number of replies compared.
-fn compared(ours: Told, theirs: Told) -> (Vec<String>, usize) {
+fn compared(ours: ReplyTranscript, theirs: ReplyTranscript) -> (Vec<String>, usize) {
     let theirs: std::collections::BTreeMap<String, String> = theirs.0.into_iter().collect();
     let (mut differ, mut compared) = (Vec::new(), 0);
     for (asked, own) in ours.0 {

@@ -36,12 +36,12 @@ fn staging(lab: &Lab) -> BTreeSet<OsString> {
 /// Samples a user's published and staged files to find the peak usage.
 struct Watch {
     over: Arc<AtomicBool>,
-    most: tokio::task::JoinHandle<Seen>,
+    most: tokio::task::JoinHandle<PeakUsage>,
 }
 
 /// The peak usage, the number of samples, and the two walks that found the most bytes.
 #[derive(Default)]
-struct Seen {
+struct PeakUsage {
     bytes: u64,
     files: u64,
     samples: u64,
@@ -55,7 +55,7 @@ impl Watch {
         let over = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&over);
         let most = tokio::task::spawn_blocking(move || {
-            let mut seen = Seen::default();
+            let mut seen = PeakUsage::default();
             while !stop.load(Ordering::Acquire) {
                 let found = std::fs::read_dir(files.join(".flotilla")).unwrap().map(|entry| entry.unwrap());
                 let new = found.filter(|entry| entry.path().is_dir() && !before.contains(&entry.file_name()));
@@ -76,7 +76,7 @@ impl Watch {
         Watch { over, most }
     }
 
-    async fn end(self) -> Seen {
+    async fn end(self) -> PeakUsage {
         self.over.store(true, Ordering::Release);
         self.most.await.unwrap()
     }

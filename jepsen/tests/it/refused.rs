@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use flotilla_jepsen::client::{NoLogin, Sftp};
+use flotilla_jepsen::client::{Sftp, SshLoginError};
 use flotilla_jepsen::lab::Lab;
 use tokio::process::Command;
 
@@ -15,7 +15,7 @@ const STRICT: &str = "[sftp.penalties]\nauth_failed_seconds = 300\nmin_seconds =
 
 async fn wrong(lab: &Lab, node: usize, user: &str) {
     let denied = Sftp::login_with(lab.sftp_port(node), user, "wrong").await.unwrap();
-    assert!(matches!(denied, Err(NoLogin::Denied)), "{user} at node {node}");
+    assert!(matches!(denied, Err(SshLoginError::Denied)), "{user} at node {node}");
 }
 
 async fn cli(lab: &Lab, node: usize, arguments: &[&str]) -> String {

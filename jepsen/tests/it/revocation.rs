@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use flotilla_jepsen::client::{Connections, LoggedIn, NoLogin, Sftp, Upload, Valve};
+use flotilla_jepsen::client::{Connections, Sftp, SshClient, SshLoginError, Upload, Valve};
 use flotilla_jepsen::lab::Lab;
 use futures::future::join_all;
 use russh_sftp::protocol::{FileAttributes, OpenFlags};
@@ -19,7 +19,7 @@ struct Crowd {
     stalled: Sftp,
     uploading: Sftp,
     idle: Sftp,
-    bare: LoggedIn,
+    bare: SshClient,
 }
 
 impl Crowd {
@@ -30,7 +30,7 @@ impl Crowd {
             stalled: login().await,
             uploading: login().await,
             idle: login().await,
-            bare: LoggedIn::login(port, user).await.unwrap().expect("login"),
+            bare: SshClient::login(port, user).await.unwrap().expect("login"),
         };
         crowd.stop_reading().await;
         crowd.upload_for_ever(node).await;
@@ -132,13 +132,13 @@ async fn what_revokes_has_cut_stalled_running_and_idle_sessions_on_every_node_by
     let lab = Lab::start(3).await.unwrap();
     cuts_everything(&lab, "disabled", &["user", "update", "disabled", "--disable"]).await;
     assert!(
-        matches!(Sftp::login(lab.sftp_port(1), "disabled").await.unwrap(), Err(NoLogin::Denied)),
+        matches!(Sftp::login(lab.sftp_port(1), "disabled").await.unwrap(), Err(SshLoginError::Denied)),
         "broken promise P3"
     );
 
     cuts_everything(&lab, "removed", &["user", "remove", "removed"]).await;
     assert!(
-        matches!(Sftp::login(lab.sftp_port(3), "removed").await.unwrap(), Err(NoLogin::Denied)),
+        matches!(Sftp::login(lab.sftp_port(3), "removed").await.unwrap(), Err(SshLoginError::Denied)),
         "broken promise P3"
     );
 
@@ -219,8 +219,8 @@ const WAYS: [&str; 9] = ["fewer", "status", "password", "key", "kick", "quota", 
 struct Case {
     way: &'static str,
     commands: [String; 2],
-    cut: LoggedIn,
-    _older: Vec<LoggedIn>,
+    cut: SshClient,
+    _older: Vec<SshClient>,
 }
 
 impl Case {
@@ -232,14 +232,14 @@ impl Case {
             assert!(ok, "{text}");
             text
         };
-        let login = async |node| LoggedIn::login(lab.sftp_port(node), &user).await.unwrap().expect("login");
+        let login = async |node| SshClient::login(lab.sftp_port(node), &user).await.unwrap().expect("login");
         let twice = |line: String| [line.clone(), line];
         if way == "key" {
             let (key, keys) = (lab.folder().join("demo.key"), lab.folder().join("keys"));
             let public = russh::keys::load_secret_key(&key, None).unwrap().public_key().clone();
             std::fs::write(&keys, public.to_openssh().unwrap()).unwrap();
             cli(&["user", "key", "add", &user, keys.to_str().unwrap()]).await;
-            let cut = LoggedIn::login_with_key(lab.sftp_port(frozen), &user, &key).await.unwrap().expect("login");
+            let cut = SshClient::login_with_key(lab.sftp_port(frozen), &user, &key).await.unwrap().expect("login");
             // A key can be removed only once, so another change of the user follows.
             let remove = format!("user key remove {user} {}", public.fingerprint(Default::default()));
             return Case {

@@ -1,6 +1,6 @@
 //! Scripted tests of promise P1 (sessions) with one slot and three nodes.
 
-use flotilla_jepsen::client::{NoLogin, Sftp};
+use flotilla_jepsen::client::{Sftp, SshLoginError};
 use flotilla_jepsen::lab::Lab;
 use futures::future::join_all;
 
@@ -12,7 +12,7 @@ async fn second_session_is_refused_with_the_holder_and_the_slot_is_freed_at_once
     lab.user("single", 1, 0, 0).await.unwrap();
     let first = Sftp::login(lab.sftp_port(1), "single").await.unwrap().expect("the first login is let in");
     match Sftp::login(lab.sftp_port(2), "single").await.unwrap() {
-        Err(NoLogin::Disconnected(reason)) => {
+        Err(SshLoginError::Disconnected(reason)) => {
             assert!(reason.contains("127.0.0.1") && reason.contains("node"), "the refusal names no holder: {reason:?}");
         }
         Ok(_) => panic!("broken promise P1: a second session was let in"),

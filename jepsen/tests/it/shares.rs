@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_jepsen::disk::Disk;
-use flotilla_jepsen::disk::share::{Client, Mounted};
+use flotilla_jepsen::disk::share::{Client, ShareMount};
 use flotilla_vfs::{LocalOptions, LocalStorage, Marker, NoGuard, Root, Storage};
 
 /// Longer than any test takes.
@@ -24,7 +24,7 @@ struct Share {
     /// Each client's path to the share.
     paths: Vec<PathBuf>,
     /// The FUSE mounts. Empty if real mounts are used.
-    lines: Vec<Mounted>,
+    lines: Vec<ShareMount>,
     _folder: tempfile::TempDir,
 }
 
@@ -37,7 +37,7 @@ impl Share {
         let disk = Arc::new(Disk::new());
         let mounted = clients.into_iter().enumerate().map(|(number, client)| {
             let path = folder.path().join(format!("client{}", number + 1));
-            Mounted::at(&path, &disk, client).expect("mounting FUSE file systems (run the tests as root)")
+            ShareMount::at(&path, &disk, client).expect("mounting FUSE file systems (run the tests as root)")
         });
         let lines: Vec<_> = mounted.collect();
         Share { paths: lines.iter().map(|line| line.path().to_owned()).collect(), lines, _folder: folder }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use flotilla_jepsen::client::{NoLogin, Sftp};
+use flotilla_jepsen::client::{Sftp, SshLoginError};
 use flotilla_jepsen::lab::Lab;
-use flotilla_jepsen::launch::PATIENCE;
+use flotilla_jepsen::launch::PROCESS_TIMEOUT;
 use russh::ChannelMsg;
 use tokio::sync::watch;
 
@@ -41,8 +41,8 @@ async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) ->
             refused.send_modify(|count| *count += 1);
         }
         let outcome = login.map_err(|no| match no {
-            NoLogin::Denied => "denied".to_owned(),
-            NoLogin::Disconnected(why) => why,
+            SshLoginError::Denied => "denied".to_owned(),
+            SshLoginError::Disconnected(why) => why,
         });
         attempts.push(Attempt { begun, ended, outcome });
     }
@@ -60,7 +60,7 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     let askers: Vec<_> =
         survivors.map(|node| tokio::spawn(ask(lab.sftp_port(node), refused.clone(), Arc::clone(&over)))).collect();
     // Wait for some refusals before the kill.
-    let asked = tokio::time::timeout(PATIENCE, refusals.wait_for(|count| *count >= 4 * ASKERS)).await.is_ok();
+    let asked = tokio::time::timeout(PROCESS_TIMEOUT, refusals.wait_for(|count| *count >= 4 * ASKERS)).await.is_ok();
     assert!(asked, "nobody is refused\n{}", lab.log_tails());
     lab.kill(victim).unwrap();
     let killed = Instant::now();
@@ -69,7 +69,7 @@ async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sft
     }
     let mut attempts = Vec::new();
     for asker in askers {
-        attempts.extend(tokio::time::timeout(PATIENCE, asker).await.expect("it ends").unwrap());
+        attempts.extend(tokio::time::timeout(PROCESS_TIMEOUT, asker).await.expect("it ends").unwrap());
     }
     let granted = attempts.iter().find(|attempt| attempt.outcome.is_ok()).map(|attempt| attempt.ended).expect("one");
     // The log's own order: nobody has the slot before the dead node's epoch has ended.
@@ -143,8 +143,8 @@ async fn the_newest_four_of_twenty_sessions_are_on_a_killed_node_and_the_next_on
         sessions.push(Sftp::login(lab.sftp_port(node), "many").await.unwrap().expect("login"));
     }
     match Sftp::login(lab.sftp_port(others[0]), "many").await.unwrap() {
-        Err(NoLogin::Disconnected(why)) => assert!(why.contains("20 of 20 sessions"), "{why}"),
-        Err(NoLogin::Denied) => panic!("broken promise P4: a right credential was refused"),
+        Err(SshLoginError::Disconnected(why)) => assert!(why.contains("20 of 20 sessions"), "{why}"),
+        Err(SshLoginError::Denied) => panic!("broken promise P4: a right credential was refused"),
         Ok(_) => panic!("broken promise P1: a limit of 20 lets a 21st in"),
     }
     lab.kill(victim).unwrap();

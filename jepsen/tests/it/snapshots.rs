@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use flotilla_jepsen::admin::{Admin, Ask};
-use flotilla_jepsen::client::{NoLogin, Sftp, Upload};
+use flotilla_jepsen::admin::{Admin, AdminRequest};
+use flotilla_jepsen::client::{Sftp, SshLoginError, Upload};
 use flotilla_jepsen::lab::Lab;
 use futures::stream::{self, StreamExt};
 use serde_json::json;
@@ -46,7 +46,7 @@ async fn a_node_that_was_down_while_the_log_was_purged_catches_up_by_snapshot() 
     let login = Sftp::login(lab.sftp_port(victim), "after").await.unwrap().expect("login");
     assert!(matches!(login.upload("/f", MIB, 32768).await, Upload::Stored));
     assert!(
-        matches!(Sftp::login(lab.sftp_port(victim), "before").await.unwrap(), Err(NoLogin::Denied)),
+        matches!(Sftp::login(lab.sftp_port(victim), "before").await.unwrap(), Err(SshLoginError::Denied)),
         "broken promise P3"
     );
 }
@@ -56,21 +56,21 @@ async fn disable(lab: &Lab, through: usize, user: &str) -> u64 {
     let address = SocketAddr::from(([127, 0, 0, 1], lab.admin_port(through)));
     let path = format!("/api/v2/users/{user}");
     let body = json!({"status": 0, "permissions": {"/": ["*"]}});
-    let ask = Ask { method: "PUT", path: &path, body: Some(&body), ..Ask::default() };
+    let ask = AdminRequest { method: "PUT", path: &path, body: Some(&body), ..AdminRequest::default() };
     let answer = Admin::new(address, &lab.admin_token().unwrap()).call(ask, SOON).await.unwrap();
     assert_eq!(answer.status, 200, "{}", answer.body);
     answer.index.expect("every change names its index")
 }
 
 /// The relays between node 3 and its peers, which are all open or all cut. Clients can always reach the node.
-struct Ways {
+struct PeerRelays {
     open: watch::Sender<bool>,
 }
 
 const AWAY: usize = 3;
 
-impl Ways {
-    async fn lab() -> (Lab, Ways) {
+impl PeerRelays {
+    async fn lab() -> (Lab, PeerRelays) {
         let (open, is_open) = watch::channel(true);
         let offset = Arc::new(OnceLock::new());
         let mut routes = Vec::new();
@@ -85,7 +85,7 @@ impl Ways {
             format!("{PURGES}[peers.routes]\n{to}")
         };
         let lab = Lab::plan_configured(3, config).unwrap().start().await.unwrap();
-        (lab, Ways { open })
+        (lab, PeerRelays { open })
     }
 }
 
@@ -142,7 +142,7 @@ async fn purge(lab: &Lab, index: u64) {
 }
 
 /// Isolates the node once. Returns whether it kept its lease, which a busy machine may prevent.
-async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
+async fn away(lab: &Lab, ways: &PeerRelays, round: usize) -> bool {
     let [disabled, stays, lender] = ["disabled", "stays", "lender"].map(|name| format!("{name}{round}"));
     lab.user(&disabled, 0, 0, 0).await.unwrap();
     lab.user(&stays, 0, 0, 0).await.unwrap();
@@ -199,7 +199,7 @@ async fn away(lab: &Lab, ways: &Ways, round: usize) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_and_a_recall_that_a_node_with_a_lease_learns_only_by_snapshot_take_effect() {
-    let (lab, ways) = Ways::lab().await;
+    let (lab, ways) = PeerRelays::lab().await;
     large_users(&lab, 200).await;
     for round in 0..5 {
         if away(&lab, &ways, round).await {

@@ -51,17 +51,17 @@ pub async fn calls(lab: &Lab, size: &Size) -> Result<()> {
             let answer = rests[client].get(&format!("/api/v2/users/read{}", n % READABLE)).await;
             answer.is_ok_and(|(status, _)| status == 200)
         });
-        reading.await.shown(&format!("REST reads (GET a user), {clients} clients"));
+        reading.await.report(&format!("REST reads (GET a user), {clients} clients"));
         let writing = run(clients, time, async |client, n| {
             let body = json!({"username": format!("r{clients}-{client}-{n}"), "permissions": {"/": ["*"]}});
             rests[client].post("/api/v2/users", &body).await.is_ok_and(|(status, _)| status == 201)
         });
-        writing.await.shown(&format!("REST writes (POST a user), {clients} clients"));
+        writing.await.report(&format!("REST writes (POST a user), {clients} clients"));
         let reading = run(clients, time, async |client, n| {
             let request = v1::GetUserRequest { username: format!("read{}", n % READABLE), consistency: 0 };
             callers[client].clone().get_user(request).await.is_ok()
         });
-        reading.await.shown(&format!("gRPC reads (GetUser), {clients} clients"));
+        reading.await.report(&format!("gRPC reads (GetUser), {clients} clients"));
         let writing = run(clients, time, async |client, n| {
             let user = v1::User {
                 username: format!("g{clients}-{client}-{n}"),
@@ -71,7 +71,7 @@ pub async fn calls(lab: &Lab, size: &Size) -> Result<()> {
             let request = v1::CreateUserRequest { user: Some(user), ..Default::default() };
             callers[client].clone().create_user(request).await.is_ok()
         });
-        writing.await.shown(&format!("gRPC writes (CreateUser), {clients} clients"));
+        writing.await.report(&format!("gRPC writes (CreateUser), {clients} clients"));
     }
     Ok(())
 }

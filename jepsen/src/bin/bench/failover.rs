@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use flotilla_jepsen::client::LoggedIn;
+use flotilla_jepsen::client::SshClient;
 use flotilla_jepsen::lab::Lab;
 
 use crate::{Size, percentile};
@@ -15,7 +15,7 @@ pub async fn kills(lab: &mut Lab, size: &Size) -> Result<()> {
         let leader = lab.leader().await?;
         lab.kill(leader)?;
         let killed = Instant::now();
-        let login = LoggedIn::login_with_key(lab.sftp_port(leader % 3 + 1), "demo", &key).await?;
+        let login = SshClient::login_with_key(lab.sftp_port(leader % 3 + 1), "demo", &key).await?;
         times.push(killed.elapsed().as_secs_f64());
         match login {
             Ok(own) => own.leave().await,

@@ -8,7 +8,7 @@ use flotilla_jepsen::client::openssh_sftp;
 use flotilla_jepsen::lab::{Lab, Sshd};
 use serde_json::json;
 
-use crate::{Size, beside, median};
+use crate::{Size, median, print_comparison};
 
 pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let source = lab.folder().join("large.bin");
@@ -22,8 +22,8 @@ pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
         down.push(timed(lab.sftp_port(1), "demo", lab, "get large.bin /dev/null\n").await?);
         down_peer.push(timed(sshd.port, &sshd.user, lab, &format!("get {} /dev/null\n", theirs.display())).await?);
     }
-    beside(&format!("{} MiB up", size.large_mib), up, up_peer);
-    beside(&format!("{} MiB down", size.large_mib), down, down_peer);
+    print_comparison(&format!("{} MiB up", size.large_mib), up, up_peer);
+    print_comparison(&format!("{} MiB down", size.large_mib), down, down_peer);
     std::fs::remove_file(&theirs)?;
     timed(lab.sftp_port(1), "demo", lab, "rm large.bin\n").await?;
     Ok(())
@@ -38,7 +38,7 @@ pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
             ours.push(timed_script(lab, &command.replace("THERE", "n1:large.bin")).await?);
             peer.push(timed_script(lab, &command.replace("THERE", &theirs)).await?);
         }
-        beside(&format!("{} MiB {way} by SCP", size.large_mib), ours, peer);
+        print_comparison(&format!("{} MiB {way} by SCP", size.large_mib), ours, peer);
     }
     std::fs::remove_file(sshd.files.join("large.bin"))?;
     lab.shell("sftp n1 'rm large.bin'").await.map(drop)
@@ -88,7 +88,7 @@ pub async fn small(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
         let folder = sshd.files.join(format!("s{round}"));
         peer.push(timed(sshd.port, &sshd.user, lab, &put_all(&source, &folder.display().to_string())).await?);
     }
-    beside(&format!("{} files of 1 KiB up, with a quota", size.small_files), ours, peer);
+    print_comparison(&format!("{} files of 1 KiB up, with a quota", size.small_files), ours, peer);
     Ok(())
 }
 

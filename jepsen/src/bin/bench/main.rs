@@ -100,7 +100,7 @@ async fn main() -> Result<()> {
 }
 
 /// Prints the median times of Flotilla and OpenSSH in seconds, and their ratio.
-fn beside(what: &str, ours: Vec<f64>, theirs: Vec<f64>) {
+fn print_comparison(what: &str, ours: Vec<f64>, theirs: Vec<f64>) {
     let (ours, theirs) = (median(ours), median(theirs));
     println!("{what}: {ours:.2} s, OpenSSH {theirs:.2} s, ratio {:.2} (over 1: we are faster)", theirs / ours);
 }

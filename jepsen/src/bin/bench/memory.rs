@@ -1,7 +1,7 @@
 //! Measures a node's resident memory per idle session, and compares it with OpenSSH's.
 
 use anyhow::{Context, Result, ensure};
-use flotilla_jepsen::client::{LoggedIn, Sftp};
+use flotilla_jepsen::client::{Sftp, SshClient};
 use flotilla_jepsen::lab::{Lab, Sshd};
 use futures::stream::{self, StreamExt};
 
@@ -42,7 +42,7 @@ pub async fn per_idle_session(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()>
 }
 
 async fn login(port: u16, user: &str, key: &std::path::Path) -> Result<Sftp> {
-    let own = LoggedIn::login_with_key(port, user, key).await?;
+    let own = SshClient::login_with_key(port, user, key).await?;
     let own = own.map_err(|no| anyhow::anyhow!("{user} on port {port}: {no:?}"))?;
     own.sftp().await.map_err(|no| anyhow::anyhow!("{user} on port {port}: {no:?}"))
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use flotilla_jepsen::client::LoggedIn;
+use flotilla_jepsen::client::SshClient;
 use flotilla_jepsen::lab::{Lab, Sshd};
 use futures::stream::{self, StreamExt};
 use serde_json::json;
@@ -17,22 +17,22 @@ pub async fn logins(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     for parallel in [1usize, 8] {
         let total = if parallel == 1 { size.logins / 4 } else { size.logins };
         let ours = rate(parallel, total, async |n| {
-            let login = LoggedIn::login_with_key(lab.sftp_port(n % 3 + 1), "demo", &key).await;
+            let login = SshClient::login_with_key(lab.sftp_port(n % 3 + 1), "demo", &key).await;
             leave(login).await
         });
-        let ours = ours.await.shown(&format!("logins by key, {parallel} at once"));
+        let ours = ours.await.report(&format!("logins by key, {parallel} at once"));
         let theirs =
-            rate(parallel, total, async |_| leave(LoggedIn::login_with_key(sshd.port, &sshd.user, &key).await).await);
-        let theirs = theirs.await.shown("  OpenSSH");
+            rate(parallel, total, async |_| leave(SshClient::login_with_key(sshd.port, &sshd.user, &key).await).await);
+        let theirs = theirs.await.report("  OpenSSH");
         println!("  ratio {:.2} (over 1: we are faster)", ours / theirs);
         let by_password =
-            rate(parallel, total, async |n| leave(LoggedIn::login(lab.sftp_port(n % 3 + 1), "logins").await).await);
-        by_password.await.shown(&format!("logins by password, {parallel} at once"));
+            rate(parallel, total, async |n| leave(SshClient::login(lab.sftp_port(n % 3 + 1), "logins").await).await);
+        by_password.await.report(&format!("logins by password, {parallel} at once"));
     }
     Ok(())
 }
 
-async fn leave(login: Result<Result<LoggedIn, flotilla_jepsen::client::NoLogin>>) -> bool {
+async fn leave(login: Result<Result<SshClient, flotilla_jepsen::client::SshLoginError>>) -> bool {
     match login {
         Ok(Ok(own)) => {
             own.leave().await;
@@ -53,7 +53,7 @@ pub async fn commits(lab: &Lab, size: &Size) -> Result<()> {
             let body = json!({"username": name, "status": 1, "permissions": {"/": ["*"]}, "public_keys": []});
             rests[n % 3].post("/api/v2/users", &body).await.is_ok_and(|(status, _)| status == 201)
         });
-        let per_second = made.await.shown(&format!("commits (users made by REST), {clients} clients"));
+        let per_second = made.await.report(&format!("commits (users made by REST), {clients} clients"));
         if clients == 1 {
             alone = per_second;
         } else {
@@ -85,7 +85,7 @@ async fn rate(parallel: usize, total: usize, call: impl AsyncFn(usize) -> bool) 
 
 impl Times {
     /// Prints the results and returns the calls per second.
-    pub fn shown(self, what: &str) -> f64 {
+    pub fn report(self, what: &str) -> f64 {
         let per_second = self.times.len() as f64 / self.seconds;
         let (p50, p99) = (percentile(self.times.clone(), 0.5), percentile(self.times, 0.99));
         println!("{what}: {per_second:.0}/s, p50 {p50:.1} ms, p99 {p99:.1} ms, {} failed", self.failed);

@@ -136,13 +136,13 @@ fn outcome(command: Command) -> Result<i32> {
         }
         Command::Replay { folder } => {
             let records = history::read(&folder.join("history.jsonl"))?;
-            Ok(run::conclude(&folder, &records, &run::read_about(&folder)?)?.exit_code())
+            Ok(run::conclude(&folder, &records, &run::read_metadata(&folder)?)?.exit_code())
         }
         Command::Check { history } => Ok(run::check(&history)?.exit_code()),
         Command::Report { folder } => {
             let records = history::read(&folder.join("history.jsonl"))?;
-            let about = run::read_about(&folder)?;
-            let findings = flotilla_jepsen::check::judge::judge(&records, Default::default())?;
+            let about = run::read_metadata(&folder)?;
+            let findings = flotilla_jepsen::check::judge::check_history(&records, Default::default())?;
             std::fs::write(folder.join("report.html"), report::page(&records, &about, &findings, &folder)?)?;
             println!("{}", folder.join("report.html").display());
             Ok(0)

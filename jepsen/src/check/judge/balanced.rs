@@ -6,7 +6,7 @@ use super::faults::{Disturbance, disturbances, disturbed};
 use super::{storage, text};
 use crate::check::Findings;
 use crate::check::files;
-use crate::content::Saw;
+use crate::content::ObservedContent;
 use crate::history::{Kind, Operation, Record};
 
 /// The faults in which a node releases all its slots before it exits.
@@ -46,10 +46,12 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
                 let write = storage::write(operation, operation.asked["content"].as_u64());
                 paths.entry(own()).or_default().0.push(write);
             }
-            "W10.read" if operation.is_ok() => match serde_json::from_value::<Saw>(operation.answer["saw"].clone()) {
-                Ok(saw) => paths.entry(own()).or_default().1.push(storage::read(operation, saw)),
-                Err(error) => findings.unknown.push(format!("record {}: {error}", operation.index)),
-            },
+            "W10.read" if operation.is_ok() => {
+                match serde_json::from_value::<ObservedContent>(operation.answer["saw"].clone()) {
+                    Ok(saw) => paths.entry(own()).or_default().1.push(storage::read(operation, saw)),
+                    Err(error) => findings.unknown.push(format!("record {}: {error}", operation.index)),
+                }
+            }
             _ => {}
         }
     }

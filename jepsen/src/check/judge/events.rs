@@ -13,7 +13,7 @@ use crate::history::{Kind, Operation, Record};
 const END: &str = "folder_created:w6-end";
 
 #[derive(Deserialize)]
-struct Begin {
+struct SubscriptionStart {
     name: String,
     after: u64,
     #[serde(default)]
@@ -21,14 +21,14 @@ struct Begin {
 }
 
 #[derive(Deserialize)]
-struct Seen {
+struct RecordedBatch {
     name: String,
-    events: Vec<Told>,
+    events: Vec<RecordedEvent>,
 }
 
 /// An event's number, hash, id and log index.
 #[derive(Deserialize)]
-struct Told(u64, String, String, #[serde(default)] u64);
+struct RecordedEvent(u64, String, String, #[serde(default)] u64);
 
 pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
     let mut findings = Findings::new("W6 events, W7 repeated requests");
@@ -47,7 +47,7 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
             check(&subscriptions, &[], |_| false, 0, &mut findings);
         }
     }
-    again(operations, &mut findings);
+    check_repeats(operations, &mut findings);
     findings
 }
 
@@ -56,16 +56,16 @@ fn subscriptions(records: &[Record], findings: &mut Findings) -> Vec<Subscriptio
     for record in records.iter().filter(|record| record.process == 0) {
         let read = match record.f.as_str() {
             "W6.subscribe" => {
-                serde_json::from_value(record.value.clone()).map(|Begin { name, after, compacted_to }| {
+                serde_json::from_value(record.value.clone()).map(|SubscriptionStart { name, after, compacted_to }| {
                     let new = Subscription { name: name.clone(), after, events: Vec::new(), compacted_to };
                     found.insert(name, new);
                 })
             }
-            "W6.events" => serde_json::from_value(record.value.clone()).map(|Seen { name, events }| {
+            "W6.events" => serde_json::from_value(record.value.clone()).map(|RecordedBatch { name, events }| {
                 if let Some(one) = found.get_mut(&name) {
                     let at_ns = record.time;
                     let events = events.into_iter();
-                    one.events.extend(events.map(|Told(number, hash, id, index)| Event {
+                    one.events.extend(events.map(|RecordedEvent(number, hash, id, index)| Event {
                         number,
                         hash,
                         id,
@@ -134,7 +134,7 @@ fn of_users(operations: &[Operation]) -> Vec<Change> {
 }
 
 /// Checks W7: a repeated request gets the same reply as the original.
-fn again(operations: &[Operation], findings: &mut Findings) {
+fn check_repeats(operations: &[Operation], findings: &mut Findings) {
     let of = |name: &'static str| operations.iter().filter(move |one| one.f == name && one.is_ok());
     let first: BTreeMap<&str, &Operation> = of("W6.change").map(|one| (text(one, "request"), one)).collect();
     for repeated in of("W6.again") {

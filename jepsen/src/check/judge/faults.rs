@@ -21,7 +21,7 @@ pub struct Disturbance {
 }
 
 /// How long a fault's effects may last, in nanoseconds.
-const AFTER: u64 = 20_000_000_000;
+const AFTER_FAULT: u64 = 20_000_000_000;
 /// How long effects may last once all nodes are ready after the last fault.
 const AFTER_RECOVERY: u64 = 3_000_000_000;
 /// How long a stall's effects may last. Only the backlog of work remains.
@@ -42,7 +42,7 @@ pub fn disturbances(records: &[Record], operations: &[Operation]) -> Vec<Disturb
     let recovered = recovered(operations);
     let settled = |to: u64| {
         let rest = recovered.filter(|at| *at >= to).map_or(u64::MAX, |at| at + AFTER_RECOVERY);
-        rest.min(to.saturating_add(AFTER))
+        rest.min(to.saturating_add(AFTER_FAULT))
     };
     let faults = operations.iter().filter_map(|operation| Some((operation.f.strip_prefix("nemesis.")?, operation)));
     faults

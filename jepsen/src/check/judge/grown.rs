@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::text;
 use crate::check::Findings;
-use crate::content::Grown;
+use crate::content::GrowthProgress;
 use crate::history::Operation;
 
 /// The counter of acknowledged syncs of incomplete files.
@@ -27,7 +27,7 @@ pub(super) fn check(operations: &[Operation], findings: &mut Findings) {
         let sessions: BTreeSet<u64> = syncs.iter().map(|sync| sync.process).collect();
         for look in looks {
             findings.checked += 1;
-            let seen: Grown = match serde_json::from_value(look.answer.clone()) {
+            let seen: GrowthProgress = match serde_json::from_value(look.answer.clone()) {
                 Ok(seen) => seen,
                 Err(error) => {
                     findings.unknown.push(format!("record {}: {error}", look.index));

@@ -9,9 +9,9 @@ use crate::history::{Operation, Record};
 /// The counter of scans that committed while the account had a session. Only these exercise the live scan's barrier.
 pub const SCANNED: &str = "scans committed of accounts in use";
 /// The counter of concurrent changes to one shared name through two nodes.
-pub const MET: &str = "changes of one name that met, through two nodes";
+pub const CONCURRENT_CHANGES: &str = "changes of one name that met, through two nodes";
 /// The kinds of change to a shared name. A run must include each.
-pub const WAYS: [&str; 6] = ["put", "write", "append", "resize", "rename-over", "remove"];
+pub const CHANGE_KINDS: [&str; 6] = ["put", "write", "append", "resize", "rename-over", "remove"];
 
 pub(super) fn count(records: &[Record], operations: &[Operation], findings: &mut Findings) {
     scans(records, operations, findings);
@@ -24,7 +24,7 @@ pub(super) fn count(records: &[Record], operations: &[Operation], findings: &mut
     }
     let met =
         |pair: &&[&Operation]| pair[1].invoked < pair[0].answered && pair[0].asked["node"] != pair[1].asked["node"];
-    findings.count(MET, names.values().map(|all| all.windows(2).filter(met).count() as u64).sum());
+    findings.count(CONCURRENT_CHANGES, names.values().map(|all| all.windows(2).filter(met).count() as u64).sum());
 }
 
 fn scans(records: &[Record], operations: &[Operation], findings: &mut Findings) {

@@ -3,11 +3,11 @@
 use super::faults::{Disturbance, disturbances, disturbed};
 use super::text;
 use crate::check::Findings;
-use crate::check::revocation::{Acknowledged, Received, Revocation, check, received};
+use crate::check::revocation::{AcknowledgedOp, LateBytes, Revocation, check, received};
 use crate::history::{Operation, Record};
 
 /// The kinds of revocation. A run must include each.
-pub const WAYS: [&str; 7] = ["disable", "delete", "password", "key", "permissions", "limit", "kick"];
+pub const REVOCATION_KINDS: [&str; 7] = ["disable", "delete", "password", "key", "permissions", "limit", "kick"];
 /// The counter of stalled readers that were checked for bytes arriving after the reply.
 pub const READERS: &str = "stalled readers judged";
 
@@ -29,9 +29,9 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
             bars: one.asked["bars"].as_bool().unwrap_or(true),
         })
         .collect();
-    let acknowledged: Vec<Acknowledged> = others
+    let acknowledged: Vec<AcknowledgedOp> = others
         .into_iter()
-        .map(|one| Acknowledged {
+        .map(|one| AcknowledgedOp {
             user: text(one, "user").to_owned(),
             node: one.asked["node"].as_u64().unwrap_or(0),
             session: one.process,
@@ -59,7 +59,7 @@ fn stalled(records: &[Record], revocations: &[Revocation], faults: &[Disturbance
         if !is("direct") || !is("stalled") || disturbed(faults, number("from_ns"), record.time) {
             continue;
         }
-        let one = Received {
+        let one = LateBytes {
             user: record.value["user"].as_str().unwrap_or_default().to_owned(),
             node: number("node"),
             session: number("session"),

@@ -9,11 +9,11 @@ use crate::check::slots::{Limit, Refusal, Session, safe, spurious};
 use crate::history::{Kind, Operation, Record};
 
 /// How long a slot may stay taken after a clean disconnect, while the close is in flight. In nanoseconds.
-const CLOSING: u64 = 1_000_000_000;
+const CLOSE_GRACE: u64 = 1_000_000_000;
 /// How long a slot may stay taken after a dropped connection or a fault. This covers the lease, the probe and the wait.
-const LOST: u64 = 20_000_000_000;
-/// Like [`LOST`], once all nodes are ready. No old lease remains then, so the connection is only probed and closed.
-const LOST_AT_REST: u64 = 8_000_000_000;
+const LOST_GRACE: u64 = 20_000_000_000;
+/// Like [`LOST_GRACE`], once all nodes are ready. No old lease remains then, so the connection is only probed and closed.
+const RECOVERED_GRACE: u64 = 8_000_000_000;
 
 /// The observations of one user.
 #[derive(Default)]
@@ -81,8 +81,9 @@ fn session(
     let end = operations.iter().map(|one| one.answered).max().unwrap_or(u64::MAX);
     let release = operations.iter().find(|one| one.f == "W2.release" && one.is_ok());
     let left_in_order = release.is_some_and(|one| !disturbed(faults, one.invoked, end));
-    let lost = rest.map_or(u64::MAX, |rest| rest.max(end).saturating_add(LOST_AT_REST)).min(end.saturating_add(LOST));
-    let left_by = end.saturating_add(CLOSING);
+    let lost =
+        rest.map_or(u64::MAX, |rest| rest.max(end).saturating_add(RECOVERED_GRACE)).min(end.saturating_add(LOST_GRACE));
+    let left_by = end.saturating_add(CLOSE_GRACE);
     Session {
         name: format!("process {process} on node {}", acquire.asked["node"]),
         asked: acquire.invoked,

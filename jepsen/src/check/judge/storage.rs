@@ -5,28 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::faults::{Disturbance, disturbances, disturbed, recovered};
 use super::{grown, text};
 use crate::check::Findings;
-use crate::check::files::{self, Read, Seen, Write};
-use crate::check::quota::{self, Counted, Overlap, Quota, Refusal, Rest, Sample};
-use crate::content::{HEAD, Saw, content};
+use crate::check::files::{self, Read, ReadOutcome, Write};
+use crate::check::quota::{self, IdleUsage, Overlap, Quota, Refusal, Sample, UsageSample};
+use crate::content::{HEAD, ObservedContent, content};
 use crate::history::{Kind, Operation, Record};
 use crate::stall::STALL;
-use crate::workload::quota::LONGEST_PROBE;
+use crate::workload::quota::MAX_PROBE_BYTES;
 
 /// The maximum time from the reply until a removed or failed upload is credited, without faults. In nanoseconds.
-const CREDIT: u64 = 1_000_000_000;
+const CREDIT_DELAY: u64 = 1_000_000_000;
 /// The maximum time for a session to end after its client has left.
-const CLEARED: u64 = 5_000_000_000;
+const SESSION_END_DELAY: u64 = 5_000_000_000;
 
 pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findings {
     let mut findings = Findings::new("W4 quota");
     let mut quotas: BTreeMap<String, Quota> = BTreeMap::new();
     let mut samples: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
-    let mut counts: BTreeMap<String, Vec<Counted>> = BTreeMap::new();
-    let mut rests: BTreeMap<String, Rest> = BTreeMap::new();
+    let mut counts: BTreeMap<String, Vec<UsageSample>> = BTreeMap::new();
+    let mut rests: BTreeMap<String, IdleUsage> = BTreeMap::new();
     for record in records {
         let user = record.value["user"].as_str().unwrap_or_default().to_owned();
         let read = match record.f.as_str() {
-            "W4.quota" => serde_json::from_value(record.value.clone()).map(|Named { bytes, files }| {
+            "W4.quota" => serde_json::from_value(record.value.clone()).map(|RecordedQuota { bytes, files }| {
                 quotas.insert(user, Quota { bytes, files });
             }),
             "W4.sample" => serde_json::from_value(record.value["sample"].clone())
@@ -35,7 +35,7 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
                 let said = |used: &str, granted: &str| Some(number(record, used)? + number(record, granted)?);
                 match (said("used_size", "granted_size"), said("used_files", "granted_files")) {
                     (Some(bytes), Some(files)) => {
-                        counts.entry(user).or_default().push(Counted { sample, bytes, files })
+                        counts.entry(user).or_default().push(UsageSample { sample, bytes, files })
                     }
                     _ => findings.unknown.push(format!("record {}: what does the ledger say?", record.index)),
                 }
@@ -95,8 +95,12 @@ fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Ove
     operations.iter().filter(writes).for_each(|one| by_name.entry(text(one, "path")).or_default().push(one));
     let overlap = |put: &Operation, rivals: &[&Operation]| {
         let outlast = |end: u64, fault: &Disturbance| if fault.from <= end { end.max(fault.settled) } else { end };
-        let answered = put.answered.saturating_add(CREDIT);
-        let end = if put.is_ok() { answered } else { faults.iter().fold(answered.saturating_add(CLEARED), outlast) };
+        let answered = put.answered.saturating_add(CREDIT_DELAY);
+        let end = if put.is_ok() {
+            answered
+        } else {
+            faults.iter().fold(answered.saturating_add(SESSION_END_DELAY), outlast)
+        };
         let others = rivals.iter().filter(|other| other.index != put.index && other.invoked <= end);
         Some(Overlap { during: put.invoked..=end, bytes: others.map(|other| size(other)).max()?.min(size(put)) })
     };
@@ -137,7 +141,7 @@ fn number(record: &Record, name: &str) -> Option<u64> {
 }
 
 #[derive(serde::Deserialize)]
-struct Named {
+struct RecordedQuota {
     bytes: u64,
     files: u64,
 }
@@ -162,7 +166,7 @@ impl Unit {
     }
     /// Returns the amount that the suite's probe for the account's folder may use.
     fn probe(self) -> u64 {
-        if self == Unit::Bytes { LONGEST_PROBE } else { 1 }
+        if self == Unit::Bytes { MAX_PROBE_BYTES } else { 1 }
     }
 }
 
@@ -208,7 +212,7 @@ fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]
 /// Returns the time from which an upload is certainly neither stored nor charged.
 fn gone(put: &Operation, operations: &[Operation]) -> u64 {
     if put.outcome == Kind::Fail {
-        return put.answered.saturating_add(CREDIT);
+        return put.answered.saturating_add(CREDIT_DELAY);
     }
     let later = operations.iter().filter(|other| {
         matches!(other.f.as_str(), "W4.put" | "W4.remove")
@@ -217,7 +221,7 @@ fn gone(put: &Operation, operations: &[Operation]) -> u64 {
             && text(other, "user") == text(put, "user")
             && text(other, "path") == text(put, "path")
     });
-    let replaced = later.map(|other| other.returned.saturating_add(CREDIT)).min().unwrap_or(u64::MAX);
+    let replaced = later.map(|other| other.returned.saturating_add(CREDIT_DELAY)).min().unwrap_or(u64::MAX);
     if put.outcome == Kind::Info { u64::MAX } else { replaced }
 }
 
@@ -231,10 +235,14 @@ struct Path {
 }
 
 impl Path {
-    fn read(&self, operation: &Operation, saw: Saw) -> Read {
-        let Saw::Short(bytes) = &saw else { return read(operation, saw) };
+    fn read(&self, operation: &Operation, saw: ObservedContent) -> Read {
+        let ObservedContent::Short(bytes) = &saw else { return read(operation, saw) };
         let same: Vec<u64> = self.small.iter().filter(|(_, own)| own == bytes).map(|(id, _)| *id).collect();
-        if same.is_empty() { read(operation, saw) } else { Read { saw: Seen::OneOf(same), ..read(operation, saw) } }
+        if same.is_empty() {
+            read(operation, saw)
+        } else {
+            Read { saw: ReadOutcome::OneOf(same), ..read(operation, saw) }
+        }
     }
 }
 
@@ -281,9 +289,9 @@ fn files_of(checker: &str, prefix: &str, exclusive: bool, operations: &[Operatio
     }
     for (name, path) in &paths {
         files::check(name, &path.writes, &path.reads, &mut findings);
-        let read = |of: fn(&Seen) -> bool| path.reads.iter().filter(|one| of(&one.saw)).count() as u64;
-        findings.count("reads of whole contents", read(|saw| matches!(saw, Seen::Whole(_))));
-        findings.count("reads of contents of a few bytes", read(|saw| matches!(saw, Seen::OneOf(_))));
+        let read = |of: fn(&ReadOutcome) -> bool| path.reads.iter().filter(|one| of(&one.saw)).count() as u64;
+        findings.count("reads of whole contents", read(|saw| matches!(saw, ReadOutcome::Whole(_))));
+        findings.count("reads of contents of a few bytes", read(|saw| matches!(saw, ReadOutcome::OneOf(_))));
         let stored = |one: &&Write| one.returned != u64::MAX && !one.failed && one.content.is_some();
         findings.count("uploads stored", path.writes.iter().filter(stored).count() as u64);
     }
@@ -308,12 +316,12 @@ pub(super) fn write(operation: &Operation, content: Option<u64>) -> Write {
     }
 }
 
-pub(super) fn read(operation: &Operation, saw: Saw) -> Read {
+pub(super) fn read(operation: &Operation, saw: ObservedContent) -> Read {
     let saw = match saw {
-        Saw::Absent => Seen::Absent,
-        Saw::Whole(content) => Seen::Whole(content),
-        Saw::Short(bytes) => Seen::Broken(format!("{} bytes that nobody wrote", bytes.len())),
-        Saw::Broken(what) => Seen::Broken(what),
+        ObservedContent::Absent => ReadOutcome::Absent,
+        ObservedContent::Whole(content) => ReadOutcome::Whole(content),
+        ObservedContent::Short(bytes) => ReadOutcome::Broken(format!("{} bytes that nobody wrote", bytes.len())),
+        ObservedContent::Broken(what) => ReadOutcome::Broken(what),
     };
     Read { saw, invoked: operation.invoked, returned: operation.returned }
 }

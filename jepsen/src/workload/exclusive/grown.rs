@@ -16,11 +16,11 @@ use tokio::time::timeout;
 
 use super::{STEP, World};
 use crate::client::Sftp;
-use crate::content::{Grown, content};
+use crate::content::{GrowthProgress, content};
 use crate::workload::ssh;
 
 /// The maximum number of unfinished files.
-const AT_ONE_TIME: usize = 4;
+const MAX_UNFINISHED: usize = 4;
 const PART: usize = 48_000;
 
 /// A file that grows to `size` bytes.
@@ -56,7 +56,7 @@ impl Files {
 
     fn take(&self, random: &mut StdRng, id: u64) -> File {
         let mut unfinished = self.lock();
-        if unfinished.len() < AT_ONE_TIME && random.random_ratio(1, 3) || unfinished.is_empty() {
+        if unfinished.len() < MAX_UNFINISHED && random.random_ratio(1, 3) || unfinished.is_empty() {
             return File { id, size: random.random_range(1..400_000), synced: 0, left: false };
         }
         let at = random.random_range(0..unfinished.len());
@@ -141,7 +141,7 @@ impl Writer<'_> {
         }
     }
 
-    fn begin(&self, how: &str, file: &File, upto: usize) -> crate::history::Open {
+    fn begin(&self, how: &str, file: &File, upto: usize) -> crate::history::OpenOperation {
         let (path, node) = (file.path(), self.node);
         let asked =
             json!({"path": path, "content": file.id, "size": file.size, "upto": upto, "how": how, "node": node});
@@ -153,7 +153,7 @@ impl Writer<'_> {
         let asked = json!({"path": path, "content": id, "size": size, "node": self.node});
         let open = self.world.recorder.invoke(self.process, "W5.look", asked);
         match ssh::read(self.session, path, STEP).await {
-            Ok(seen) => _ = open.ok(json!(Grown::of(seen.as_deref(), id, size))),
+            Ok(seen) => _ = open.ok(json!(GrowthProgress::of(seen.as_deref(), id, size))),
             Err(text) => {
                 open.fail(text.clone());
                 anyhow::bail!(text)
@@ -163,7 +163,7 @@ impl Writer<'_> {
     }
 }
 
-fn ended<A>(open: crate::history::Open, answer: &Result<A, Error>) {
+fn ended<A>(open: crate::history::OpenOperation, answer: &Result<A, Error>) {
     match answer {
         Ok(_) => open.ok(json!(null)),
         Err(error) => open.info(error.to_string()),
@@ -171,7 +171,7 @@ fn ended<A>(open: crate::history::Open, answer: &Result<A, Error>) {
 }
 
 /// Reads this node's share of all files that were ever synced.
-pub(super) async fn look_at_all(writer: &Writer<'_>) -> Result<()> {
+pub(super) async fn read_all(writer: &Writer<'_>) -> Result<()> {
     let records = writer.world.recorder.records();
     let mut files = std::collections::BTreeMap::new();
     for record in records.iter().filter(|record| record.f == "W5.sync" && record.process != 0) {

@@ -9,11 +9,11 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{APART, Client, STEP, World, ssh};
+use super::{Client, PRIVATE_FOLDER, STEP, World, ssh};
 use crate::content::content;
 
 /// How long an upload stays open before it is interrupted. This is long enough for it to be retained.
-const HELD: Duration = Duration::from_millis(1_500);
+const OPEN_TIME: Duration = Duration::from_millis(1_500);
 const SESSIONS: usize = 6;
 
 /// Runs the client. The history records all sessions for one file as a single `put`.
@@ -40,7 +40,7 @@ pub(super) async fn one_client(world: &World, user: &'static str) {
 async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize> {
     for turn in 0..SESSIONS {
         let is_last = turn > 0 && client.random.random_ratio(2, 3);
-        match timeout(STEP, go_on(client, path, whole, is_last)).await {
+        match timeout(STEP, resume(client, path, whole, is_last)).await {
             Ok(Ok(from)) if is_last => return Some(from),
             _ if client.world.stopping() => break,
             _ => _ = client.world.pause(Duration::from_millis(200)).await,
@@ -49,7 +49,7 @@ async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize
     None
 }
 
-async fn go_on(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
+async fn resume(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
     let session = client.session().await.context("no session")?;
     let from = match session.raw.stat(path).await {
         Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile => 0,
@@ -62,7 +62,7 @@ async fn go_on(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool)
     session.raw.write(&handle, from as u64, whole[from..to].to_vec()).await?;
     match is_last {
         true => _ = session.raw.close(handle).await?,
-        false => _ = client.world.pause(HELD).await,
+        false => _ = client.world.pause(OPEN_TIME).await,
     }
     Ok(from)
 }
@@ -71,7 +71,7 @@ async fn go_on(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool)
 /// for the final upload that must be refused.
 pub(super) async fn remove_kept(world: &World, user: &str) -> Result<()> {
     let session = crate::workload::login_after_recovery(world, 1, user).await?;
-    for folder in ["", APART] {
+    for folder in ["", PRIVATE_FOLDER] {
         let Ok(listing) = session.raw.opendir(format!("{folder}/")).await else { continue };
         while let Ok(names) = session.raw.readdir(&listing.handle).await {
             for path in names.files.iter().map(|file| format!("{folder}/{}", file.filename)) {

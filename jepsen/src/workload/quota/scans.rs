@@ -8,8 +8,8 @@ use serde_json::json;
 use super::World;
 
 /// How long to wait for a scan before requesting another.
-const FOLLOW: Duration = Duration::from_secs(20);
-const LOOK: Duration = Duration::from_millis(100);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ADMIN: Duration = Duration::from_secs(2);
 
 /// Requests scans from the first fault to the end of the final calm phase, in which they must complete.
@@ -38,7 +38,7 @@ pub(super) async fn scan(world: &World, user: &'static str) {
 
 /// Records the period in which the scan requested at log index `asked` was committed.
 async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64) {
-    let end = tokio::time::Instant::now() + FOLLOW;
+    let end = tokio::time::Instant::now() + SCAN_TIMEOUT;
     let mut nodes = world.fleet.places().cycle();
     while !world.stopping() && tokio::time::Instant::now() < end {
         let looked_ns = world.recorder.now_ns();
@@ -57,6 +57,6 @@ async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64)
             return;
         }
         from_ns = looked_ns;
-        world.pause(LOOK).await;
+        world.pause(POLL_INTERVAL).await;
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::RngExt;
 use serde_json::json;
 
-use super::{Client, Ended, STEP, World};
+use super::{ChangeOutcome, Client, STEP, World};
 use crate::client::Sftp;
 use crate::content::content;
 use crate::workload::ssh::{self, Change};
@@ -15,7 +15,7 @@ use crate::workload::ssh::{self, Change};
 pub(super) const USER: &str = "w4-shared";
 
 const NAMES: u64 = 4;
-const LONGEST: u64 = 200_000;
+const MAX_FILE_BYTES: u64 = 200_000;
 /// The length of the alternating periods with and without renames and resizes, in nanoseconds. A scan is exact only
 /// while no file is renamed or shortened.
 const TURN: u64 = 4_000_000_000;
@@ -29,7 +29,7 @@ pub(super) async fn one_client(world: &World, number: u64) {
             continue;
         };
         let ended = client.change_shared(&session, &mut sources).await;
-        let goes_on = !matches!(ended, Ended::Unknown(_)) && !session.ssh.is_closed();
+        let goes_on = !matches!(ended, ChangeOutcome::Unknown(_)) && !session.ssh.is_closed();
         if goes_on && client.random.random_ratio(1, 20) {
             session.leave().await;
         } else {
@@ -43,9 +43,9 @@ pub(super) async fn one_client(world: &World, number: u64) {
 
 impl Client<'_> {
     /// Makes one random change. `sources` holds the private files that are yet to be renamed over a shared name.
-    async fn change_shared(&mut self, session: &Sftp, sources: &mut Vec<String>) -> Ended {
+    async fn change_shared(&mut self, session: &Sftp, sources: &mut Vec<String>) -> ChangeOutcome {
         let path = format!("/s{}", self.random.random_range(0..NAMES));
-        let (size, at) = (self.random.random_range(0..LONGEST), self.random.random_range(0..LONGEST));
+        let (size, at) = (self.random.random_range(0..MAX_FILE_BYTES), self.random.random_range(0..MAX_FILE_BYTES));
         let part = self.random.random_range(1..60_000);
         let exact = (self.world.recorder.now_ns() / TURN).is_multiple_of(2);
         match self.random.random_range(0..100) {
@@ -68,32 +68,38 @@ impl Client<'_> {
         }
     }
 
-    fn begin(&mut self, how: &str, path: &str) -> crate::history::Open {
+    fn begin(&mut self, how: &str, path: &str) -> crate::history::OpenOperation {
         self.next_content += 1;
         let mut asked = self.asked(path);
         asked["how"] = json!(how);
         self.world.recorder.invoke(self.process, "W4.shared", asked)
     }
 
-    async fn change_in_place(&mut self, session: &Sftp, how: &str, path: &str, change: Change) -> Ended {
+    async fn change_in_place(&mut self, session: &Sftp, how: &str, path: &str, change: Change) -> ChangeOutcome {
         let open = self.begin(how, path);
         let ended = ssh::change(session, path, change, STEP).await;
         ended.close(open);
         ended
     }
 
-    async fn rename_over(&mut self, session: &Sftp, sources: &mut Vec<String>, path: &str, size: usize) -> Ended {
+    async fn rename_over(
+        &mut self,
+        session: &Sftp,
+        sources: &mut Vec<String>,
+        path: &str,
+        size: usize,
+    ) -> ChangeOutcome {
         let Some(source) = sources.pop() else {
             let source = format!("/source-{}", self.next_content + 1);
             let made = self.put(session, &source, size, None).await;
-            if !matches!(made, Ended::Failed(_)) {
+            if !matches!(made, ChangeOutcome::Failed(_)) {
                 sources.push(source);
             }
             return made;
         };
         let open = self.begin("rename-over", path);
         let ended = ssh::rename_over(session, &source, path, STEP).await;
-        if matches!(ended, Ended::Unknown(_)) {
+        if matches!(ended, ChangeOutcome::Unknown(_)) {
             sources.push(source);
         }
         ended.close(open);

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{Credentials, World};
 use crate::client::Sftp;
 use crate::net::Network;
-use crate::workload::ssh::{self, Ended};
+use crate::workload::ssh::{self, ChangeOutcome};
 
 /// The size of each read.
 const PART: u32 = 128 << 10;
@@ -37,7 +37,7 @@ impl Reader {
         let (from_ns, process) = (world.recorder.now_ns(), world.recorder.process());
         let sftp = credentials.login(world.fleet.sftp(node)).await.ok()?;
         let made = ssh::upload(&sftp, "/read", &vec![7; PART as usize], None, STEP).await;
-        if made != Ended::Done {
+        if made != ChangeOutcome::Done {
             return None;
         }
         let opening = sftp.raw.open("/read", OpenFlags::READ, FileAttributes::empty());

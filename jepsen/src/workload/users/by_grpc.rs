@@ -6,35 +6,40 @@ use tonic::Code;
 use uuid::Uuid;
 
 use super::{ADMIN, Client, password};
-use crate::admin::{NoAnswer, Refused};
-use crate::check::users::{Ask, Told};
+use crate::admin::{AdminCallError, GrpcFailure};
+use crate::check::users::{UserOp, UserReply};
 
 /// The fields that an update replaces, as over REST.
 const CHANGED: [&str; 4] = ["password", "status", "description", "permissions"];
 
 impl Client<'_> {
-    pub(super) async fn get_by_grpc(&self, node: usize) -> Result<Told, NoAnswer> {
-        let nothing = |text: String| NoAnswer { definite: true, text };
+    pub(super) async fn get_by_grpc(&self, node: usize) -> Result<UserReply, AdminCallError> {
+        let nothing = |text: String| AdminCallError { definite: true, text };
         let answer = match self.world.fleet.admin(node).user_by_grpc(&self.user, ADMIN).await {
             Ok(answer) => answer,
-            Err(refused) if refused.code == Code::NotFound => return Ok(Told::Absent { index: refused.index }),
-            Err(refused) => return Err(nothing(NoAnswer::from(refused).text)),
+            Err(refused) if refused.code == Code::NotFound => return Ok(UserReply::Absent { index: refused.index }),
+            Err(refused) => return Err(nothing(AdminCallError::from(refused).text)),
         };
         let user = answer.user.ok_or_else(|| nothing("an answer without a user".into()))?;
         let value = user.description.parse().map_err(|_| nothing(format!("{user:?} has no value")))?;
         let enabled = user.status() == v1::UserStatus::Enabled;
-        Ok(Told::Found { value, enabled, revision: user.revision, index: answer.log_index })
+        Ok(UserReply::Found { value, enabled, revision: user.revision, index: answer.log_index })
     }
 
-    pub(super) async fn change_by_grpc(&self, ask: &Ask, node: usize, id: Uuid) -> Result<Told, NoAnswer> {
+    pub(super) async fn change_by_grpc(
+        &self,
+        ask: &UserOp,
+        node: usize,
+        id: Uuid,
+    ) -> Result<UserReply, AdminCallError> {
         let (admin, request_id) = (self.world.fleet.admin(node), id.to_string());
         let result = match ask {
-            Ask::Create { value, enabled, .. } => {
+            UserOp::Create { value, enabled, .. } => {
                 let (user, password) = (Some(self.record(*value, *enabled)), Some(password(*value)));
                 let create = v1::CreateUserRequest { user, password, request_id };
                 admin.create_by_grpc(create, ADMIN).await.map(|done| done.result)
             }
-            Ask::Update { value, enabled, expect, .. } => {
+            UserOp::Update { value, enabled, expect, .. } => {
                 let update = v1::UpdateUserRequest {
                     user: Some(self.record(*value, *enabled)),
                     update_mask: Some(FieldMask { paths: CHANGED.map(str::to_owned).into() }),
@@ -44,16 +49,16 @@ impl Client<'_> {
                 };
                 admin.update_by_grpc(update, ADMIN).await.map(|done| done.result)
             }
-            Ask::Delete { expect, .. } => {
+            UserOp::Delete { expect, .. } => {
                 let (username, expected_revision) = (self.user.clone(), *expect);
                 let delete = v1::DeleteUserRequest { username, expected_revision, request_id };
                 admin.delete_by_grpc(delete, ADMIN).await.map(|done| done.result)
             }
-            Ask::Get { .. } | Ask::Login { .. } => unreachable!("these change nothing"),
+            UserOp::Get { .. } | UserOp::Login { .. } => unreachable!("these change nothing"),
         };
         match result {
-            Ok(result) => Ok(Told::Done { index: result.unwrap_or_default().log_index }),
-            Err(refused) => told(refused),
+            Ok(result) => Ok(UserReply::Done { index: result.unwrap_or_default().log_index }),
+            Err(refused) => classify_failure(refused),
         }
     }
 
@@ -70,11 +75,11 @@ impl Client<'_> {
 }
 
 /// Converts a definite refusal because of the record's state into a reply.
-fn told(refused: Refused) -> Result<Told, NoAnswer> {
+fn classify_failure(refused: GrpcFailure) -> Result<UserReply, AdminCallError> {
     match refused.code {
-        Code::NotFound if refused.definite => Ok(Told::Absent { index: refused.index }),
-        Code::AlreadyExists if refused.definite => Ok(Told::Exists),
-        Code::Aborted if refused.definite => Ok(Told::Stale),
+        Code::NotFound if refused.definite => Ok(UserReply::Absent { index: refused.index }),
+        Code::AlreadyExists if refused.definite => Ok(UserReply::Exists),
+        Code::Aborted if refused.definite => Ok(UserReply::Stale),
         _ => Err(refused.into()),
     }
 }

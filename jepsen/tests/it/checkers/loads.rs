@@ -1,8 +1,8 @@
 //! Tests the secondary rules of W1, W3, W4 and W5 on whole histories that break them or are vacuous.
 
 use flotilla_jepsen::check::Findings;
-use flotilla_jepsen::check::judge::judge;
-use flotilla_jepsen::content::{Grown, content, recognise};
+use flotilla_jepsen::check::judge::check_history;
+use flotilla_jepsen::content::{GrowthProgress, content, recognise};
 use flotilla_jepsen::history::{Record, Recorder};
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ impl History {
 }
 
 fn of(records: &[Record], checker: &str) -> Findings {
-    let all = judge(records, Default::default()).unwrap();
+    let all = check_history(records, Default::default()).unwrap();
     all.into_iter().find(|one| one.checker.starts_with(checker)).unwrap()
 }
 
@@ -122,7 +122,7 @@ fn what_was_synced_of_a_file_that_grows_is_there() {
         let asked = |how: &str, upto: u64| json!({"path": "/g", "content": 9, "size": 100, "how": how, "upto": upto});
         history.ok(1, "W5.sync", asked("fsync", 60), json!(null));
         history.recorder.invoke(1, "W5.sync", asked("close", 80)).info("lost");
-        history.ok(2, "W5.look", asked("", 0), json!(Grown::of(seen, 9, 100)));
+        history.ok(2, "W5.look", asked("", 0), json!(GrowthProgress::of(seen, 9, 100)));
         rules(&history.of("W5"))
     };
     let whole = content(9, 100);

@@ -1,17 +1,17 @@
 //! Tests the quota checker with overruns, under-counts, leaks and needless refusals.
 
 use flotilla_jepsen::check::Findings;
-use flotilla_jepsen::check::quota::{Quota, Refusal, Rest, Sample, at_rest, refusals, samples};
+use flotilla_jepsen::check::quota::{IdleUsage, Quota, Refusal, Sample, at_rest, refusals, samples};
 
 use super::rules;
 
 const QUOTA: Quota = Quota { bytes: 100, files: 5 };
 
-fn rest() -> Rest {
-    Rest { at_ns: 1, stored_bytes: 90, stored_files: 3, used_bytes: 90, used_files: 3, filled: Some(true) }
+fn rest() -> IdleUsage {
+    IdleUsage { at_ns: 1, stored_bytes: 90, stored_files: 3, used_bytes: 90, used_files: 3, filled: Some(true) }
 }
 
-fn check_rest(rest: Rest) -> Findings {
+fn check_rest(rest: IdleUsage) -> Findings {
     let mut findings = Findings::new("quota");
     at_rest("u", QUOTA, &rest, &mut findings);
     findings
@@ -29,15 +29,15 @@ fn one_byte_or_one_file_over_the_quota_is_found() {
 #[test]
 fn ledger_and_storage_must_agree_at_rest_to_the_byte() {
     assert!(check_rest(rest()).is_valid());
-    assert_eq!(rules(&check_rest(Rest { used_bytes: 89, ..rest() })), ["Q-under"]);
-    assert_eq!(rules(&check_rest(Rest { used_files: 4, ..rest() })), ["Q-leak"]);
-    assert_eq!(rules(&check_rest(Rest { used_bytes: 101, stored_bytes: 101, ..rest() })), ["Q-bytes"]);
+    assert_eq!(rules(&check_rest(IdleUsage { used_bytes: 89, ..rest() })), ["Q-under"]);
+    assert_eq!(rules(&check_rest(IdleUsage { used_files: 4, ..rest() })), ["Q-leak"]);
+    assert_eq!(rules(&check_rest(IdleUsage { used_bytes: 101, stored_bytes: 101, ..rest() })), ["Q-bytes"]);
 }
 
 #[test]
 fn a_quota_that_cannot_be_filled_is_found_and_one_that_nobody_tried_is_unknown() {
-    assert_eq!(rules(&check_rest(Rest { filled: Some(false), ..rest() })), ["Q-live"]);
-    assert!(!check_rest(Rest { filled: None, ..rest() }).unknown.is_empty());
+    assert_eq!(rules(&check_rest(IdleUsage { filled: Some(false), ..rest() })), ["Q-live"]);
+    assert!(!check_rest(IdleUsage { filled: None, ..rest() }).unknown.is_empty());
 }
 
 #[test]

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use flotilla_jepsen::check::cluster::{VIEW, View};
-use flotilla_jepsen::check::judge::{BROKEN, FAULTS, PROBLEM, judge};
+use flotilla_jepsen::check::judge::{BROKEN, FAULTS, PROBLEM, check_history};
 use flotilla_jepsen::history::Recorder;
 use flotilla_jepsen::report::page;
-use flotilla_jepsen::run::{About, Verdict};
+use flotilla_jepsen::run::{RunMetadata, Verdict};
 use serde_json::json;
 
-fn about() -> About {
-    About {
+fn about() -> RunMetadata {
+    RunMetadata {
         seed: 7,
         // 12:00 of some day.
         began_ms: 86_400_000 * 20_000 + 43_200_000,
@@ -53,7 +53,7 @@ fn a_doubled_session_is_a_violation_with_a_magnified_report() {
     let recorder = Recorder::create(&folder.path().join("h")).unwrap();
     doubled(&recorder);
     let records = recorder.records();
-    let findings = judge(&records, Default::default()).unwrap();
+    let findings = check_history(&records, Default::default()).unwrap();
     assert_eq!(Verdict::of(&findings), Verdict::Violated, "{findings:?}");
     let log = folder.path().join("cluster/node1");
     std::fs::create_dir_all(&log).unwrap();
@@ -78,20 +78,20 @@ fn what_was_not_decided_or_did_not_recover_is_not_green() {
     let process = recorder.process();
     compared(&recorder);
     recorder.invoke(process, "nemesis.kill", json!(null)).ok(json!({"node": 1}));
-    assert_eq!(Verdict::of(&judge(&recorder.records(), Default::default()).unwrap()), Verdict::Valid);
+    assert_eq!(Verdict::of(&check_history(&recorder.records(), Default::default()).unwrap()), Verdict::Valid);
     recorder.invoke(process, "nemesis.kill", json!(null)).info("could not be started again");
-    assert_eq!(Verdict::of(&judge(&recorder.records(), Default::default()).unwrap()), Verdict::Unknown);
+    assert_eq!(Verdict::of(&check_history(&recorder.records(), Default::default()).unwrap()), Verdict::Unknown);
     recorder.observe(PROBLEM, json!("the suite could not go on"));
-    assert_eq!(Verdict::of(&judge(&recorder.records(), Default::default()).unwrap()), Verdict::Unknown);
+    assert_eq!(Verdict::of(&check_history(&recorder.records(), Default::default()).unwrap()), Verdict::Unknown);
     recorder.observe(BROKEN, json!({"rule": "S-live", "text": "slot 2 of 2"}));
-    assert_eq!(Verdict::of(&judge(&recorder.records(), Default::default()).unwrap()), Verdict::Violated);
+    assert_eq!(Verdict::of(&check_history(&recorder.records(), Default::default()).unwrap()), Verdict::Violated);
 }
 
 fn verdict(make: impl Fn(&Recorder)) -> Verdict {
     let folder = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&folder.path().join("h")).unwrap();
     make(&recorder);
-    Verdict::of(&judge(&recorder.records(), Default::default()).unwrap())
+    Verdict::of(&check_history(&recorder.records(), Default::default()).unwrap())
 }
 
 #[test]

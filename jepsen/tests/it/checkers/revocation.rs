@@ -1,7 +1,7 @@
 //! Tests the revocation checker with operations that are acknowledged after the reply.
 
 use flotilla_jepsen::check::Findings;
-use flotilla_jepsen::check::revocation::{Acknowledged, Received, Revocation, check, received};
+use flotilla_jepsen::check::revocation::{AcknowledgedOp, LateBytes, Revocation, check, received};
 
 use super::rules;
 
@@ -15,7 +15,7 @@ fn revocation(invoked: u64, took: u64, unconfirmed: &[u64], disturbed: bool) -> 
 
 fn found(unconfirmed: &[u64], node: u64, invoked: u64, login: bool) -> Vec<&'static str> {
     let revocation = revocation(9 * SECOND, SECOND, unconfirmed, true);
-    let acknowledged = Acknowledged { user: "u".into(), node, session: 1, invoked, login };
+    let acknowledged = AcknowledgedOp { user: "u".into(), node, session: 1, invoked, login };
     let mut findings = Findings::new("revocation");
     check(&[revocation], &[acknowledged], &mut findings);
     rules(&findings)
@@ -60,8 +60,8 @@ fn a_reply_over_a_second_is_excused_only_by_a_fault() {
 
 /// Returns the rules that are violated if `sessions` and a new login are served after the reply.
 fn goes_on(revocation: Revocation, sessions: &[u64]) -> Vec<&'static str> {
-    let one = |session, login| Acknowledged { user: "u".into(), node: 1, session, invoked: 11 * SECOND, login };
-    let mut all: Vec<Acknowledged> = sessions.iter().map(|session| one(*session, false)).collect();
+    let one = |session, login| AcknowledgedOp { user: "u".into(), node: 1, session, invoked: 11 * SECOND, login };
+    let mut all: Vec<AcknowledgedOp> = sessions.iter().map(|session| one(*session, false)).collect();
     all.push(one(9, true));
     let mut findings = Findings::new("revocation");
     check(&[revocation], &all, &mut findings);
@@ -86,7 +86,7 @@ fn of_a_lowered_limit_so_many_sessions_go_on_and_no_more() {
 #[test]
 fn bytes_that_come_to_a_stalled_reader_after_the_reply_are_found_where_the_node_confirmed() {
     let with = |unconfirmed: &[u64], bytes: u64| {
-        let one = Received { user: "u".into(), node: 1, session: 4, at_ns: 11 * SECOND, bytes };
+        let one = LateBytes { user: "u".into(), node: 1, session: 4, at_ns: 11 * SECOND, bytes };
         let mut findings = Findings::new("revocation");
         let judged = received(&[revocation(9 * SECOND, SECOND, unconfirmed, false)], &one, &mut findings);
         (judged, rules(&findings))

@@ -35,7 +35,7 @@ async fn each_plane_and_direction_is_cut_alone_and_goes_on_afterwards() {
     let switch = Switch::build(2, first_port, |_, _| real).await.unwrap();
     let long = Duration::from_secs(10);
     let mut clients = TcpStream::connect(switch.address(Plane::Clients, 1)).await.unwrap();
-    let mut peers = TcpStream::connect(switch.peer_door(2, 1)).await.unwrap();
+    let mut peers = TcpStream::connect(switch.peer_relay(2, 1)).await.unwrap();
     for stream in [&mut clients, &mut peers] {
         stream.write_all(b"a").await.unwrap();
         assert!(answer(stream, long).await);

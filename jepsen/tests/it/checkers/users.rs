@@ -2,14 +2,14 @@
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::linear::Budget;
-use flotilla_jepsen::check::users::{Ask, Told, check};
+use flotilla_jepsen::check::users::{UserOp, UserReply, check};
 use flotilla_jepsen::history::{Kind, Operation};
 use serde_json::json;
 
 use super::rules;
 
 /// Builds an operation. Without a reply, its outcome is unknown.
-fn op(invoked: u64, returned: u64, ask: Ask, told: Option<Told>) -> Operation {
+fn op(invoked: u64, returned: u64, ask: UserOp, told: Option<UserReply>) -> Operation {
     Operation {
         index: invoked,
         f: "W1.op".into(),
@@ -25,26 +25,26 @@ fn op(invoked: u64, returned: u64, ask: Ask, told: Option<Told>) -> Operation {
 fn user() -> String {
     "u".into()
 }
-fn create(value: u64) -> Ask {
-    Ask::Create { user: user(), value, enabled: true }
+fn create(value: u64) -> UserOp {
+    UserOp::Create { user: user(), value, enabled: true }
 }
-fn update(value: u64, expect: Option<u64>) -> Ask {
-    Ask::Update { user: user(), value, enabled: true, expect }
+fn update(value: u64, expect: Option<u64>) -> UserOp {
+    UserOp::Update { user: user(), value, enabled: true, expect }
 }
-fn disable(value: u64) -> Ask {
-    Ask::Update { user: user(), value, enabled: false, expect: None }
+fn disable(value: u64) -> UserOp {
+    UserOp::Update { user: user(), value, enabled: false, expect: None }
 }
-fn get() -> Ask {
-    Ask::Get { user: user(), node: 1 }
+fn get() -> UserOp {
+    UserOp::Get { user: user(), node: 1 }
 }
-fn login(value: u64) -> Ask {
-    Ask::Login { user: user(), value, node: 1 }
+fn login(value: u64) -> UserOp {
+    UserOp::Login { user: user(), value, node: 1 }
 }
-fn done(index: u64) -> Option<Told> {
-    Some(Told::Done { index })
+fn done(index: u64) -> Option<UserReply> {
+    Some(UserReply::Done { index })
 }
-fn saw(value: u64, revision: u64, index: u64) -> Option<Told> {
-    Some(Told::Found { value, enabled: true, revision, index })
+fn saw(value: u64, revision: u64, index: u64) -> Option<UserReply> {
+    Some(UserReply::Found { value, enabled: true, revision, index })
 }
 fn findings(operations: &[Operation]) -> Findings {
     check(operations, Budget::default())
@@ -56,16 +56,16 @@ fn found(operations: &[Operation]) -> Vec<&'static str> {
 #[test]
 fn a_life_of_a_user_passes() {
     let life = [
-        op(0, 1, get(), Some(Told::Absent { index: Some(3) })),
+        op(0, 1, get(), Some(UserReply::Absent { index: Some(3) })),
         op(2, 3, create(1), done(5)),
-        op(4, 5, login(1), Some(Told::LoggedIn)),
+        op(4, 5, login(1), Some(UserReply::LoggedIn)),
         op(6, 7, update(2, Some(5)), done(8)),
-        op(8, 9, update(3, Some(5)), Some(Told::Stale)),
-        op(10, 11, login(1), Some(Told::Denied)),
-        op(12, 13, create(4), Some(Told::Exists)),
+        op(8, 9, update(3, Some(5)), Some(UserReply::Stale)),
+        op(10, 11, login(1), Some(UserReply::Denied)),
+        op(12, 13, create(4), Some(UserReply::Exists)),
         op(14, 15, get(), saw(2, 8, 9)),
-        op(16, 17, Ask::Delete { user: user(), expect: Some(8) }, done(10)),
-        op(18, 19, login(2), Some(Told::Denied)),
+        op(16, 17, UserOp::Delete { user: user(), expect: Some(8) }, done(10)),
+        op(18, 19, login(2), Some(UserReply::Denied)),
     ];
     let findings = findings(&life);
     assert!(findings.is_valid(), "{findings:?}");
@@ -90,16 +90,22 @@ fn a_lost_update_is_found() {
 
 #[test]
 fn logins_are_as_fresh_as_changes() {
-    let old =
-        [op(0, 1, create(1), done(5)), op(2, 3, update(2, None), done(6)), op(4, 5, login(1), Some(Told::LoggedIn))];
+    let old = [
+        op(0, 1, create(1), done(5)),
+        op(2, 3, update(2, None), done(6)),
+        op(4, 5, login(1), Some(UserReply::LoggedIn)),
+    ];
     assert_eq!(found(&old), ["linearizable"]);
     let disabled =
-        [op(0, 1, create(1), done(5)), op(2, 3, disable(2), done(6)), op(4, 5, login(2), Some(Told::LoggedIn))];
+        [op(0, 1, create(1), done(5)), op(2, 3, disable(2), done(6)), op(4, 5, login(2), Some(UserReply::LoggedIn))];
     assert_eq!(found(&disabled), ["linearizable"]);
-    let denied = [op(0, 1, create(1), done(5)), op(4, 5, login(1), Some(Told::Denied))];
+    let denied = [op(0, 1, create(1), done(5)), op(4, 5, login(1), Some(UserReply::Denied))];
     assert_eq!(found(&denied), ["linearizable"], "a refusal because the node lagged");
-    let meanwhile =
-        [op(0, 1, create(1), done(5)), op(2, 9, update(2, None), done(6)), op(4, 5, login(1), Some(Told::LoggedIn))];
+    let meanwhile = [
+        op(0, 1, create(1), done(5)),
+        op(2, 9, update(2, None), done(6)),
+        op(4, 5, login(1), Some(UserReply::LoggedIn)),
+    ];
     assert!(found(&meanwhile).is_empty());
 }
 

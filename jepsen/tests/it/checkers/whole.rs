@@ -1,7 +1,7 @@
 //! Tests the checks of events, repeated requests, exclusive uploads and balanced uploads on whole histories.
 
 use flotilla_jepsen::check::Findings;
-use flotilla_jepsen::check::judge::judge;
+use flotilla_jepsen::check::judge::check_history;
 use flotilla_jepsen::history::Recorder;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ fn history() -> History {
 
 impl History {
     fn of(&self, checker: &str) -> Findings {
-        let all = judge(&self.recorder.records(), Default::default()).unwrap();
+        let all = check_history(&self.recorder.records(), Default::default()).unwrap();
         all.into_iter().find(|one| one.checker.starts_with(checker)).unwrap()
     }
 
@@ -42,7 +42,7 @@ impl History {
         }
     }
 
-    fn put(&self, process: u64, workload: &str, content: u64) -> flotilla_jepsen::history::Open {
+    fn put(&self, process: u64, workload: &str, content: u64) -> flotilla_jepsen::history::OpenOperation {
         let asked = json!({"path": "/n", "content": content, "size": 100});
         self.recorder.invoke(process, &format!("{workload}.put"), asked)
     }
@@ -173,7 +173,7 @@ fn refusals_after_the_recovery_are_judged() {
             }));
         };
         later(&mut records, 5);
-        let all = judge(&records, Default::default()).unwrap();
+        let all = check_history(&records, Default::default()).unwrap();
         rules(&all.into_iter().find(|one| one.checker.starts_with("W10")).unwrap())
     };
     assert_eq!(with(true), ["D-slots"]);
