@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     fn startups(begin: usize, full: usize, per_source: usize) -> Arc<Startups> {
-        Startups::new(&StartupLimits { begin, percent: 30, full, per_source: per_source })
+        Startups::new(&StartupLimits { begin, percent: 30, full, per_source })
     }
 
     const DICE: u32 = 99;

@@ -1,6 +1,6 @@
 //! The node's side of quota accounting (protocol section 4 to rule 8.5).
 //!
-//! The ledger drives one quota engine ([`flotilla_book::Book`]) per account and epoch, and the engine holds the rules.
+//! The ledger drives one quota engine ([`flotilla_quota::Book`]) per account and epoch, and the engine holds the rules.
 //! The ledger also fences dead epochs and scans marked accounts. The node calls [`Ledger::reconcile`] after each
 //! applied batch.
 //!
@@ -44,10 +44,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flotilla_book::EngineKey;
-pub use flotilla_book::QuotaError;
 use flotilla_cluster::{Cluster, Lease, StateChange};
 use flotilla_model::{AccountId, Amount, Effect, LogIndex, SessionId, State, User, Username};
+use flotilla_quota::EngineKey;
+pub use flotilla_quota::QuotaError;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 

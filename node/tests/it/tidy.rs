@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
 const ORDER: [&str; 17] = [
     "flotilla-model",
-    "flotilla-book",
+    "flotilla-quota",
     "flotilla-proto",
     "flotilla-cluster",
     "flotilla-raft",
@@ -27,7 +27,7 @@ const ORDER: [&str; 17] = [
 /// The forbidden dependencies of each crate.
 const ABSENT: [(&str, &[&str]); 14] = [
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
-    ("flotilla-book", &["tokio", "rand", "tracing", "rustix"]),
+    ("flotilla-quota", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
     ("flotilla-cluster", &["openraft", "sled", "tonic"]),
     ("flotilla-raft", &["russh", "axum", "flotilla-vfs"]),

@@ -1,12 +1,12 @@
 //! Shared parts of the escrow, credit and scan models: log entries, and a process with its quota engine and its
 //! commands in flight.
 
-use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::{AccountCommand, CloseSession, CreditItem, Expire, OpenSession, Settle, SettleDead};
 use flotilla_model::{
     Account, AccountId, Amount, Command, CommandId, Envelope, Epoch, Limits, LogIndex, NodeId, SessionId, State,
     Username,
 };
+use flotilla_quota::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 
 use crate::logs::{LogCache, ToEnvelope, register, unnumbered};
 use crate::world::{USER, USER_AT};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use flotilla_book::{EngineKey, Event, QuotaEngine, Spender};
 use flotilla_cluster::Lease;
 use flotilla_model::{Account, LogIndex};
+use flotilla_quota::{EngineKey, Event, QuotaEngine, Spender};
 
 use super::charge_context::ChargeContext;
 use super::driver::Driver;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_book::{Action, ChargeAmount, Event, QuotaError};
 use flotilla_model::{Amount, Limits, LogIndex};
+use flotilla_quota::{Action, ChargeAmount, Event, QuotaError};
 use flotilla_vfs::GuardRef;
 use tokio::time::{Instant, sleep};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_book::Spender;
 use flotilla_model::Limits;
+use flotilla_quota::Spender;
 
 use super::driver::Driver;
 use super::progress::Progress;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
 use flotilla_model::level::CREDITS_BY_HANDLE;
 use flotilla_model::{Amount, CreditedInode, LogIndex};
+use flotilla_quota::Event;
 use flotilla_vfs::{CreditClaim, InodeName};
 
 use super::driver::Driver;

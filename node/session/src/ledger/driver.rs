@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use flotilla_book::{Action, EngineKey, Event, ProposalKind, QuotaEngine, QuotaError};
 use flotilla_cluster::Lease;
 use flotilla_model::Reply;
 use flotilla_model::command::AccountCommand;
+use flotilla_quota::{Action, EngineKey, Event, ProposalKind, QuotaEngine, QuotaError};
 use tokio::sync::{Notify, OnceCell, oneshot};
 
 use super::Inner;

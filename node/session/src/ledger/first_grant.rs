@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_book::{EngineKey, Event, INITIAL_PREFETCH};
 use flotilla_cluster::StateChange;
 use flotilla_model::{Amount, Effect, Session, SessionId, State, User};
+use flotilla_quota::{EngineKey, Event, INITIAL_PREFETCH};
 
 use super::Inner;
 

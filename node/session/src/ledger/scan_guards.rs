@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use flotilla_book::Event;
 use flotilla_model::LogIndex;
+use flotilla_quota::Event;
 
 use super::account::AccountHandle;
 use super::driver::Driver;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Action, Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settle};
+use flotilla_quota::{Action, Event, ProposalKind};
 
 use super::Inner;
 use super::driver::Driver;

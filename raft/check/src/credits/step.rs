@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Amount, CreditedInode, State};
+use flotilla_quota::{Event, ProposalKind};
 
 use super::{CreditsModel, Disk, FIRST_SIZE, ModelState, Operation, OperationKind, Phase, Step, Storage, Variant};
 use crate::quota::{Process, bytes, limits, row};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, SettleDead};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, Epoch, FirstGrant, Limits, NodeId, State};
+use flotilla_quota::{Event, ProposalKind};
 
 use super::{EscrowModel, ModelState, Phase, Step, Upload, Variant};
 use crate::quota::{ACCOUNT, ModelEntry, Process, bytes, limits, row};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Action, Event, ProposalKind, QuotaEngine};
 use flotilla_model::command::{AccountCommand, AccountSettlement, FenceReport, ScanBegin, ScanWalked, Settle};
 use flotilla_model::reply::{AccountOutput, AccountRefusal};
 use flotilla_model::{Amount, CommandOutput, Epoch, LiveScan, NodeId, State, WalkTotals};
+use flotilla_quota::{Action, Event, ProposalKind, QuotaEngine};
 
 use super::{
     ChargedSize, File, INITIAL_SIZE, LiveScanModel, ModelState, Operation, OperationKind, Phase, Place, ProcessStatus,

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_book::{Event, ProposalKind};
 use flotilla_model::command::{AccountCommand, CreditItem, FenceReport, ScanBegin, ScanCommit, SettleDead};
 use flotilla_model::reply::AccountOutput;
 use flotilla_model::{Amount, CommandOutput, CreditedInode, Epoch, NodeId, State};
+use flotilla_quota::{Event, ProposalKind};
 
 use super::{
     FIRST_GRANT, Guest, INITIAL_SIZE, IdleScanModel, Job, ModelState, ProcessStatus, REMOVED, Removal, Scanner, Step,

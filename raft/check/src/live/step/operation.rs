@@ -1,8 +1,8 @@
 //! The steps of a client's operation: notify the quota engine, change the disk, and notify the engine again.
 
-use flotilla_book::Event;
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Amount, CreditedInode, State};
+use flotilla_quota::Event;
 
 use super::super::{
     File, LiveScanModel, ModelState, Operation, OperationKind, OperationRef, Phase, Place, UPLOADED, Variant,

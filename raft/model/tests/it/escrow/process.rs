@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::*;
 use flotilla_model::*;
+use flotilla_quota::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadStage {

@@ -1,8 +1,8 @@
 //! Epochs that end: crashes, freezes, registrations, fences, late settlements.
 
-use flotilla_book::{Action, Event};
 use flotilla_model::command::*;
 use flotilla_model::*;
+use flotilla_quota::{Action, Event};
 
 use super::super::process::*;
 use super::{Game, NODES};

@@ -2,8 +2,8 @@
 //!
 //! Each operation has a step in which it has reached the disk but has not completed.
 
-use flotilla_book::{Action, Event};
 use flotilla_model::*;
+use flotilla_quota::{Action, Event};
 
 use super::super::process::*;
 use super::Game;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_book::ProposalKind;
 use flotilla_model::command::*;
 use flotilla_model::event::EventKind;
 use flotilla_model::*;
+use flotilla_quota::ProposalKind;
 
 use super::super::process::*;
 use super::{Game, NODES};

@@ -1,8 +1,8 @@
 //! Carries commands and replies between the quota engines and the log, with repeated deliveries.
 
-use flotilla_book::{Action, Event, ProposalKind};
 use flotilla_model::command::*;
 use flotilla_model::*;
+use flotilla_quota::{Action, Event, ProposalKind};
 
 use super::super::process::*;
 use super::Game;

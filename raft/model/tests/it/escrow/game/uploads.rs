@@ -1,8 +1,8 @@
 //! Simulates a running process's sessions, uploads, captures and waiter updates.
 
-use flotilla_book::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 use flotilla_model::command::*;
 use flotilla_model::*;
+use flotilla_quota::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spender};
 
 use super::super::process::*;
 use super::Game;
