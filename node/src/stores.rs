@@ -1,7 +1,8 @@
 //! Opens storages on S3, Swift and Tahoe-LAFS, and adds encryption to any storage. Errors have the form `key: reason`.
 //!
 //! A user's `filesystem` is a sealed secret, stored separately from the user record. The user's home holds a digest of
-//! its location. Only this module reads the secret. The API and the core use it through `Filesystems` and `UserStorageFactory`.
+//! its location. Only this module reads the secret. The API and the core use it through `Filesystems` and
+//! `UserStorageFactory`.
 
 mod address_filter;
 mod filesystem;

@@ -15,7 +15,8 @@ use crate::kind::bcrypt;
 use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
 
-/// The memory threshold for large hashes. Only [`MAX_CONCURRENT_LARGE`] of them run concurrently, whatever the worker count.
+/// The memory threshold for large hashes. Only [`MAX_CONCURRENT_LARGE`] of them run concurrently, whatever the worker
+/// count.
 const LARGE_BYTES: u64 = 32 << 20;
 const MAX_CONCURRENT_LARGE: usize = 2;
 

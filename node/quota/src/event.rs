@@ -62,7 +62,7 @@ pub enum Event<'a> {
     EndMove { shrinks: bool, state: &'a State },
     /// An in-place write begins.
     BeginWrite,
-    /// An in-place write has ended. The index is the value that `Book::last_scan` had when it began.
+    /// An in-place write has ended. The index is the value that `QuotaEngine::last_scan` had when it began.
     EndWrite(LogIndex),
     /// The wait that [`Action::AwaitWrites`] started is over.
     WritesAwaited(LogIndex),
@@ -89,7 +89,8 @@ pub enum Action {
     Decided { upload: u64, outcome: Result<(), QuotaError> },
     /// The driver must propose the command, and then deliver [`Event::Replied`].
     Propose(ProposalKind, AccountCommand),
-    /// The driver must propose this settlement as an [`ProposalKind::Settlement`]. It may batch it with those of other engines.
+    /// The driver must propose this settlement as an [`ProposalKind::Settlement`]. It may batch it with those of other
+    /// engines.
     Settle(AccountSettlement),
     /// The driver must deliver [`Event::Settle`], either at once or with its next batch.
     SettlementDue { at_once: bool },

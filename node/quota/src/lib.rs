@@ -3,8 +3,8 @@
 //! The Raft log reserves quota for a node in grants. The node charges uploads to these grants without a round trip, and
 //! later reports the result in settlements. "Room" means an amount of quota, in bytes and files.
 //!
-//! [`QuotaEngine::on`] takes an [`Event`] and returns the [`Action`]s that its caller, the driver, must carry out. The engine
-//! has no clock, lock or task. The ledger in `node/session` drives it in production. The model checker and the
+//! [`QuotaEngine::on`] takes an [`Event`] and returns the [`Action`]s that its caller, the driver, must carry out. The
+//! engine has no clock, lock or task. The ledger in `node/session` drives it in production. The model checker and the
 //! randomized tests drive the same code.
 
 mod captures;

@@ -124,7 +124,7 @@ impl UnsettledUsage {
         self.touch();
     }
 
-    /// Undoes `Room::adopt_ungranted` for room that has since been published or returned.
+    /// Undoes `ReservedQuota::adopt_ungranted` for room that has since been published or returned.
     pub(crate) fn disown(&mut self, left: &mut Amount) {
         let part = take_part(self.stored.entry(Some(Limits::NONE)).or_default(), left);
         *self.stored.entry(None).or_default() += part;

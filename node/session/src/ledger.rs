@@ -1,6 +1,7 @@
 //! The node's side of quota accounting (protocol section 4 to rule 8.5).
 //!
-//! The ledger drives one quota engine ([`flotilla_quota::Book`]) per account and epoch, and the engine holds the rules.
+//! The ledger drives one quota engine ([`flotilla_quota::QuotaEngine`]) per account and epoch. The engine holds
+//! the rules.
 //! The ledger also fences dead epochs and scans marked accounts. The node calls [`Ledger::reconcile`] after each
 //! applied batch.
 //!
@@ -14,11 +15,11 @@
 //!    discarded at once.
 //! 4. It calls [`Charge::publish`] after publishing an upload, or after each write that grew a file in place. It calls
 //!    [`Charge::give_back`] after unlinking a staged file.
-//! 5. It calls [`AccountHandle::begin_capture`] before capturing a file, and [`CaptureGuard::measure_now`] before measuring
-//!    it. Then it calls [`CaptureGuard::credit`], or [`CaptureGuard::hold`] if the file is open on this node. If the file
-//!    earns no credit, it drops the guard, and calls [`AccountHandle::mark`] if usage is over-counted.
-//! 6. It reports operations that a scan can miss, with [`AccountHandle::begin_rename`], [`AccountHandle::begin_shrink`] and
-//!    [`AccountHandle::begin_in_place_write`].
+//! 5. It calls [`AccountHandle::begin_capture`] before capturing a file, and [`CaptureGuard::measure_now`] before
+//!    measuring it. Then it calls [`CaptureGuard::credit`], or [`CaptureGuard::hold`] if the file is open on this node.
+//!    If the file earns no credit, it drops the guard, and calls [`AccountHandle::mark`] if usage is over-counted.
+//! 6. It reports operations that a scan can miss, with [`AccountHandle::begin_rename`], [`AccountHandle::begin_shrink`]
+//!    and [`AccountHandle::begin_in_place_write`].
 //! 7. It calls [`AccountHandle::leave`] after all jobs and charges have ended, and before `CloseSession`.
 
 mod account;
@@ -186,8 +187,8 @@ impl Ledger {
         Ledger { inner }
     }
 
-    /// Takes in a newly applied state, and queues the changed accounts. `NodeCallbacks::reconcile` calls it, so it must return
-    /// quickly.
+    /// Takes in a newly applied state, and queues the changed accounts. `NodeCallbacks::reconcile` calls it, so it must
+    /// return quickly.
     pub fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         self.inner.take_first_grants(state, changed);
         match changed {

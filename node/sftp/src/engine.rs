@@ -49,7 +49,8 @@ pub trait InlineSink: Send {
 pub trait ReplySink: Send + Sync + 'static {
     /// Waits until the reply, which must stay contiguous on the channel, is accepted.
     async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed>;
-    /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after [`FeedResult::Close`].
+    /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after
+    /// [`FeedResult::Close`].
     async fn close(&self, reason: CloseReason);
 }
 

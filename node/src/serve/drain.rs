@@ -26,7 +26,8 @@ const BALANCER_DELAY: Duration = Duration::from_secs(3);
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(30);
 
 impl RunningNode {
-    /// Lets transfers finish and stops the node. `signals` counts the stop signals so far. The second one cuts transfers.
+    /// Lets transfers finish and stops the node. `signals` counts the stop signals so far. The second one cuts
+    /// transfers.
     pub(super) async fn drain(mut self, config: &Config, stop: &mut StopSignals, signals: u32) -> Result<()> {
         let node = self.services.identity.member.node;
         tracing::info!(sender = "node", node, "draining");

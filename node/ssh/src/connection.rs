@@ -219,7 +219,8 @@ async fn end_inactive(
     outcome
 }
 
-/// Waits until a drain has begun and this connection has no open file, no running job and no traffic for [`DRAIN_IDLE_TIME`].
+/// Waits until a drain has begun and this connection has no open file, no running job and no traffic for
+/// [`DRAIN_IDLE_TIME`].
 async fn drained(peer: &Peer) {
     peer.shared.drain.cancelled().await;
     let mut moved = peer.stream.bytes_transferred();

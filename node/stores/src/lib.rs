@@ -1,7 +1,7 @@
 //! Storage on S3, Swift and Tahoe-LAFS (protocol section 13).
 //!
-//! [`ObjectStorage`] implements the protocol's rules on top of the [`Store`] trait. [`EncryptedStorage`] adds encryption to
-//! any storage, including local folders.
+//! [`ObjectStorage`] implements the protocol's rules on top of the [`Store`] trait. [`EncryptedStorage`] adds
+//! encryption to any storage, including local folders.
 
 mod call;
 mod encrypted;

@@ -184,7 +184,8 @@ pub trait Root: Send + Sync + 'static {
     fn objects(&self) -> Option<&dyn crate::ObjectOps> {
         None
     }
-    /// Returns whether stored files are changed through [`UploadStart::Version`] instead of in place (protocol rule 13.6).
+    /// Returns whether stored files are changed through [`UploadStart::Version`] instead of in place (protocol rule
+    /// 13.6).
     fn has_versions(&self) -> bool {
         self.objects().is_some()
     }

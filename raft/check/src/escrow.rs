@@ -3,7 +3,7 @@
 //! Properties: the stored bytes never exceed the limit or the counted bytes. At quiescence the usage is exact. As many
 //! uploads succeed as the shortage rules promise, and none waits forever.
 //!
-//! Product code: `State::apply`, and `Book::on` for all of a node's decisions.
+//! Product code: `State::apply`, and `QuotaEngine::on` for all of a node's decisions.
 //!
 //! Bounds: each upload has up to three pipelined writes, in any order. [`Budget`] limits repeats, timeouts and node
 //! deaths. Message loss, delay, reordering and replica lag are unbounded.

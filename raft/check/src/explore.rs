@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-/// Implements the common part of `Model`. The types `ModelState` and `Step` must be in scope, and so must a module `step` with
-/// the initial state and the transitions.
+/// Implements the common part of `Model`. The types `ModelState` and `Step` must be in scope, and so must a module
+/// `step` with the initial state and the transitions.
 macro_rules! impl_transitions {
     () => {
         type State = ModelState;

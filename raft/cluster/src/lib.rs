@@ -185,7 +185,7 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Proposes a command and waits until it is applied **on this node**. Retries under the same id within `deadline`.
     ///
-    /// The admin API passes [`CommandId::Request`]. A node's own commands go through `submit_owed`.
+    /// The admin API passes [`CommandId::Request`]. A node's own commands go through `submit_with_retry`.
     async fn submit(
         &self,
         id: CommandId,
@@ -227,8 +227,8 @@ pub trait Cluster: Send + Sync + 'static {
         Err(ManageError::Refused(format!("node {node} has no process to drain")))
     }
 
-    /// Calls [`NodeCallbacks::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an older
-    /// version.
+    /// Calls [`NodeCallbacks::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an
+    /// older version.
     async fn storages(
         &self,
         _node: NodeId,
@@ -253,8 +253,8 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Calls [`NodeCallbacks::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs an
-    /// older version.
+    /// Calls [`NodeCallbacks::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs
+    /// an older version.
     async fn last_requests(&self, _node: NodeId, _deadline: std::time::Duration) -> Option<Vec<LastRequest>> {
         None
     }

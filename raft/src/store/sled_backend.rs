@@ -33,8 +33,8 @@ const KEY_PURGED: &[u8] = b"p";
 /// 138 ms.
 const PURGE_SLICE: usize = 512;
 
-/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes. `SledStore::preallocate`
-/// preallocates it. The log moves into a new store when a quarter is left.
+/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes.
+/// `SledStore::preallocate` preallocates it. The log moves into a new store when a quarter is left.
 #[derive(Clone, Copy, Debug)]
 pub struct SpaceBudget {
     pub floor: u64,

@@ -12,7 +12,8 @@ use crate::history::{Kind, Operation, Record};
 const CLOSE_GRACE: u64 = 1_000_000_000;
 /// How long a slot may stay taken after a dropped connection or a fault. This covers the lease, the probe and the wait.
 const LOST_GRACE: u64 = 20_000_000_000;
-/// Like [`LOST_GRACE`], once all nodes are ready. No old lease remains then, so the connection is only probed and closed.
+/// Like [`LOST_GRACE`], once all nodes are ready. No old lease remains then, so the connection is only probed and
+/// closed.
 const RECOVERED_GRACE: u64 = 8_000_000_000;
 
 /// The observations of one user.

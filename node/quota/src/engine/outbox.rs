@@ -268,8 +268,8 @@ impl QuotaEngine {
     }
 }
 
-/// Returns whether a settlement would unpin at least [`MAX_PINNED_NAMES`] credited names. Names credited after a running
-/// capture began do not count. They stay pinned, so they would cause endless settlements.
+/// Returns whether a settlement would unpin at least [`MAX_PINNED_NAMES`] credited names. Names credited after a
+/// running capture began do not count. They stay pinned, so they would cause endless settlements.
 fn pins_many_names(row: &Account, holder: &Holder, through: LogIndex) -> bool {
     let passed = row.credited.values().filter(|index| (holder.settled_through + 1..=through).contains(index));
     row.credited.len() >= MAX_PINNED_NAMES && passed.count() >= MAX_PINNED_NAMES

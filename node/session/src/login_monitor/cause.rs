@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// The category of a refusal. Its [`RefusalCause::as_str`] appears in the admin API and in log lines, and must not change.
+/// The category of a refusal. Its [`RefusalCause::as_str`] appears in the admin API and in log lines, and must not
+/// change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalCause {
     Disabled,

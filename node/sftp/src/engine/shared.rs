@@ -101,8 +101,8 @@ impl State {
         }
     }
 
-    /// Ends the session from within a job, and closes the channel. For an inline job, `feed` returns `FeedResult::Close`
-    /// instead.
+    /// Ends the session from within a job, and closes the channel. For an inline job, `feed` returns
+    /// `FeedResult::Close` instead.
     pub fn end_and_close(&mut self, reason: CloseReason, next: &mut DeferredEffects) {
         if self.close_reason.is_none() {
             next.close = (!self.is_inline).then(|| reason.clone());

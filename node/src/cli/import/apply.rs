@@ -89,8 +89,8 @@ async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::Im
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
 }
 
-/// Sends the plan's entries for `step`, and returns up to [`MAX_NAMED_USERS`] users whose entries are stale. Before the show
-/// step, it stops after the first batch that has one.
+/// Sends the plan's entries for `step`, and returns up to [`MAX_NAMED_USERS`] users whose entries are stale. Before the
+/// show step, it stops after the first batch that has one.
 async fn send(
     plan: &Plan,
     link: &mut RetryingClient,

@@ -49,7 +49,8 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     Ok(Output::preformatted(value, text))
 }
 
-/// Returns up to [`MAX_JSON_ROWS`] rows, ordered by verdict with refusals first. Rows with a reason precede those without.
+/// Returns up to [`MAX_JSON_ROWS`] rows, ordered by verdict with refusals first. Rows with a reason precede those
+/// without.
 fn most_urgent(plan: &Plan) -> Result<Vec<Value>> {
     let mut kept = BTreeMap::new();
     for (place, entry) in plan.entries(&[])?.enumerate() {

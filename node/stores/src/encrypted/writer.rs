@@ -14,7 +14,8 @@ use crate::memory::MemoryBudget;
 use crate::part::{Part, TOO_MANY_GAPS};
 
 const ALREADY_SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
-/// The maximum number of partly written blocks (16 MiB). [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB) applies while the memory budget is full.
+/// The maximum number of partly written blocks (16 MiB). [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB) applies while the
+/// memory budget is full.
 const MAX_OPEN_BLOCKS: usize = 256;
 const MAX_OPEN_BLOCKS_LOW_MEMORY: usize = 16;
 const MAX_RUNS: usize = 1024;

@@ -12,8 +12,8 @@ use crate::memory::MemoryBudget;
 use crate::store::{Conditions, INTERNAL_DIR, Listing, Object, Store, split};
 
 const MAX_KEY_BYTES: usize = 1024;
-/// The maximum number of pages that [`ObjectRoot::peek`] reads. A bucket with many deleted versions may return empty pages
-/// before the last one.
+/// The maximum number of pages that [`ObjectRoot::peek`] reads. A bucket with many deleted versions may return empty
+/// pages before the last one.
 const MAX_PEEK_PAGES: usize = 100;
 
 /// The settings that all kinds of store have in common.

@@ -96,7 +96,7 @@ pub(super) fn lstat_cached(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> 
     }
 }
 
-/// Runs `fstat` with the birth time, for a file's identity, kind and mode. Use `measure` for its size and link count.
+/// Runs `fstat` with the birth time, for a file's identity, kind and mode. `fstat_fresh` gives size and link count.
 pub(super) fn stat_of(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, statx_mask()))
 }

@@ -119,7 +119,8 @@ pub enum ImportState {
     DeletedByHand,
     MadeByHand,
     OfSource(Name),
-    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a [`UndoRecord`].
+    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a
+    /// [`UndoRecord`].
     TakenOver(Box<UndoRecord>),
 }
 

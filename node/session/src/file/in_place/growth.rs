@@ -38,8 +38,8 @@ impl<'a> Growth<'a> {
         Growth::up_to(mount, work, file, inode, end).await.map(Some)
     }
 
-    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::begin_in_place_write` from before
-    /// this call until the growth is stored.
+    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::begin_in_place_write` from
+    /// before this call until the growth is stored.
     pub async fn up_to(
         mount: &Mount,
         work: &Work,

@@ -54,7 +54,7 @@ fn begin(model: &LiveScanModel, s: &mut ModelState, node: usize, kind: Operation
 }
 
 /// Begins a write in place and charges its growth. The charged size is read again after a scan. Mirrors
-/// `Session::charge_growth`.
+/// `Growth::up_to`.
 fn write(model: &LiveScanModel, s: &mut ModelState, node: usize, to: i64) -> OperationRef {
     let last = s.processes[node].engine.last_scan();
     if model.variant != Variant::SilentOldWrite {
