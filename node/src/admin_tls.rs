@@ -31,8 +31,10 @@ pub fn load(config: &Config) -> Result<Option<TlsMaterial>> {
     }))
 }
 
-/// Like [`load`], but fails if the operator's certificate is outside its validity period. Use it where the running
-/// configuration can stay in effect. The node's certificate is not checked, because it renews automatically.
+/// Like [`load`], but fails if the certificate in `admin.tls.certificate_file` is expired or not yet valid. Use it
+/// where a failure leaves the node running, as in a configuration reload.
+///
+/// A certificate issued by the cluster's CA is not checked, because the node renews it automatically.
 pub fn load_valid(config: &Config) -> Result<Option<TlsMaterial>> {
     let material = load(config)?;
     if let (Some(material), Some(file)) = (&material, operator_certificate_file(config)) {

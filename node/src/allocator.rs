@@ -5,10 +5,13 @@ use std::time::Duration;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The interval between dummy allocations. mimalloc retains freed memory for a second, for reuse by running transfers.
-/// It releases the memory only on a later allocation, which an idle node may never make.
+/// The interval between the dummy allocations that make mimalloc return freed memory to the system.
+///
+/// mimalloc retains freed memory for a second, for reuse by running transfers. It releases the memory only during a
+/// later allocation, which an idle node may never make.
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
-/// The size of a dummy allocation. It exceeds any block that a thread has cached.
+/// The size of the dummy allocation that makes mimalloc release freed memory. It is too large to be served from a
+/// thread's cache.
 const DUMMY_ALLOCATION_BYTES: usize = 1 << 20;
 
 /// Starts a thread that allocates periodically, so that freed memory is released.

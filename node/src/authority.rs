@@ -87,7 +87,8 @@ impl ClusterAuthority {
         Ok(())
     }
 
-    /// Checks that the join token exists. Callers are unauthenticated, so an unknown secret must not cause a log entry.
+    /// Checks that the request's join token exists, without writing to the Raft log. Joining nodes are unauthenticated,
+    /// so a wrong token must not be able to grow the log.
     async fn known_token(&self, request: &JoinRequest) -> Result<(), JoinResponse> {
         let hash: [u8; 32] = Sha256::digest(&request.secret).into();
         let known = || {
@@ -145,8 +146,9 @@ impl ClusterAuthority {
     }
 }
 
-/// Returns notes about the voters once the new node has caught up. Raft's membership lags slightly behind the node
-/// table.
+/// Returns advice for the operator if the join leaves an odd number of voters plus one node without a vote.
+///
+/// `nodes` already counts the joining node. `voters` comes from Raft's membership, which is updated slightly later.
 fn after_join(voters: usize, nodes: usize) -> Vec<String> {
     match (voters % 2, nodes.saturating_sub(voters)) {
         (1, 1) => voter_notes(voters, 1),

@@ -18,7 +18,7 @@ pub const HOST_KEYS: &str = "ssh-host-keys";
 /// The name of the secret that holds the key of the cluster's CA.
 pub const CA_KEY: &str = "ca-key";
 
-/// The lifetime of the initial join tokens. `dev` starts its nodes within a minute.
+/// The lifetime of the join tokens with which `flotilla dev` adds nodes to a new cluster. It uses them within a minute.
 const JOIN_TOKEN_MS: u64 = 10 * 60 * 1_000;
 
 /// The name of a cluster's first admin token, and the default of `token reset`.
@@ -40,7 +40,8 @@ pub struct Bootstrap {
     /// The hexadecimal SHA-256 hashes of the join tokens that `dev` uses for its other nodes.
     #[serde(default)]
     pub join_tokens: Vec<String>,
-    /// The name and the hexadecimal sealed bytes of each secret, in submission order.
+    /// The cluster's initial secrets, as pairs of name and hex-encoded ciphertext. They are written to the log in this
+    /// order.
     pub secrets: Vec<(String, String)>,
 }
 
@@ -63,7 +64,8 @@ impl Bootstrap {
         }
     }
 
-    /// Applies the bootstrap file, if it exists. Then removes it, so that later starts do not wait for a quorum here.
+    /// Sets up the cluster from the bootstrap file, if that exists. Setup may wait for a quorum, so the file is then
+    /// removed to spare later starts that wait.
     pub async fn apply_once(file: &Path, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let Some(bootstrap) = Bootstrap::load(file)? else { return Ok(()) };
         bootstrap.apply(cluster).await?;
@@ -74,9 +76,11 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// Sets up the cluster unless that was done. The host keys are submitted last, because they mark completion.
+    /// Writes the initial tokens, demo user and secrets to the log, unless the cluster is already set up. The host keys
+    /// go last, because their presence shows that setup has finished.
     ///
-    /// Waits indefinitely for a quorum. Without one, a restarted founder cannot know whether setup has finished.
+    /// Waits indefinitely for a quorum, because a restarted node cannot otherwise know whether its earlier setup
+    /// finished.
     async fn apply(&self, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let mut applied = cluster.applied();
         loop {
@@ -141,7 +145,7 @@ async fn submit(cluster: &Arc<dyn Cluster>, command: Command) -> Result<()> {
     }
 }
 
-/// Generates host keys, encoded for the log but not yet sealed.
+/// Generates SSH host keys and returns them as concatenated, unencrypted OpenSSH private keys.
 pub fn new_host_keys() -> Result<Vec<u8>> {
     Ok(flotilla_ssh::generate_host_keys()?.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect())
 }

@@ -226,7 +226,7 @@ impl Default for LogSection {
     }
 }
 
-/// A configuration with the origin of each value.
+/// A parsed configuration, and the file, variable or flag that set each value.
 #[derive(Debug)]
 pub struct LoadedConfig {
     pub config: Config,
@@ -250,7 +250,8 @@ impl ConfigArgs {
         ConfigArgs { config: file.to_owned(), set: Vec::new() }
     }
 
-    /// Merges all layers and validates the values. Files that the configuration names are not checked.
+    /// Merges the configuration files, environment variables and `--set` flags, and validates the values. Does not
+    /// check the files that those values point to.
     pub fn load(&self) -> Result<LoadedConfig> {
         let environment = std::env::vars().filter(|(name, _)| name.starts_with("FLOTILLA_") && name.contains("__"));
         load(&self.config, environment, &self.set)

@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The descriptors per connection: its socket, its root folder, and sometimes an open file.
+/// The number of file descriptors budgeted per connection: the socket, the user's home folder, and one open file.
 const PER_CONNECTION: u64 = 3;
 const PER_NODE: u64 = 256;
 

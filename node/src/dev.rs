@@ -22,7 +22,8 @@ use crate::join_token::JoinToken;
 use crate::secrets::{random_text, write_secret};
 use ports::Ports;
 
-/// The file with the other nodes' join tokens. It is removed once all have joined.
+/// The name of the file that holds a join token for each node after the first. It is removed once all nodes have
+/// joined.
 const JOIN_TOKENS: &str = "join.tokens";
 /// The shell script that points `flotilla` at this cluster when sourced.
 const SHELL_ENV_FILE: &str = "env";
@@ -97,7 +98,7 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     Ok(())
 }
 
-/// Joins the other nodes through the normal join call, with the tokens from the first node's bootstrap file.
+/// Joins every node after the first to the cluster, as `flotilla join` would, with the tokens in [`JOIN_TOKENS`].
 async fn join_others(arguments: &DevArgs, dir: &Path, first: &mut [Child]) -> Result<()> {
     let tokens = dir.join(JOIN_TOKENS);
     let Ok(text) = std::fs::read_to_string(&tokens) else { return Ok(()) };
@@ -350,7 +351,8 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
     println!("shell:    . {}   (`flotilla` and its settings, in another terminal)", quoted(&dir.join(SHELL_ENV_FILE)));
 }
 
-/// Writes the shell settings that the documentation's commands assume.
+/// Writes a shell script that sets `PATH`, `FLOTILLA_ENDPOINT` and `FLOTILLA_TOKEN` for this cluster. The
+/// documentation's examples rely on these variables.
 fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Result<()> {
     let programs = binary.parent().context("a program lies in a folder")?;
     let text = format!(

@@ -17,9 +17,10 @@ use payload::HookPayload;
 
 pub use self::locator::FileLocator;
 
-/// The maximum number of concurrent synchronous calls. The wait for a permit counts towards the timeout.
+/// The maximum number of concurrent hook calls that a client waits for. Further calls queue, and their time in the
+/// queue counts toward the hook's timeout.
 const MAX_SYNC_CALLS: usize = 128;
-/// The delays between retries of an asynchronous action that did not reach the hook.
+/// The delays before each retry of a background hook call. Only calls that did not reach the hook are retried.
 const RETRY_DELAYS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
 
 #[derive(Debug)]
@@ -31,7 +32,7 @@ struct HookCaller {
     permits: Semaphore,
 }
 
-/// An error context that marks failures in which the hook certainly did not act.
+/// A marker attached to an error if the hook certainly did not process the call, so that a retry is safe.
 #[derive(Debug)]
 struct DeliveryFailure;
 

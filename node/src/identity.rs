@@ -28,19 +28,19 @@ pub struct Member {
     pub node: u64,
     /// Whether this node created the cluster.
     pub founder: bool,
-    /// The members listed in the join response.
+    /// The cluster's members at the time this node joined. `None` on the node that created the cluster.
     pub roster: Option<Roster>,
     pub voucher: Option<Voucher>,
 }
 
-/// An identity that is about to be written.
+/// The certificates, keys and membership data of a new node, to be written to its data folder.
 pub struct NewIdentity {
     pub member: Member,
     pub ca_pem: String,
     pub certificate_pem: String,
     pub key_pem: String,
     pub cluster_keys: String,
-    /// The content of the bootstrap file, for the founder only.
+    /// The JSON with a new cluster's initial tokens and secrets. Only the node that creates the cluster has it.
     pub bootstrap: Option<String>,
 }
 

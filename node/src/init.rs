@@ -25,9 +25,10 @@ use crate::secrets::{Keyring, new_cluster_key, random_text};
 const JOINING_KEY: &str = "joining.key";
 /// The example configuration that the package installs.
 const EXAMPLE: &str = "/usr/share/doc/flotilla/examples/flotilla.toml";
-/// The free space required before a token is used, for the first log segments and snapshots.
+/// The free disk space that a node needs for its first log segments and snapshots. `join` checks it before spending the
+/// single-use token.
 const MIN_FREE_BYTES: usize = 4 << 20;
-/// How long a join retries its contacts in turn. An election takes a second or two.
+/// How long `join` keeps retrying the cluster's nodes. This outlasts a leader election, which takes a second or two.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -92,7 +93,8 @@ impl JoinArgs {
 }
 
 impl MachineArgs {
-    /// Loads the configuration file, or builds a new one from the options. The flag is true for a new one.
+    /// Loads the configuration file or, if it does not exist, builds a configuration from the command-line options. The
+    /// returned `bool` is true in the second case.
     fn config(&self) -> Result<(Config, bool)> {
         let options = self.data.is_some()
             || self.name.is_some()
@@ -331,7 +333,8 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
     Ok(welcome)
 }
 
-/// Sends the request to each contact in turn, until one admits the node or refuses it definitively.
+/// Sends the join request to each address in `contacts` in turn, until this node is admitted, is permanently refused,
+/// or [`JOIN_TIMEOUT`] passes.
 async fn request_join(token: &JoinToken, contacts: &[String], request: JoinRequest) -> Result<Welcome> {
     ensure!(!contacts.is_empty(), "the token names no address: give one with --contact HOST:PORT");
     let end = tokio::time::Instant::now() + JOIN_TIMEOUT;
@@ -368,8 +371,8 @@ async fn request_join(token: &JoinToken, contacts: &[String], request: JoinReque
     }
 }
 
-/// Loads or creates the node's key. It is stored before the first request, since a used token accepts only the same
-/// key.
+/// Loads or creates the joining node's private key. The key is saved before the first join request, because a retry
+/// with the same token must present the same key.
 fn joining_key(data: &Path) -> Result<String> {
     let file = data.join(JOINING_KEY);
     if let Ok(kept) = std::fs::read_to_string(&file)
@@ -382,7 +385,7 @@ fn joining_key(data: &Path) -> Result<String> {
     Ok(made)
 }
 
-/// Checks for free disk space, so that a full disk does not waste a token.
+/// Checks for free disk space, so that a join does not spend its single-use token and then fail on a full disk.
 fn check_free_space(data: &Path) -> Result<()> {
     let file = data.join("room.tmp");
     let written = std::fs::File::create(&file).and_then(|mut out| {

@@ -13,7 +13,7 @@ use crate::readiness::NodeReadiness;
 
 /// The interval for polling the node's readiness.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A status is logged once it has lasted this long.
+/// How long a change in the node's readiness must last before it is logged.
 const LOG_DELAY: Duration = Duration::from_secs(3);
 
 /// Whether READY was sent. It is global because a process has one notification socket.

@@ -6,13 +6,15 @@ use anyhow::Result;
 
 use crate::config::service_user;
 
-/// Runs `work`. For root, it runs as the owner of the folder, or of its nearest existing ancestor.
+/// Runs `work`. If the process is root, `work` runs as the owner of `data`, or of the nearest existing parent if `data`
+/// does not exist yet.
 pub fn run<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let there = data.ancestors().find(|folder| folder.exists()).unwrap_or(data);
     service_user::run_as_owner(there, work)?
 }
 
-/// Like [`run`], for a future. It runs on a new runtime whose threads also belong to the owner.
+/// Runs a future to completion on a new runtime. If the process is root, the runtime's threads run as the owner of
+/// `data`, as in [`run`].
 pub fn block_on<T: Send>(data: &Path, work: impl Future<Output = Result<T>> + Send) -> Result<T> {
     std::thread::scope(|threads| {
         let acting = threads.spawn(|| run(data, || crate::runtime()?.block_on(work)));

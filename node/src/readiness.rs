@@ -8,7 +8,8 @@ use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_session::Core;
 
-/// The lease time that a ready node must have left. With less, renewals are overdue.
+/// The minimum time left on the node's lease, its right to serve sessions, for the node to report ready. Less time
+/// means that lease renewals are overdue.
 const MIN_LEASE_MS: u64 = TTL_MS / 3;
 /// The maximum number of unapplied log entries on a ready node.
 const MAX_LAG_ENTRIES: u64 = 5_000;
@@ -23,8 +24,8 @@ pub struct NodeReadiness {
 }
 
 impl NodeReadiness {
-    /// Returns a one-line reason why the node is not ready, or `None` if it is. The line has no counters, so it changes
-    /// only with the situation.
+    /// Returns a one-line reason why the node is not ready, or `None` if it is ready. The line contains no changing
+    /// numbers, so callers can compare lines to detect a new reason.
     pub fn waits_for(&self) -> Option<String> {
         if self.reasons().is_empty() {
             return None;

@@ -20,8 +20,8 @@ pub const RELOADABLE: [&str; 7] = [
     "sftp.idle_timeout",
     "sftp.max_connections",
 ];
-/// The prefix of the keys that are reloadable if TLS was on at startup. Their files are reread even if the paths are
-/// unchanged.
+/// The prefix of the admin listener's TLS keys, which can be reloaded only if TLS was enabled at startup. Each reload
+/// rereads the certificate and key files, even if their paths are unchanged.
 const TLS_PREFIX: &str = "admin.tls.";
 
 /// The configuration currently in effect.
@@ -44,7 +44,8 @@ impl RunningConfig {
         *self.config.lock() = config;
     }
 
-    /// Runs `work` on the blocking pool, excluding reloads and other calls of this method.
+    /// Runs `work` on the blocking pool under a lock, so that configuration reloads and certificate renewals never
+    /// overlap.
     pub async fn apply<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
         let turn = Arc::clone(&self.apply_lock).lock_owned().await;
         let done = tokio::task::spawn_blocking(move || {

@@ -1,7 +1,8 @@
-//! The cluster key: secrets are sealed with it before they enter the log. One 0600 file per node.
+//! The cluster key, which encrypts ("seals") secrets before they enter the Raft log. Each node stores the key in a file
+//! with mode 0600.
 //!
-//! Removing a node creates a new key. A majority of the members gets it first, and then one command seals all secrets
-//! again.
+//! Removing a node rotates the key. The new key is first sent to a majority of the members, and then one log entry
+//! replaces all secrets with re-encrypted copies.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -18,14 +19,15 @@ use crate::identity::replace_private;
 /// A 32-byte key that seals the secrets in the log.
 struct ClusterKey(LessSafeKey);
 
-/// A node's cluster keys, oldest first. The newest seals. All are tried for opening, since reads continue during a
-/// rotation.
+/// The current and former cluster keys of a node, oldest first. Encryption uses the newest key. Decryption tries all
+/// keys, because secrets are still read during a key rotation.
 pub struct Keyring {
     file: PathBuf,
     keys: RwLock<Vec<(String, ClusterKey)>>,
 }
 
-/// The number of keys retained. Each node removal adds one, and the oldest are long out of use when they are dropped.
+/// The maximum number of cluster keys that a node retains. A key is added only when a node is removed, so a key dropped
+/// at this limit has long been unused.
 const MAX_KEYS: usize = 256;
 
 /// Generates a cluster key, in hexadecimal.
@@ -42,7 +44,8 @@ impl Keyring {
         Ok(Keyring { file: file.to_owned(), keys: RwLock::new(keys) })
     }
 
-    /// Creates a keyring without a file, for sealing secrets before the node exists.
+    /// Creates an in-memory keyring from hexadecimal keys, one per line. It can encrypt secrets before the node's key
+    /// file exists.
     pub fn of(text: &str) -> Result<Keyring> {
         Ok(Keyring { file: PathBuf::new(), keys: RwLock::new(parse_keys(text)?) })
     }

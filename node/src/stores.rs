@@ -1,8 +1,8 @@
 //! Opens storages on S3, Swift and Tahoe-LAFS, and adds encryption to any storage. Errors have the form `key: reason`.
 //!
-//! A user's `filesystem` is a sealed secret, stored separately from the user record. The user's home holds a digest of
-//! its location. Only this module reads the secret. The API and the core use it through `Filesystems` and
-//! `UserStorageFactory`.
+//! A user can have their own object store. Its settings (`filesystem`) are stored encrypted, apart from the user
+//! record, which holds only a hash of the store's address. Only this module decrypts them. The admin API and the
+//! sessions call it through `Filesystems` and `UserStorageFactory`.
 
 mod address_filter;
 mod filesystem;
@@ -57,8 +57,8 @@ impl Stores {
             .map_err(|error| format!("endpoint: it needs the system's CA certificates: {error}"))
     }
 
-    /// Opens the folder storages. An unavailable folder is marked as refused and retried, since a share may be mounted
-    /// after the node starts.
+    /// Opens the storages that are folders on a file system. A folder that is unavailable is not served, but is retried
+    /// later, since a network share may be mounted after the node starts.
     pub fn folders(&self, sections: &[StorageSection], umask: Option<u32>) -> Result<Vec<Arc<dyn Storage>>, String> {
         let folder = |section: &StorageSection| {
             let open = |counted| {

@@ -8,7 +8,8 @@ pub mod listener;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// The command's first message. It is untrusted, so the node takes the user's identity from the kernel.
+/// The first message that `flotilla subsystem` sends to the node. Any local user can forge it, so the node identifies
+/// the user by the socket's peer credentials instead.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Hello {
     remote: Option<SocketAddr>,

@@ -1,4 +1,4 @@
-//! JSON log lines with `sender`, `time`, `level`, and the metrics recorder.
+//! Sets up logging and metrics. Each log line is a JSON object with fields such as `time`, `level` and `sender`.
 
 mod line;
 mod recorder;
@@ -67,7 +67,8 @@ impl MakeWriter<'_> for Output {
     }
 }
 
-/// Checks that standard error has the device and inode in `JOURNAL_STREAM`, since it may have been redirected.
+/// Returns whether standard error goes to systemd's journal. `JOURNAL_STREAM` stays set after a redirection, so its
+/// device and inode are compared with those of standard error.
 fn is_journal() -> bool {
     let stderr = io::stderr().as_fd().try_clone_to_owned().map(File::from).and_then(|stream| stream.metadata());
     let named = std::env::var("JOURNAL_STREAM");
@@ -142,8 +143,10 @@ impl Logs {
     }
 }
 
-/// Builds the log filter. A plain level less verbose than `debug` limits openraft to errors. openraft warns on every
-/// heartbeat to an unreachable peer, which `peer_away` logs once.
+/// Builds the log filter from `log.level`. If that is simply `info`, `warn` or `error`, openraft logs only errors.
+///
+/// openraft would otherwise warn on every heartbeat to an unreachable peer. Flotilla reports such a peer once, as a
+/// `peer_away` event.
 fn filter(log: &LogSection) -> Result<EnvFilter> {
     let plain = !log.level.contains(['=', ',']) && log.level != "debug" && log.level != "trace";
     let engine = if plain { ",openraft=error" } else { "" };

@@ -55,8 +55,11 @@ pub async fn run(authority: Arc<ClusterAuthority>, running: Arc<RunningConfig>, 
     }
 }
 
-/// Submits changed addresses, which the leader then passes to Raft. Does not wait for this node to catch up, because
-/// its peers need the new address to reach it.
+/// Writes this node's name and addresses to the Raft log if they have changed. The leader then updates Raft's
+/// membership.
+///
+/// Does not wait for this node to catch up with the log, because its peers cannot reach it until they know the new
+/// address.
 async fn announce(authority: &ClusterAuthority, config: &Config) -> Result<()> {
     let node = authority.handle.node();
     let state = authority.handle.state();
@@ -71,7 +74,8 @@ async fn announce(authority: &ClusterAuthority, config: &Config) -> Result<()> {
     submitted.reply.map_err(anyhow::Error::from).map(|_| ())
 }
 
-/// Reloads the admin listener's certificate from the current configuration, since it may be the renewed one.
+/// Reloads the admin listener's certificate. This is needed after the node renews its own certificate, which the
+/// listener may be using.
 fn reload_admin_tls(config: &Config, tls: Option<&flotilla_api::Tls>) -> Result<()> {
     if let (Some(tls), Some(material)) = (tls, crate::admin_tls::load(config)?) {
         tls.replace(&material)?;

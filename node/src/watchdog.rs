@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::notify;
 
-/// Starts the thread if systemd's watchdog is enabled. `stop` ends it, because shutdown has its own timeout.
+/// Starts the thread that pings systemd's watchdog, if the watchdog is enabled. The thread ends when `stop` is
+/// cancelled, because systemd's stop timeout covers the shutdown.
 pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: CancellationToken) -> std::io::Result<()> {
     let Some(timeout) = sd_notify::watchdog_enabled() else { return Ok(()) };
     let every = timeout / 3;

@@ -93,10 +93,11 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     Ok([vec![first], notes, vec![storages]].concat())
 }
 
-/// Sealed secrets by name.
+/// The cluster's secrets by name, each encrypted with the cluster key.
 type SealedSecrets = BTreeMap<String, Vec<u8>>;
 
-/// Seals the saved secrets for the new cluster. Also returns notes for the operator.
+/// Re-encrypts the backup's secrets with the new cluster's key. Without the old key, generates new host keys instead.
+/// Also returns messages for the operator.
 fn reseal(
     arguments: &RestoreArgs,
     state: &State,

@@ -1,4 +1,4 @@
-//! `flotilla admin …`
+//! The `flotilla admin` commands, which manage admin accounts.
 
 use clap::{Args, Subcommand};
 use flotilla_proto::FieldMask;
@@ -93,7 +93,7 @@ pub struct AdminFields {
 }
 
 impl AdminFields {
-    /// Sets the given fields and adds them to the update mask.
+    /// Copies the options given on the command line into `admin`, and adds their field names to the update mask.
     fn apply(self, admin: &mut v1::Admin, mask: &mut Vec<String>) {
         let mut named = |name: &str| mask.push(name.to_owned());
         if !self.permissions.is_empty() {

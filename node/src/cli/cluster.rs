@@ -1,4 +1,4 @@
-//! `flotilla cluster …` and `flotilla ping`.
+//! The `flotilla cluster` commands, which show and change the cluster's membership, and `flotilla ping`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -114,8 +114,9 @@ async fn status(client: &Client) -> Result<Output, CliError> {
     Ok(output)
 }
 
-/// Returns the node names by id, since an id changes when its node is replaced. The map is empty if the caller may not
-/// read the cluster's status.
+/// Fetches a map from node id to node name. The map is empty if the caller may not read the cluster's status.
+///
+/// Listings show the name next to the id, because a node that is replaced gets a new id.
 pub(super) async fn names(client: &Client) -> BTreeMap<u64, String> {
     let response = client.cluster().get_status(v1::GetStatusRequest {}).await;
     let nodes = response.map(|status| status.into_inner().nodes).unwrap_or_default();
@@ -208,7 +209,8 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
     }
 }
 
-/// Returns whether the connection was refused or the socket is missing. No other error proves that the process exited.
+/// Returns whether a call failed because the connection was refused or the Unix socket is missing. Only these errors
+/// prove that the node's process has exited.
 pub(super) fn is_not_listening(status: &tonic::Status) -> bool {
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {

@@ -25,7 +25,8 @@ pub(super) const UNIX_PREFIX: &str = "unix:";
 /// The default endpoint if the local node's socket is not used.
 const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:8080";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The timeout of a call. The node gives up earlier, after waiting twice for 10 s for a quorum.
+/// The client's timeout for a gRPC call. It exceeds the node's own waits for a quorum (two of 10 s), so the node's
+/// error arrives first.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Adds the bearer token to requests. It holds `None` if a client certificate or the local socket authenticates.
@@ -47,7 +48,8 @@ pub(super) type AuthenticatedChannel = InterceptedService<Channel, Bearer>;
 pub(super) struct Client {
     channel: Channel,
     bearer: Bearer,
-    /// The request id of the command's single change.
+    /// The idempotency key sent with the change that this CLI command makes. A retry with the same id is not applied
+    /// twice.
     pub(super) request_id: String,
 }
 
@@ -100,7 +102,8 @@ impl Client {
         v1::events_client::EventsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
 
-    /// Unwraps the response to a change. If the outcome is unknown, the error explains how to retry.
+    /// Extracts the response of a call that changes the cluster. If the call failed but may have taken effect, the
+    /// error explains how to retry safely.
     pub(super) fn changed<T>(&self, answer: Result<tonic::Response<T>, Status>) -> Result<T, CliError> {
         answer.map(tonic::Response::into_inner).map_err(|status| CliError::of_change(status, &self.request_id))
     }
@@ -198,7 +201,8 @@ async fn dial(uri: http::Uri, config: Arc<rustls::ClientConfig>) -> std::io::Res
     connected.map_err(|_| std::io::Error::other("no answer in time"))?.map(TokioIo::new)
 }
 
-/// Reads the token from a file or the environment. It is never an argument, because all local users can see those.
+/// Reads the admin token from a file or the environment. The token is never a command-line argument, because all local
+/// users can see a process's arguments.
 fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, CliError> {
     if globals.token_file.is_none() && endpoint.starts_with(UNIX_PREFIX) {
         return Ok(Bearer(None));

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 #[derive(Debug)]
 pub(super) struct CliError {
     code: u8,
-    /// Whether the outcome is unknown, so that the change may have been applied.
+    /// Whether the requested change may have been applied despite this error, as after a timeout.
     pub(super) outcome_unknown: bool,
     text: String,
 }
@@ -54,13 +54,14 @@ impl CliError {
     pub(super) fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code)
     }
-    /// Converts the error of a change. If the outcome is unknown, explains how to retry with the same request id.
+    /// Converts the gRPC error of a call that changes the cluster. If the change may have been applied, the message
+    /// explains how to retry with the same request id.
     pub(super) fn of_change(status: Status, request_id: &str) -> CliError {
         let again = format!("run it again with --request-id {request_id}, which never applies it twice");
         CliError::of_secret(status, &again)
     }
-    /// Converts the error of a change that generates a secret, which cannot be retried by request id. If the outcome is
-    /// unknown, appends the advice in `again`.
+    /// Converts the gRPC error of a call that creates a token or key. Such a call cannot be retried with the same
+    /// request id, so `again` gives other retry advice. The advice is appended if the call may have taken effect.
     pub(super) fn of_secret(status: Status, again: &str) -> CliError {
         let unknown = status.code() == Code::DeadlineExceeded || is_transport(&status);
         let mut failure = CliError::from(status);
@@ -83,7 +84,8 @@ pub(super) fn is_retryable(status: &Status) -> bool {
 }
 
 impl From<anyhow::Error> for CliError {
-    /// Replaces hidden characters, because the message may quote a file that contains terminal escapes.
+    /// Converts the error and replaces invisible characters in its message, which may quote a file that contains
+    /// terminal escapes.
     fn from(error: anyhow::Error) -> CliError {
         CliError::other(format!("{error:#}").replace(|c| c != '\n' && flotilla_auth::text::is_hidden(c), "\u{fffd}"))
     }

@@ -1,4 +1,4 @@
-//! `flotilla host-key …`.
+//! The `flotilla host-key` commands, which list, rotate and import the cluster's SSH host keys.
 
 use std::path::{Path, PathBuf};
 

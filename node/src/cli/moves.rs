@@ -1,4 +1,4 @@
-//! `flotilla move …`
+//! The `flotilla move` commands, which move a user's files to another storage.
 
 use std::path::PathBuf;
 use std::time::Duration;

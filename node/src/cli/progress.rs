@@ -1,5 +1,5 @@
-//! Progress output on stderr. A terminal gets a bar after one second. Otherwise a line is printed whenever the reason
-//! for waiting changes.
+//! Shows the progress of long operations on stderr. On a terminal, a bar appears after one second. Elsewhere, a line is
+//! printed each time the operation starts to wait for something new.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ pub(crate) struct ProgressBar {
     began: Instant,
     drawn: Option<Instant>,
     terminal: bool,
-    /// The last reason for waiting that was printed, if stderr is not a terminal.
+    /// The text of the last `waiting: ...` line, kept to avoid repeating it. Used only if stderr is not a terminal.
     last_wait_reason: String,
 }
 

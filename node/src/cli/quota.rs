@@ -1,4 +1,4 @@
-//! `flotilla quota …`
+//! The `flotilla quota` commands, which show usage, set limits and request usage scans.
 
 use std::time::Duration;
 

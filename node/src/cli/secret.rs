@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::failure::CliError;
 
-/// The read limit. The cluster would refuse a longer password anyway.
+/// The maximum number of bytes read from a password file. The cluster would refuse a longer password anyway.
 const MAX_BYTES: u64 = 4096;
 
 /// Reads a password from a file, or from stdin for `-`. Strips trailing line endings.

@@ -1,4 +1,4 @@
-//! `flotilla session …`
+//! The `flotilla session` commands, which list and end users' sessions.
 
 use std::collections::BTreeMap;
 

@@ -399,7 +399,7 @@ async fn each_address_that_fails_is_named() {
     assert!(message.contains("127.0.0.1:1: cannot") && message.contains("127.0.0.1:2: cannot"), "{message}");
 }
 
-/// Connecting to a TLS listener without `https://` is a common mistake.
+/// Connecting to a TLS listener without `https://`, a common mistake, gives an error that suggests the prefix.
 #[tokio::test]
 async fn a_missing_https_is_named() {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");

@@ -52,9 +52,11 @@ fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// Accepts a certificate for the dialed name, or for any node of the cluster, since nodes are dialed by address.
+/// Verifies the admin listener's certificate. It may name the dialed host, or any node of the cluster, since nodes are
+/// dialed by address.
 ///
-/// The certificate must be issued by a given CA, or be one of them. `openssl req -x509` marks its output as a CA.
+/// The certificate must be issued by a CA in `--ca-file`, or be in that file itself. The second case admits self-signed
+/// certificates from `openssl req -x509`, which are marked as CAs.
 #[derive(Debug)]
 struct AdminCertVerifier {
     trusted: Vec<CertificateDer<'static>>,
@@ -70,8 +72,8 @@ impl AdminCertVerifier {
     }
 }
 
-/// Checks the validity period and the name of a directly trusted certificate. The handshake proves possession of its
-/// key.
+/// Checks the validity period and the name of a server certificate that is itself listed in `--ca-file`. The TLS
+/// handshake separately proves that the server has the private key.
 fn verify_pinned(leaf: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> Result<ServerCertVerified, Error> {
     let unreadable = Error::InvalidCertificate(CertificateError::BadEncoding);
     let (_, parsed) = x509_parser::parse_x509_certificate(leaf).map_err(|_| unreadable)?;

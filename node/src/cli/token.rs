@@ -120,7 +120,8 @@ async fn create(client: &Client, token: v1::Token, out: Option<PathBuf>) -> Resu
     token_output(done, &name, text, out)
 }
 
-/// Generates a token and writes it to `out`. Writing first ensures that the cluster never stores a token that was lost.
+/// Generates a token and writes it to the file `out`, if given. This happens before the cluster registers the token, so
+/// a failed write cannot leave a valid token with no copy.
 fn generate_token(out: Option<&Path>) -> Result<String, CliError> {
     let text = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
     out.map(|path| write_secret(path, &text)).transpose()?;
@@ -139,7 +140,8 @@ async fn store(
     answer.map(|answer| answer.into_inner().result).map_err(|status| CliError::of_secret(status, again))
 }
 
-/// Builds the output, which includes the token unless it went to a file. Removes that file after a definite failure.
+/// Builds the output of a command that creates a token. The token is printed unless it was written to the file `out`.
+/// If the token was certainly not created, removes that file.
 fn token_output(
     done: Result<Option<v1::ChangeResult>, CliError>,
     name: &str,

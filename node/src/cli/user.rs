@@ -1,4 +1,4 @@
-//! `flotilla user …`
+//! The `flotilla user` commands, which manage SFTP users.
 
 mod key;
 
@@ -204,8 +204,10 @@ async fn add(
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
 }
 
-/// Requests confirmation if the update would drop the user's own store. An admin who may not read users only gets the
-/// warning in the response.
+/// Asks for confirmation if the update would erase the address and credentials of the user's own object store.
+///
+/// The check reads the current user record. If the admin may not read it, there is no prompt, only the warning in the
+/// server's response.
 async fn confirm_dropped_store(client: &Client, UserEdit { user, mask, .. }: &UserEdit) -> Result<(), CliError> {
     let has_store = |user: &v1::User| to_json(user)["filesystem"]["provider"].as_u64() > Some(0);
     let leaves_store = mask.iter().any(|field| field == "home_dir" || field == "filesystem") && !has_store(user);
@@ -260,7 +262,7 @@ pub(super) async fn get(client: &Client, username: String) -> Result<v1::User, C
     Ok(client.users().get_user(request).await?.into_inner().user.unwrap_or_default())
 }
 
-/// Returns a row for each user, in the order of their names.
+/// Fetches all users in order of name, and converts each with `row`.
 pub(super) async fn all<T>(client: &Client, stale: bool, row: fn(&v1::User) -> T) -> Result<Vec<T>, CliError> {
     let mut rows = Vec::new();
     let mut page_token = String::new();

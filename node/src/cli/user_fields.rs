@@ -84,7 +84,7 @@ struct FilterFields {
 }
 
 impl UserFields {
-    /// Sets the given fields and adds them to the update mask.
+    /// Copies the options given on the command line into `user`, and adds their field names to the update mask.
     pub(super) fn apply(self, user: &mut v1::User, mask: &mut Vec<String>) -> Result<(), CliError> {
         let mut set = FieldSetter { mask };
         set.field("home_dir", self.home_dir, &mut user.home_dir);
@@ -109,7 +109,8 @@ impl UserFields {
         Ok(())
     }
 
-    /// Returns whether a filter option was given. Filters are updated as a whole, so the caller must fetch them first.
+    /// Returns whether an option such as `--allowed-ip` changes the user's `filters`. An update replaces all filters at
+    /// once, so the caller must then fetch the current ones first.
     pub(super) fn has_filters(&self) -> bool {
         self.filters.is_given()
     }

@@ -1,4 +1,5 @@
-//! `[actions]`: the operator's hook, with SFTPGo's key names.
+//! The `[actions]` section, which configures a program or URL to call on file operations. Its keys are named as in
+//! SFTPGo.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -7,12 +7,13 @@ use super::problem::Problem;
 use super::{AdminTlsSection, Config, Layers, ProxyProtocol};
 use crate::{addresses, admin_tls};
 
-/// The maximum drain time in seconds. It is slightly less than systemd grants for one timeout extension.
+/// The upper limit of `sftp.drain_seconds`. A stopping node asks systemd once to extend its stop timeout, and one such
+/// request covers only a little more than this.
 const MAX_DRAIN_SECONDS: u32 = 3_600;
 /// The DNS suffix reserved for the nodes' internal names.
 const NODE_DNS_SUFFIX: &str = ".flotilla.invalid";
 
-/// Collects problems, each with the origin of its key.
+/// Collects configuration errors, each with the file, variable or flag that set the faulty key.
 pub(super) struct ProblemCollector<'a> {
     layers: &'a Layers,
     pub problems: Vec<Problem>,
@@ -29,7 +30,7 @@ impl<'a> ProblemCollector<'a> {
     }
 }
 
-/// Runs the checks that need no access to other files.
+/// Validates the configuration's values and returns all errors. Does not open the files that the values point to.
 pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     peers(config, &mut found);

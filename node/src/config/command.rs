@@ -1,4 +1,4 @@
-//! `flotilla config check|show|schema`.
+//! The `flotilla config` commands, which validate a configuration, print it, or print its JSON Schema.
 
 use anyhow::{Context, Result};
 use clap::Subcommand;

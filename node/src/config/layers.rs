@@ -16,7 +16,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub enum Origin {
     #[default]
     Default,
-    /// The file that was given, or one of its `conf.d`, with the line of the key.
+    /// The path and line number of the key, in the main configuration file or a file in `conf.d`.
     File(PathBuf, usize),
     Environment(String),
     Flag(String),
@@ -33,7 +33,8 @@ impl fmt::Display for Origin {
     }
 }
 
-/// File, `conf.d`, environment and flags, merged. Keys of `origins` are paths like `sftp.listen[0].address`.
+/// The settings merged from the main file, `conf.d`, environment variables and flags. `origins` records where each was
+/// set, by key path such as `sftp.listen[0].address`.
 #[derive(Debug, Default)]
 pub struct Layers {
     pub table: Table,
@@ -59,14 +60,14 @@ impl Layers {
         Ok(())
     }
 
-    /// `FLOTILLA_LOG__LEVEL=debug` sets `log.level`.
+    /// Merges one environment variable into the settings. For example, `FLOTILLA_LOG__LEVEL=debug` sets `log.level`.
     pub fn environment(&mut self, name: &str, value: &str) -> Result<()> {
         let path: Vec<String> = name["FLOTILLA_".len()..].split("__").map(str::to_lowercase).collect();
         ensure!(path.len() > 1 && path.iter().all(|part| !part.is_empty()), "{name}: expected FLOTILLA_SECTION__KEY");
         self.set(&path, value, Origin::Environment(name.to_owned()))
     }
 
-    /// `log.level=debug` sets `log.level`.
+    /// Merges the argument of one `--set` flag, such as `log.level=debug`, into the settings.
     pub fn flag(&mut self, text: &str) -> Result<()> {
         let Some((key, value)) = text.split_once('=') else {
             bail!("--set {text}: expected SECTION.KEY=VALUE");
@@ -76,7 +77,7 @@ impl Layers {
         self.set(&path, value, Origin::Flag(text.to_owned()))
     }
 
-    /// Returns the origin of exactly this key.
+    /// Returns where `key` was set. Unlike [`Layers::origin`], does not fall back to the enclosing table.
     pub fn set_at(&self, key: &str) -> Origin {
         self.origins.get(key).cloned().unwrap_or_default()
     }
@@ -91,7 +92,7 @@ impl Layers {
         })
     }
 
-    /// Returns the origin of a key, or of its nearest ancestor that has one.
+    /// Returns where `key` was set. If it was not set, returns where its nearest enclosing table or list was.
     pub fn origin(&self, key: &str) -> Origin {
         let mut key = key;
         loop {

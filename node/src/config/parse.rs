@@ -1,5 +1,5 @@
-//! Deserializes the merged layers and collects all errors. Each invalid value is replaced by a placeholder, so that the
-//! next attempt finds the next error.
+//! Deserializes the merged configuration and reports all errors at once. serde stops at the first invalid value, so
+//! that value is replaced by a placeholder and deserialization is repeated.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,11 @@ use super::{Config, check};
 
 /// The maximum number of deserialization attempts, which also bounds the list of errors.
 const MAX_ATTEMPTS: usize = 100;
-/// A placeholder that parses as a string, a path and a socket address. Every required key is one of these or a table.
+/// The text that stands in for an invalid value, so that parsing can continue. It is valid as a string, a path and a
+/// socket address, which covers all required keys except tables.
 const PLACEHOLDER_TEXT: &str = "127.0.0.1:0";
 
-/// The placeholders for an invalid value, in the order in which they are tried.
+/// The substitutes for an invalid configuration value that let parsing continue. They are tried in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Placeholder {
     Nothing,
@@ -63,8 +64,9 @@ fn is_within(key: &str, known: &str) -> bool {
     key.strip_prefix(known).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// Puts a placeholder at `key` and returns the one used, which is `Text` if the value cannot be removed. Returns `None`
-/// if the path does not exist.
+/// Replaces the value at `key` with `placeholder`, and returns the placeholder actually used. `Nothing` removes the
+/// value, and falls back to `Text` for a list item or an absent key. Returns `None` if the key's parent or list item
+/// does not exist.
 fn put(value: &mut Value, key: &str, placeholder: Placeholder) -> Option<Placeholder> {
     let mut path: Vec<Step<'_>> = steps(key).collect();
     let last = path.pop()?;

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use rustix::fs::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
-/// Runs the closure. For root, it runs on a thread that has switched to the data folder's owner.
+/// Runs `check`. If the process is root, `check` runs on a thread with the uid and groups of the owner of `data`.
 pub fn run_as_owner<T: Send>(data: &Path, check: impl FnOnce() -> T + Send) -> Result<T> {
     let owner = std::fs::metadata(data).map(|found| (found.uid(), found.gid()));
     match owner {

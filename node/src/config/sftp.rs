@@ -1,4 +1,4 @@
-//! `[sftp]`: the settings of the SSH front end, which also supplies their defaults.
+//! The `[sftp]` section, which configures the SSH server. Most defaults come from the server's own configuration types.
 
 use std::time::Duration;
 

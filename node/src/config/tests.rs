@@ -47,7 +47,8 @@ impl Folder {
     }
 }
 
-/// Returns the error from loading `text`, without the temporary folder's path.
+/// Loads `text` as a configuration file and returns the error message, with the temporary folder stripped from file
+/// names.
 fn load_error(text: &str) -> String {
     let folder = Folder::with(text);
     folder.error().replace(&format!("{}/", folder.0.path().display()), "")

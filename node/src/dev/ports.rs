@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// The step between the offsets that are tried if none is given.
+/// The amount by which all ports are shifted on each attempt to find free ports, unless `--port-offset` is given.
 const STEP: u16 = 1_000;
 const MAX_OFFSET: u16 = 50_000;
 

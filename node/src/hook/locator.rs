@@ -28,8 +28,10 @@ impl FileLocator {
         FileLocator { configured: sections.iter().map(entry).collect(), own, cluster }
     }
 
-    /// Returns the storage's path, which is empty for a user's own store, and its location. `None`: this node does
-    /// not know the storage, or the user has left it since the event.
+    /// Returns the base path and the object store address of the storage that holds the event's file. The path is empty
+    /// for a store configured per user.
+    ///
+    /// Returns `None` if this node does not know the storage, or if the user has left their own store since the event.
     pub(super) fn of(&self, event: &FileEvent) -> Option<(PathBuf, Location)> {
         self.configured.get(event.home.storage.as_str()).cloned().or_else(|| {
             let state = self.cluster.state();

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::FileLocator;
 
-/// The payload's fields, under their JSON names.
+/// The details of a file operation that are sent to the hook, as pairs of JSON field name and value.
 pub(super) struct HookPayload {
     texts: [(&'static str, OsString); 16],
     numbers: [(&'static str, u64); 7],

@@ -19,7 +19,7 @@ pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
     Ok(())
 }
 
-/// Kills the hook's whole process group if it is dropped while the hook runs.
+/// A guard for the hook's child process. Dropping the guard while the child runs kills its whole process group.
 struct ProcessGroup(Child);
 
 impl Drop for ProcessGroup {

@@ -56,7 +56,8 @@ impl Endpoint {
     }
 }
 
-/// Returns the login in the URL as a header, and the headers in the file. No error quotes a value.
+/// Builds the hook's HTTP headers: Basic authorization from any credentials in `url`, plus the headers listed in
+/// `file`. Errors never quote a header value, which may be secret.
 fn headers(url: &Uri, file: Option<&Path>) -> Result<HeaderMap> {
     let mut all = HeaderMap::new();
     if let Some((login, _)) = url.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {

@@ -16,18 +16,19 @@ use super::signals::{StopSignals, second_signal};
 use crate::config::{Config, ProxyProtocol};
 use crate::notify;
 
-/// The time for each step after the transfers: releasing slots, moving leadership, and sending the last API replies.
+/// The timeout of each shutdown step that follows the file transfers: closing sessions, handing over leadership, and
+/// sending the last API replies.
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long connected clients may still log in after a drain has begun. It is shorter than [`STEP_TIMEOUT`].
 const LOGIN_GRACE: Duration = Duration::from_secs(2);
 /// How long a balancer takes to notice that a node is not ready: two checks a second apart, plus a margin.
 const BALANCER_DELAY: Duration = Duration::from_secs(3);
-/// An upper bound on a shutdown, without the time for transfers.
+/// The maximum time that a shutdown takes in addition to its wait for running transfers.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(30);
 
 impl RunningNode {
-    /// Lets transfers finish and stops the node. `signals` counts the stop signals so far. The second one cuts
-    /// transfers.
+    /// Lets running transfers finish and stops the node. `signals` is the number of stop signals received so far. A
+    /// second stop signal aborts the transfers.
     pub(super) async fn drain(mut self, config: &Config, stop: &mut StopSignals, signals: u32) -> Result<()> {
         let node = self.services.identity.member.node;
         tracing::info!(sender = "node", node, "draining");

@@ -8,7 +8,7 @@ use anyhow::anyhow;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// The running front ends, each with the name of its protocol.
+/// The tasks of the servers that accept file transfer clients, each with the name of its protocol.
 #[derive(Default)]
 pub(super) struct FrontEnds {
     drain: CancellationToken,
@@ -26,7 +26,8 @@ impl FrontEnds {
         self.tasks.push((protocol, tokio::spawn(server)));
     }
 
-    /// Waits until any server ends, which is a failure before a drain.
+    /// Waits until any server exits, and returns an error that names it. Servers are expected to run until shutdown
+    /// begins.
     pub async fn failure(&mut self) -> anyhow::Error {
         poll_fn(|cx| {
             for (index, (_, task)) in self.tasks.iter_mut().enumerate() {

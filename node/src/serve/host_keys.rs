@@ -10,10 +10,12 @@ use flotilla_raft::Handle;
 use crate::bootstrap::{HOST_KEYS, parse_host_keys};
 use crate::secrets::Keyring;
 
-/// How long a member may take to send its cluster keys.
+/// The timeout for fetching the cluster's encryption keys from another node, when this node cannot decrypt the host
+/// keys.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Waits until the cluster has host keys. Returns them with a revision that is not newer than they are.
+/// Waits until the cluster has SSH host keys, and returns them decrypted, with their revision number. The revision is
+/// read first, so it may be older than the keys but never newer.
 pub(super) async fn wait_host_keys(
     handle: &Handle,
     keyring: &Keyring,
@@ -62,9 +64,11 @@ pub(super) async fn follow_host_keys(
     }
 }
 
-/// Decrypts a secret of the log. A cluster key that this node missed is fetched from the other members.
+/// Decrypts the named secret in the replicated state. If this node missed a rotation of the cluster key, fetches the
+/// new key from the other members.
 ///
-/// Returns `None` if the secret does not exist yet, or if the log is being replayed and still holds an older one.
+/// Returns `None` if the secret does not exist yet, or if it cannot be decrypted while this node is still catching up
+/// with the log.
 async fn open_secret(handle: &Handle, keyring: &Keyring, cluster_id: &str, name: &str) -> Result<Option<Vec<u8>>> {
     let Some(secret) = handle.state().secret(name).cloned() else { return Ok(None) };
     if let Ok(plain) = keyring.open(cluster_id, name, &secret.sealed) {

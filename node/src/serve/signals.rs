@@ -3,7 +3,7 @@
 use anyhow::Result;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Listens for SIGTERM and SIGINT. A signal that arrives between two waits ends the next wait.
+/// Listens for SIGTERM and SIGINT. A signal that arrives while no task is waiting is kept for the next call of `recv`.
 pub(super) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
@@ -35,7 +35,8 @@ impl StopSignals {
     }
 }
 
-/// Waits for the second stop signal. The first one only requests a drain, even if an administrator has started one.
+/// Waits until two stop signals have arrived in total, counting the `received` earlier ones. Only a second signal
+/// aborts transfers, even if an administrator's command began the shutdown.
 pub(super) async fn second_signal(received: u32, mut recv: impl AsyncFnMut()) {
     for before in received..2 {
         recv().await;

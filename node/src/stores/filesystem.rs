@@ -1,4 +1,5 @@
-//! A user's `filesystem` in SFTPGo's format. The log stores it as sealed JSON.
+//! The settings of a user's own object store, in the format of SFTPGo's `filesystem` field. The Raft log stores them as
+//! encrypted JSON.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,8 +69,10 @@ struct CommonSettings {
     of_the_kind: Value,
 }
 
-/// Builds a root whose storage name is a hash of the location. So users of one location share accounts, as on a folder,
-/// and the name reveals no secret.
+/// Builds the home at `path` in the object store whose address is `place`.
+///
+/// The storage name is a hash of the address. Users with the same store and path therefore share their quota usage, and
+/// the name reveals no secret.
 pub fn root_at(kind: &str, place: &[&str], path: &str) -> Result<Root, String> {
     let place: Vec<&str> = place.iter().map(|part| part.trim().trim_end_matches('/')).collect();
     let name = StorageName::parse(&format!("{kind}-{}", hex::encode(&Sha256::digest(place.join("\n"))[..12])));

@@ -3,7 +3,7 @@
 use super::filesystem::Provider;
 use crate::config::StorageSection;
 
-/// The location of a store. The default value stands for a folder.
+/// The address of an object store. The default value means that the storage is a local folder instead.
 #[derive(Clone, Debug, Default)]
 pub struct Location {
     /// The provider number, as in `filesystem.provider`.

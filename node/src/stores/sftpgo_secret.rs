@@ -8,7 +8,8 @@ use salsa20::cipher::{KeyIvInit, StreamCipher};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-/// Returns the plaintext, which is empty if there is no secret. Returns `None` if the stored secret should be kept.
+/// Returns the plaintext of a secret in SFTPGo's JSON format, or an empty string if none is given. Returns `None` for a
+/// redacted secret, which means "keep the stored value".
 pub fn read(input: &Value) -> Result<Option<String>, &'static str> {
     let [status, payload, key, data] =
         ["status", "payload", "key", "additional_data"].map(|name| input[name].as_str().unwrap_or_default());
@@ -20,7 +21,8 @@ pub fn read(input: &Value) -> Result<Option<String>, &'static str> {
     }
 }
 
-/// Opens a NaCl secretbox. If SFTPGo had no master key, the dump contains all the key material.
+/// Decrypts a secret that SFTPGo stored as a NaCl secretbox. This works only if SFTPGo had no master key, because the
+/// key is then derived from `seed` and `data` alone.
 fn open(payload: &str, seed: &str, data: &[u8]) -> Option<String> {
     let (sealed, seed, mut key) = (BASE64_STANDARD.decode(payload).ok()?, hex::decode(seed).ok()?, [0; 32]);
     let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, &seed).extract(&Sha256::digest([&seed, data, &seed].concat()));

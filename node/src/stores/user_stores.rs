@@ -1,4 +1,5 @@
-//! Users' own stores: seals their settings for the API, and opens them for sessions.
+//! Object stores that are configured per user. Encrypts their settings for the admin API, and connects to the stores
+//! for sessions.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::{Location, Stores};
 use crate::secrets::Keyring;
 
 const MAX_SETTINGS_BYTES: usize = 16 << 10;
-/// The prefix of the storage names of Swift pass-through users.
+/// The prefix of the storage name for users whose passwords are verified by Swift (`stores.pass_through`).
 const PASS_THROUGH_PREFIX: &str = "passed";
 
 pub struct UserStores {
@@ -39,7 +40,8 @@ impl UserStores {
         serde_json::from_slice(&plain).map_err(|_| format!("secret {} is of a newer version", secret.name))
     }
 
-    /// Returns the location of a user's own store, or of a pass-through user's Swift store.
+    /// Returns the address of a user's object store. It comes from the encrypted settings in `secret`, or from the
+    /// node's configuration if Swift verifies the user's password.
     pub fn location(&self, home: &Root, secret: Option<&SealedSecret>) -> Option<Location> {
         if let Some(secret) = secret {
             return Some(self.unsealed(secret).ok()?.location());
@@ -151,7 +153,8 @@ impl UserStorageFactory for UserStores {
     }
 }
 
-/// Converts a message of the form `field: reason`. Any other message is attributed to `provider`.
+/// Converts a `field: reason` message into an invalid-field error. A message without a field name is reported for the
+/// field `provider`.
 fn invalid_field(message: String) -> FilesystemError {
     let (field, reason) = message.split_once(": ").unwrap_or(("provider", &message));
     FilesystemError::InvalidField { field: field.into(), reason: reason.into() }

@@ -1,4 +1,5 @@
-//! `flotilla subsystem`, as sshd starts it.
+//! The `flotilla subsystem` command. sshd starts it for a session, and it relays SFTP between its standard streams and
+//! the local node.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
@@ -14,7 +15,8 @@ use super::Hello;
 use crate::config::SubsystemSection;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The wait for the first SFTP packet of a client that asked for an unknown command.
+/// How long to wait for the client's first byte when the requested SSH command does not show whether the client speaks
+/// SFTP.
 const INIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
@@ -42,11 +44,12 @@ pub fn run(arguments: &SubsystemArgs) -> Result<()> {
     relay(arguments).inspect_err(|error| arguments.journal(3, &format!("{error:#}")))
 }
 
-/// Returns whether the client requested SFTP.
+/// Returns whether the client requested SFTP. Under `ForceCommand`, sshd also starts this program for shells and other
+/// commands.
 ///
-/// Under `ForceCommand`, sshd also starts this program for shells and commands, and their clients wait for output. For
-/// SFTP, the original command is the `Subsystem` line. That may name a wrapper script, so for an unknown name the first
-/// byte decides: an SFTP client sends first, starting with a packet length.
+/// For SFTP, `SSH_ORIGINAL_COMMAND` holds the program in sshd's `Subsystem` line, which may be a wrapper script. If the
+/// program's name is unknown, the client's first byte decides: an SFTP client starts by sending a packet length, while
+/// other clients wait for output.
 fn client_wants_sftp() -> bool {
     let Some(command) = std::env::var_os("SSH_ORIGINAL_COMMAND") else { return !io::stdin().is_terminal() };
     match command.to_string_lossy().split_whitespace().next().and_then(|program| program.rsplit('/').next()) {

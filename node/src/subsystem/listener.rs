@@ -36,7 +36,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Starts a task that accepts connections until the process exits. The core refuses logins while it drains.
+    /// Starts a task that accepts connections until the process exits. The task need not stop at shutdown, because
+    /// `Core` then refuses new logins.
     pub fn start(self) -> Result<()> {
         let socket = bind(&self.section.socket)
             .with_context(|| format!("subsystem.socket {}", self.section.socket.display()))?;

@@ -14,7 +14,8 @@ use tracing_subscriber::registry::LookupSpan;
 
 pub struct JsonLine;
 
-/// The separator before each stored span field. Compact JSON never contains it.
+/// The character that precedes each field in a span's cached JSON fields. Compact JSON has no raw newlines, so
+/// splitting on it is safe.
 const FIELD_SEPARATOR: char = '\n';
 
 /// Returns whether the span is Flotilla's. The fields of libraries' spans are omitted.

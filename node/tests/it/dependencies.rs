@@ -13,7 +13,7 @@ const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 /// The licence rules and bans of `deny.toml`.
 struct Rules {
     licences: Vec<String>,
-    /// Crates with a licence that no other may have.
+    /// Crate names, each with the extra licences allowed for that crate only.
     exceptions: Vec<(String, Vec<String>)>,
     /// Banned crates, each with the crates that may still depend on it.
     banned: Vec<(String, Vec<String>)>,
@@ -87,7 +87,8 @@ impl Rules {
     }
 }
 
-/// Returns `cargo metadata` for Linux only, since the build has downloaded just those crates.
+/// Returns the output of `cargo metadata`, limited to Linux dependencies. It runs offline, and the crates for other
+/// platforms have not been downloaded.
 fn metadata() -> Value {
     let arguments = "metadata --format-version 1 --locked --offline --filter-platform x86_64-unknown-linux-gnu";
     let said = Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(root()).output().unwrap();

@@ -11,7 +11,8 @@ struct Outcome {
     is_listed_as_flaky: bool,
 }
 
-/// Runs a test that fails its first `failures` runs and prints `message` then.
+/// Runs a fake test through the retry script `.ci/twice`. The fake test prints `message` and fails on its first
+/// `failures` runs, and passes afterwards.
 fn run_twice(failures: usize, message: &str) -> Outcome {
     let folder = tempfile::tempdir().unwrap();
     let script = |name: &str| {

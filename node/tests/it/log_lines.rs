@@ -7,7 +7,8 @@ use crate::tidy::{all_sources, root};
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const HEAD: &str = "| field | value | level | message |\n|---|---|---|---|\n";
 
-/// Returns the string literals of a call, each with the code before it. `call` starts after the opening parenthesis.
+/// Returns a `(preceding code, literal)` pair for each string literal among a log macro's arguments. `call` is the
+/// source text after the macro's opening parenthesis.
 fn literals(call: &str) -> Vec<(&str, &str)> {
     let (mut pieces, mut depth, mut found) = (call.split('"'), 1, Vec::new());
     while let (Some(code), Some(text)) = (pieces.next(), pieces.next()) {

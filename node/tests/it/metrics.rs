@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::tidy::{all_sources, root};
 
-/// Every `flotilla_…` word of a text.
+/// Returns the metric names in `text`, which are the words that start with `flotilla_`.
 fn names(text: &str) -> BTreeSet<String> {
     let word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     text.split(|c| !word(c)).filter(|name| name.starts_with("flotilla_")).map(str::to_owned).collect()
@@ -14,7 +14,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The first argument of every `counter!`, `gauge!` and `histogram!`.
+/// Returns the metric names that the source code passes to `counter!`, `gauge!` and `histogram!`.
 fn of_the_code() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for file in all_sources() {

@@ -1,4 +1,5 @@
-//! Checks that pages and comments agree with the repository: paths, links, permissions and the example configuration.
+//! Checks that the Markdown documentation and code comments are up to date in their file paths, links, permissions and
+//! example configuration.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,12 +16,14 @@ fn named(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A page gives a whole path: from the repository's root, or from the page's own folder.
+/// Returns whether the path `name` exists relative to the repository's root, or to the folder of the Markdown file
+/// `page`.
 fn is_whole_path(name: &str, page: &Path) -> bool {
     root().join(name).exists() || page.with_file_name(name).exists()
 }
 
-/// A comment may leave out folders, as `raft/core.rs` does for `raft/src/core.rs`.
+/// Returns whether the path `name`, taken from a comment, matches one of `files`. The path may omit folders, so
+/// `raft/core.rs` matches `raft/src/core.rs`.
 fn exists(name: &str, files: &[PathBuf]) -> bool {
     files.iter().filter(|file| file.file_name() == Path::new(name).file_name()).any(|file| {
         let mut parts = file.iter();
@@ -32,7 +35,7 @@ fn links(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.contains("://"))
 }
 
-/// Checks a link's file, and its heading if it names one.
+/// Returns whether the target file of a Markdown link in `page` exists, and has the heading named after any `#`.
 fn link_works(link: &str, page: &Path) -> bool {
     let Some((name, anchor)) = link.split_once('#') else { return page.with_file_name(link).exists() };
     let target = if name.is_empty() { page.to_owned() } else { page.with_file_name(name) };

@@ -1,4 +1,5 @@
-//! Checks the direction of crate dependencies, the module heads, and the absence of leftover markers in code.
+//! Checks that crates depend only on lower layers, that modules start with a doc comment, and that the code has no
+//! markers of unfinished work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -46,7 +47,7 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-/// The manifest tables of non-dev dependencies. Each target section has the same tables.
+/// The `Cargo.toml` tables that list non-dev dependencies, both at the top level and under each `[target]` section.
 const BUILT_IN: [&str; 2] = ["dependencies", "build-dependencies"];
 
 /// Returns the package name and specification of each dependency under `tables`, for all targets.
@@ -82,14 +83,14 @@ fn crates() -> BTreeMap<String, BTreeSet<String>> {
     manifests().iter().map(one).collect()
 }
 
-/// Test-only features. They do not compile without debug assertions.
+/// The Cargo features meant only for tests. Enabling one in a build without debug assertions is a compile error.
 const FOR_TESTS: [&str; 2] = ["planted-bugs", "simulation"];
 
 fn asks_for_them(text: &str) -> bool {
     FOR_TESTS.iter().any(|feature| text.contains(feature))
 }
 
-/// Returns the manifest entries that enable a test-only feature implicitly.
+/// Describes each entry of a `Cargo.toml` that could let a test-only feature into an ordinary build.
 fn plants(manifest: &toml::Table) -> Vec<String> {
     let mut found = Vec::new();
     let all = [BUILT_IN.as_slice(), &["dev-dependencies"]].concat();
@@ -111,7 +112,7 @@ fn plants(manifest: &toml::Table) -> Vec<String> {
     found
 }
 
-/// The files below a folder, without what is hidden, built or generated.
+/// Lists the files under `folder` recursively, skipping hidden folders, build output and generated files.
 pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -228,7 +229,8 @@ fn no_test_is_switched_off_and_no_module_is_called_mod() {
     }
 }
 
-/// An identifier in backticks with three underscores or more is a test.
+/// Every test that `TESTING.md` names must exist. An identifier in backticks counts as a test name if it has at least
+/// three underscores.
 #[test]
 fn every_test_that_the_proofs_name_exists() {
     let proofs = std::fs::read_to_string(root().join("TESTING.md")).unwrap();
@@ -239,7 +241,7 @@ fn every_test_that_the_proofs_name_exists() {
     assert!(missing.is_empty(), "TESTING.md names tests that do not exist: {missing:#?}");
 }
 
-/// The crates by the short names that `TESTING.md` gives them.
+/// Pairs of a crate's short name in `TESTING.md` and the crate's folder.
 const EVADED: [(&str, &str); 5] = [
     ("session", "node/session"),
     ("vfs", "node/vfs"),
@@ -248,7 +250,8 @@ const EVADED: [(&str, &str); 5] = [
     ("jepsen", "jepsen"),
 ];
 
-/// Checks references of the form `CRATE FILE::TEST`. `*` means all tests of the file, and `…` abbreviates a name.
+/// Every test that `TESTING.md` cites as `CRATE FILE::TEST`, in its table of attempts to evade a quota, must exist. In
+/// a citation, `*` means all tests of the file, and `…` shortens a test name.
 #[test]
 fn every_test_that_stands_beside_a_way_around_a_quota_exists() {
     let ways = std::fs::read_to_string(root().join("TESTING.md")).unwrap();

@@ -1,6 +1,12 @@
-//! Applies a plan in five steps: stage, check, show, change, finish.
+//! Applies an import plan in five steps:
 //!
-//! New users are invisible before the show step. A plan that is found stale by then is rolled back.
+//! 1. Stage: create the new users, hidden.
+//! 2. Check: verify that the users to update have not changed since planning.
+//! 3. Show: make all new users visible at once.
+//! 4. Change: update or disable existing users.
+//! 5. Finish: record the import as done.
+//!
+//! If step 1 or 2 finds the plan out of date, the import is rolled back.
 
 use std::path::Path;
 
@@ -63,7 +69,7 @@ pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), CliEr
     }
 }
 
-/// Finishes a run that an earlier `--apply` left open, if its plan file still exists.
+/// Completes an interrupted import from `source`, if the file at `path` still holds that import's plan.
 pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, path: &Path) -> Result<(), CliError> {
     let is_open =
         |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
@@ -89,8 +95,10 @@ async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::Im
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
 }
 
-/// Sends the plan's entries for `step`, and returns up to [`MAX_NAMED_USERS`] users whose entries are stale. Before the
-/// show step, it stops after the first batch that has one.
+/// Sends the plan entries that `step` needs to the cluster, in batches. Returns up to [`MAX_NAMED_USERS`] users that
+/// have changed in the cluster since planning.
+///
+/// Every step except `Step::Change` stops after the first batch with such a user.
 async fn send(
     plan: &Plan,
     link: &mut RetryingClient,

@@ -1,4 +1,5 @@
-//! Disables users whose accounts are closed at the source, even if their rows are refused or in conflict.
+//! Disables previously imported users whose accounts the import source has closed, even if the rest of their row cannot
+//! be imported.
 
 use std::collections::HashMap;
 
@@ -10,9 +11,11 @@ use crate::cli::failure::CliError;
 
 #[derive(Default)]
 pub(super) struct ClosedUsers {
-    /// The revisions of the source's enabled users, fetched on first use.
+    /// The record revision of each enabled user previously imported from this source, by user name. Fetched on first
+    /// use.
     enabled: Option<HashMap<String, u64>>,
-    /// The number of users disabled because their status is unreadable. They count as missing.
+    /// The number of users to disable because their status in the import source is unreadable. They count toward the
+    /// `--disable-at-most` limit.
     pub in_doubt: u64,
 }
 

@@ -22,9 +22,9 @@ const BATCH_BYTES: usize = 512 << 10;
 pub(super) struct RetryingClient {
     client: Client,
     globals: Globals,
-    /// Nodes that have not confirmed cuts of any step so far.
+    /// The ids of nodes that did not confirm closing the sessions that this import has revoked so far.
     pub unconfirmed: BTreeSet<u64>,
-    /// The log index of the last step, or 0 before the first.
+    /// The Raft log index of the latest import step, or 0 if no step has run yet.
     pub log_index: u64,
 }
 
@@ -86,7 +86,8 @@ impl RetryingClient {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }
 
-    /// Runs one step and updates `run`. Returns the users whose entries are stale, each with the reason.
+    /// Has the cluster execute one import step, and stores the import's new state in `run`. Returns a `name: reason`
+    /// text for each user that has changed since planning.
     pub async fn advance(
         &mut self,
         run: &mut v1::ImportSource,

@@ -1,4 +1,5 @@
-//! Handles imported users that the source no longer has. An empty or wrong table must not disable them all.
+//! Plans to disable previously imported users that the import source no longer lists. Their number is limited, so that
+//! importing an empty or wrong table does not disable everyone.
 
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::survey::RowIndex;
@@ -7,7 +8,8 @@ use super::link::RetryingClient;
 use super::options::{MissingPolicy, PlanOptions};
 use crate::cli::failure::CliError;
 
-/// By default, a run may disable this many users or a tenth of all, whichever is more.
+/// The default limit on the missing users that one import may disable. It rises to a tenth of the source's enabled
+/// users if that is more.
 const BASE_DISABLE_LIMIT: u64 = 100;
 
 pub(super) async fn plan(

@@ -110,8 +110,8 @@ pub enum MissingPolicy {
 }
 
 impl PlanOptions {
-    /// Builds the mapping from `--map` and the other options. `of_source` has the options specific to the source's
-    /// kind.
+    /// Builds the column mapping from the `--map` file and the command-line options, which override the file.
+    /// `of_source` holds the options that only some sources have, such as `--table`.
     pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, CliError> {
         let of_file = self
             .map

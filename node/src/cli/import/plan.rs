@@ -75,7 +75,8 @@ fn user_of(row: &Row) -> Option<&User> {
     if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
 }
 
-/// A row with the node's verdict. The verdict is empty if the row yields no user.
+/// A source row and the cluster's decision on it, such as create, change or refuse. The decision is empty if the row
+/// could not be converted to a user.
 struct CheckedRow(Row, v1::RowVerdict);
 
 async fn fetch_verdicts(
@@ -107,8 +108,10 @@ impl CheckedRow {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
     }
 
-    /// Fails if a changed field has no column, since a column renamed at the source would clear its field for all
-    /// users. `status` is exempt, because a user who reappears is enabled without a column.
+    /// Fails if the import would change a user field that no source column provides. Otherwise, renaming a column at
+    /// the source would clear that field for all users.
+    ///
+    /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
     fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
         let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
@@ -165,7 +168,7 @@ impl CheckedRow {
     }
 }
 
-/// Adds a hint about command-line options to a node's refusal, which starts with the field's name.
+/// Appends a command-line hint to a node's reason for refusing a row. `reason` has the form `field: explanation`.
 fn with_advice(reason: String) -> String {
     match reason.split_once(": ") {
         Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),

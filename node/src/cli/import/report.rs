@@ -1,4 +1,4 @@
-//! Formats plans and runs for output. Password hashes are never shown.
+//! Formats import plans and import results for output. Password hashes are never shown.
 
 use std::collections::BTreeMap;
 use std::io::{BufWriter, ErrorKind, Write};
@@ -154,7 +154,7 @@ pub(super) fn sources(sources: &[v1::ImportSource]) -> Output {
     Output::many(SOURCE, sources.iter().map(source).collect())
 }
 
-/// Builds the output of a command that changed a run.
+/// Builds the output of `import apply` or `import undo`: the message `done` and the import's current state.
 pub(super) fn run(link: &RetryingClient, run: &v1::ImportSource, done: &str) -> Output {
     let result = v1::ChangeResult {
         log_index: link.log_index.max(run.run),

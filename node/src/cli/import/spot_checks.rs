@@ -1,4 +1,5 @@
-//! Spot checks during planning: a sample of homes, and one known password.
+//! Spot checks while an import is planned: whether a node can use a sample of the home folders, and whether the
+//! `--try-password` password matches.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -17,7 +18,8 @@ const MAX_HOMES: usize = 200;
 const MAX_NAMED: usize = 5;
 
 pub(super) struct SpotChecks {
-    /// The sampled homes. Keeping those with the lowest hashes spreads the sample over the source.
+    /// A sample of the users' home paths, keyed by their hash. Only the lowest hashes are kept, which makes the sample
+    /// independent of row order.
     homes: BTreeMap<u64, String>,
     /// The user name and password from `--try-password`.
     login: Option<(String, String)>,

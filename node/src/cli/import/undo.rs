@@ -1,4 +1,4 @@
-//! Undoes a run. The cluster holds the undo records, so this works from any machine and without the plan.
+//! Undoes an import. The cluster holds the undo records, so this works from any machine and without the plan file.
 
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;

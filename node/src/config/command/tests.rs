@@ -9,13 +9,13 @@ use super::*;
 use crate::bootstrap::FIRST_TOKEN;
 use crate::init::{InitialCredentials, create_cluster};
 
-/// A uid that no test machine uses.
+/// The uid of the simulated service account. No real user on a test machine has it.
 const SERVICE: u32 = 54_321;
 
 struct Machine(tempfile::TempDir);
 
 impl Machine {
-    /// Creates a valid setup.
+    /// Creates a temporary folder with a valid configuration, data folder and storage.
     fn new() -> Machine {
         let machine = Machine(tempfile::tempdir().unwrap());
         mode(machine.0.path(), 0o755);
@@ -45,7 +45,8 @@ impl Machine {
         std::fs::write(self.at("flotilla.toml"), text).unwrap();
     }
 
-    /// Configures a certificate that is valid between two years. With `other_key`, the key does not match it.
+    /// Gives the admin listener a self-signed certificate, valid from the start of `years.0` to the start of `years.1`.
+    /// If `other_key` is true, the configured private key does not match the certificate.
     fn own_certificate(&self, years: (i32, i32), other_key: bool) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec!["admin.test".to_owned()]).unwrap();
@@ -59,7 +60,7 @@ impl Machine {
         self.configure("127.0.0.1:0", &format!("certificate_file = {certificate:?}\nkey_file = {key:?}\n"));
     }
 
-    /// Runs the check and returns one line per problem.
+    /// Runs `flotilla config check` and returns one line per reported problem.
     fn problems(&self, reload: bool) -> Vec<String> {
         let checked = check(&ConfigArgs::of(&self.at("flotilla.toml")), reload);
         checked.err().map(|error| format!("{error:#}").lines().map(str::to_owned).collect()).unwrap_or_default()
