@@ -35,7 +35,7 @@ const fn field(name: &'static str, read_as: CellType, other_names: &'static str)
     Field { name, read_as, other_names }
 }
 
-/// All fields, in the order in which they are read.
+/// All user fields that an import can fill, in the order in which each row's cells are parsed.
 pub(crate) static FIELDS: [Field; 28] = [
     field("username", CellType::Name, "login loginname user userid account name"),
     field("deleted", CellType::Deleted, "deletedat isdeleted"),
@@ -72,8 +72,8 @@ pub(crate) static FIELDS: [Field; 28] = [
 ];
 
 impl Field {
-    /// Returns whether only the operator may map this field. It depends on the old server's settings whether a shell or
-    /// an expired password disables an account.
+    /// Returns whether this field is imported only if the operator maps it explicitly. That applies to the shell and
+    /// the password expiry, because they disable an account only under some settings of the old server.
     pub fn is_never_guessed(&self) -> bool {
         matches!(self.name, "shell" | "password_expires")
     }

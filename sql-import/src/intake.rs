@@ -1,4 +1,5 @@
-//! Receives a source's table. It binds the mapping to the columns, and then converts and forwards each row.
+//! Turns the table of an import source into users. Matches its columns to user fields, then converts each row and
+//! passes it to a callback.
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -8,21 +9,24 @@ use crate::row::{BoundField, Mapper, Outcome, Row};
 use crate::unused::UnusedColumn;
 use crate::value::{keys, number};
 
-/// The mapping and the findings that result from reading a source.
+/// The result of reading an import source, apart from its rows: the column mapping used, the unused columns, and
+/// warnings.
 #[derive(Debug, Default)]
 pub struct Layout {
     /// The effective mapping, including guessed columns.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
-    /// The questions about unused columns that the operator must answer before a plan is made.
+    /// A message for each unused column that seems to restrict users. The operator must map or exclude these columns
+    /// before an import can be planned.
     pub questions: Vec<String>,
-    /// The first row whose quota puts the unit of the whole column in doubt.
+    /// The number of the first row whose quota has no unit and is implausibly small for bytes. The whole column may
+    /// then be in megabytes.
     pub doubtful_quota: Option<u64>,
     /// Notes about data in the source that is not imported.
     pub notes: Vec<String>,
 }
 
-/// The error that none of these columns is known to hold the user names.
+/// The error returned if no column is recognized as the user name. It holds the names of all columns.
 #[derive(Debug)]
 pub(crate) struct MissingUsernameColumn(pub Vec<String>);
 
@@ -44,8 +48,8 @@ impl<'a> Intake<'a> {
         Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), unused: Vec::new(), take }
     }
 
-    /// Binds the mapping to the columns. `known` holds the defaults for this kind of source, which the operator's
-    /// mapping overrides.
+    /// Determines which column supplies each user field. `known` is the default mapping for this kind of source, and
+    /// the operator's mapping overrides it.
     pub fn begin(&mut self, columns: &[impl AsRef<str>], known: Mapping) -> Result<()> {
         let columns: Vec<String> = columns.iter().map(|column| column.as_ref().to_owned()).collect();
         let mut mapping = std::mem::take(&mut self.layout.mapping).with_defaults(known);
@@ -79,7 +83,8 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
-    /// Converts and forwards a row. It has one cell for each column, and NULL is an empty cell.
+    /// Converts a row to a user and passes the result to the callback. `cells` has one entry per column, which is empty
+    /// for NULL.
     pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
         let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
         self.unused.iter_mut().for_each(|column| column.note(cells[column.at]));
@@ -93,7 +98,8 @@ impl<'a> Intake<'a> {
         Layout { questions: self.unused.iter().filter_map(UnusedColumn::question).collect(), ..self.layout }
     }
 
-    /// Forwards a row that the source has already refused or skipped. Only its name is read, if it has one.
+    /// Passes a row to the callback as refused or skipped, without converting it. Only the user name, if present, is
+    /// taken from `cells`.
     pub fn exclude_row(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
         // A line without separators may contain a password, so it is not shown as a name.
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
@@ -105,7 +111,8 @@ fn is_listed(names: &[String], column: &str) -> bool {
     names.iter().any(|name| fields::normalize(name) == fields::normalize(column))
 }
 
-/// Returns whether the mapping names the column, or drops or sets the field that it would fill.
+/// Returns whether `column` is unused on purpose. That is so if the mapping lists it in `without` or `harmless`, or if
+/// the user field it would fill is excluded or set to a constant.
 fn is_excluded(mapping: &Mapping, columns: &[String], column: &String) -> bool {
     let is_replaced = |field: &&Field| {
         mapping.excludes(field.name) || mapping.fields.get(field.name).is_some_and(|rule| rule.column.is_none())
@@ -129,7 +136,8 @@ fn check_exclusions(mapping: &Mapping, columns: &[String]) -> Result<()> {
     }
 }
 
-/// Completes a field's rule by guessing its column and unit. Returns `None` if the source has nothing for the field.
+/// Returns the mapping rule for `field`, guessing the column and the unit where `explicit` does not give them. Returns
+/// `None` if neither a column nor a constant supplies the field.
 fn complete_rule(field: &Field, explicit: Option<&Rule>, columns: &[String]) -> Option<Rule> {
     let mut rule = explicit.cloned().unwrap_or_default();
     if rule.column.is_none() && rule.value.is_none() {

@@ -19,23 +19,25 @@ pub struct Mapping {
     pub date_order: Option<DateOrder>,
     /// The file or folder with a user's additional public keys. `%username%` stands for the name.
     pub keys: Option<String>,
-    /// The formats to assume for passwords that do not identify their own.
+    /// The formats to assume for stored passwords that have no identifying prefix such as `$2y$`.
     pub password_formats: Vec<PasswordFormat>,
     /// Whether to import a user without a password if the password cannot be imported.
     pub no_password_for_unknown: bool,
     /// The columns with unsupported settings. A row that sets one of them is refused.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unserved: Vec<String>,
-    /// The columns that are known not to restrict users. The source need not have them.
+    /// The columns that may be ignored without asking the operator, because they do not restrict users. Listing a
+    /// column that the source lacks is not an error.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub harmless: Vec<String>,
     /// The fields, `filters.NAME` entries and columns to exclude.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// The rule for each field. The column of an unlisted field is guessed from its usual names.
+    /// The column or constant that supplies each user field, by field name. For a field not listed here, the column is
+    /// guessed by name.
     #[serde(deserialize_with = "columns_or_rules", skip_serializing)]
     pub fields: BTreeMap<String, Rule>,
-    /// Maps folders at the source to folders on the nodes.
+    /// Path prefixes to replace in home folders, from the path on the old server to the path on Flotilla's nodes.
     pub homes: BTreeMap<String, String>,
 }
 
@@ -44,11 +46,12 @@ pub struct Mapping {
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
     pub column: Option<String>,
-    /// The value for all rows, or for those whose cell is empty. In a home, `%username%` stands for the name.
+    /// A constant for the field, used if no column is mapped or the row's cell is empty. In a home path, `%username%`
+    /// is replaced by the user name.
     pub value: Option<String>,
-    /// The unit of numbers that have none.
+    /// The unit, such as `MiB` or `days`, to assume for cells that hold only a number.
     pub unit: Option<String>,
-    /// The values that mean yes; all others mean no.
+    /// The cell values that mean true in a boolean column. If any are listed, all other values mean false.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub yes: Vec<String>,
 }

@@ -1,6 +1,7 @@
-//! The plan file. Its JSON lines hold a header, one entry per row, the summary, and the SHA-256 of all these.
+//! The plan file, which lists the changes that an import will make. It consists of JSON lines: a header, one entry per
+//! source row, a summary, and the SHA-256 of those lines.
 //!
-//! It contains password hashes, so only its owner can read it. It is renamed into place once it is complete.
+//! The file contains password hashes, so only its owner can read it. It is renamed into place once it is complete.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
@@ -53,7 +54,7 @@ pub struct Entry {
     pub username: String,
     pub verdict: Verdict,
     pub reason: String,
-    /// The revision of the stored user that will be changed.
+    /// The revision that the user's record in the cluster had at planning time. It is used to detect later edits.
     pub revision: u64,
     #[serde(with = "hex")]
     pub password_mark: Vec<u8>,

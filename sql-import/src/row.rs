@@ -14,7 +14,8 @@ use crate::value::{self, date, home, keys, number, password, sftpgo};
 
 pub use self::access::Access;
 
-/// The maximum size of a cell and of a user. Several users must fit into one message to a node.
+/// The maximum size of one cell, and of one user's JSON record. It is small enough for several users to fit into one
+/// request to a node.
 pub(crate) const MAX_USER_BYTES: usize = 256 << 10;
 
 /// A row of the source, with the result of its conversion.
@@ -31,7 +32,7 @@ pub struct Row {
 pub enum Outcome {
     User(User),
     Refused(String),
-    /// The row is not a user at the source either.
+    /// The row is ignored for the given reason, such as a deleted user or a system account. This is not an error.
     Skipped(String),
 }
 
@@ -43,7 +44,7 @@ pub struct User {
     /// The home folder. `None` means the cluster's default.
     pub home: Option<String>,
     pub(crate) has_quota: bool,
-    /// Whether the quota has no unit and is read as bytes.
+    /// Whether the source gave the size quota as a number without a unit, so that bytes were assumed.
     pub(crate) has_bare_quota: bool,
     pub(crate) writes: bool,
     pub(crate) is_disabled: bool,
@@ -67,7 +68,8 @@ impl std::fmt::Debug for Password {
 }
 
 impl Password {
-    /// Returns a digest that changes when the source's text or its interpretation does.
+    /// Returns a SHA-256 digest for detecting password changes between imports. It covers the text, and whether that is
+    /// a hash or clear text.
     pub fn digest(&self) -> Vec<u8> {
         let (kind, text) = match self {
             Password::Hash(text) => ("hash ", text),
@@ -95,7 +97,7 @@ impl Row {
     }
 }
 
-/// A field bound to its column.
+/// A user field with its mapping rule and the index of the source column that supplies it, if any.
 pub(crate) struct BoundField {
     pub field: &'static Field,
     pub rule: Rule,
@@ -127,7 +129,7 @@ impl Mapper {
         Row { access: self.access(mapping, cells), ..Row::new(number, self.fields[0].cell(cells), outcome) }
     }
 
-    /// Returns the cell of the quota, unless its column has a unit.
+    /// Returns the text of the row's size quota, if the mapping defines no unit for the quota column.
     pub fn quota_without_unit<'a>(&self, cells: &[&'a [u8]]) -> Option<&'a str> {
         let bound =
             self.fields.iter().find(|bound| bound.field.read_as == CellType::Size && bound.rule.unit.is_none())?;
@@ -158,7 +160,7 @@ impl Mapper {
     }
 }
 
-/// Truncates a reason, which may quote a long cell.
+/// Truncates the reason for refusing a row to 500 bytes, because the reason may quote a long cell.
 fn shortened(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(500));
     reason
@@ -217,7 +219,7 @@ impl UserBuilder<'_> {
         }
     }
 
-    /// Sets the expiry, unless an earlier one is set.
+    /// Sets the user's expiry to `ms`, unless the user already expires sooner. 0 means never and is ignored.
     fn expire_by(&mut self, ms: u64) {
         if ms != 0 && self.record["expiration_date"].as_u64().is_none_or(|other| ms < other) {
             self.user.is_expired = date::has_passed(ms);

@@ -37,7 +37,8 @@ pub enum Format {
 }
 
 impl Source {
-    /// Passes each row to `take`. After an error, rows may be missing, so the caller must discard all of them.
+    /// Reads the source and passes each row to `take`. If this fails, the rows passed so far are incomplete, and the
+    /// caller must discard them.
     pub async fn read(&self, mapping: Mapping, take: &mut dyn FnMut(Row) -> Result<()>) -> Result<Layout> {
         let mut intake = Intake::new(mapping, take);
         match self {

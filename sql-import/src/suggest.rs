@@ -1,4 +1,5 @@
-//! Suggests a mapping from a source's column names, with comments on the problems that its rows show.
+//! Generates a mapping file from the column names of an import source. Comments in the file describe the rows that the
+//! mapping cannot import.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,4 +1,5 @@
-//! The summary of a plan: counts of verdicts, password kinds and home folders.
+//! The summary of an import plan. It counts users by planned action, by kind of password hash, and by the parent folder
+//! of their home.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,11 +13,13 @@ use crate::mapping::Mapping;
 use crate::plan::Verdict;
 use crate::row::{Password, User};
 
-/// The maximum number of parent folders listed. Beyond it, homes are grouped by higher ancestors.
+/// The maximum number of folders under which the summary groups users' homes. If there are more, it groups by folders
+/// closer to the root.
 const MAX_PARENTS: usize = 50;
 /// The time to compute one argon2id hash with our parameters.
 const UPGRADE_SECONDS: f64 = 0.02;
-/// The description of each field's default, which applies if no column provides the field.
+/// Pairs of a user field and the text that tells the operator its default. The text is shown if the import does not
+/// supply the field.
 const DEFAULTS: [(&str, &str); 10] = [
     ("status", "everybody is enabled"),
     ("expiration_date", "nobody expires"),
@@ -29,7 +32,8 @@ const DEFAULTS: [(&str, &str); 10] = [
     ("download_bandwidth", "no limit on download speed"),
     ("filters", "logins from any address"),
 ];
-/// The description of each field's default unit.
+/// Pairs of a user field and the text that tells the operator its default unit. The text is shown if the mapping gives
+/// no unit.
 const UNITS: [(&str, &str); 4] = [
     ("quota_size", "bare numbers in quota_size are bytes"),
     ("upload_bandwidth", "bare numbers in upload_bandwidth are KiB a second"),
@@ -54,12 +58,13 @@ pub struct Summary {
     pub assumed: Vec<String>,
     #[serde(default)]
     pub users: Users,
-    /// The number of path components by which homes are grouped. `None` means all.
+    /// The number of leading path components by which home folders are grouped. `None` groups them by their full parent
+    /// path.
     #[serde(skip)]
     depth: Option<usize>,
 }
 
-/// Counts of the rows that could be read. Each is enabled, disabled or expired.
+/// Counts of the users read from the source. Each user counts in exactly one of `enabled`, `disabled` and `expired`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Users {
     pub enabled: u64,
@@ -84,7 +89,8 @@ impl Users {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Passwords {
     pub users: u64,
-    /// The CPU time, on one core, of all these users' first logins, including rehashing.
+    /// The estimated CPU seconds for one login by each user with this kind of password, including the rehash to
+    /// argon2id.
     pub first_logins_seconds: f64,
 }
 

@@ -1,10 +1,10 @@
-//! Finds rows whose names or homes conflict with each other.
+//! Finds rows of an import source whose user names or home folders conflict with each other.
 //!
-//! All rows are read before any is checked, so their order does not matter. They are spooled to an unnamed file. Memory
-//! holds only digests and the clear-text passwords, which never reach a disk.
+//! All rows are read before any is checked, so their order does not matter. They are buffered in an unnamed temporary
+//! file. Memory holds only hashes of names and homes, and the clear-text passwords, which never reach a disk.
 //!
-//! A node checks each row against the stored users. Every rule concerns a pair of users, so rows that pass both checks
-//! can be imported in any order.
+//! Conflicts with the cluster's existing users are checked separately, by a node. A conflict always involves just two
+//! users, so rows that pass both checks can be imported in any order.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
@@ -20,10 +20,11 @@ use crate::plan::write_line;
 use crate::row::{Outcome, Password, Row, User};
 use crate::value::number::UNIT_HINT;
 
-/// The maximum number of rows. That is more users than fit into a node's memory.
+/// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
 const MAX_ROWS: u64 = 20_000_000;
 
-/// The first pass over a source, which spools and indexes its rows.
+/// Collects the rows of an import source in a temporary file, and indexes their names and homes for the later conflict
+/// check.
 pub struct Survey {
     spool: BufWriter<File>,
     clear_passwords: VecDeque<String>,
@@ -36,12 +37,13 @@ pub struct Survey {
 pub struct RowIndex {
     pub rows: u64,
     digests: RandomState,
-    /// The digests of names, with their rows. Sorted after the last row.
+    /// The hash of each user name, with its row number. The list is sorted once all rows have been read.
     names: Vec<NameDigest>,
-    /// The digests of homes, with their rows. Sorted after the last row.
+    /// Pairs of a home path's hash and its row number. The list is sorted once all rows have been read.
     homes: Vec<(u64, u32)>,
     doubtful_quota: Option<u64>,
-    /// Maps the digest of each ancestor of a home to one row below it.
+    /// For each folder that contains a user's home at any depth, one such user's row. The key is the hash of the
+    /// folder's path.
     below: HashMap<u64, NestedHome>,
 }
 
@@ -52,7 +54,8 @@ struct NameDigest {
     exact: u32,
 }
 
-/// A row whose home lies below a folder. A row with a quota is preferred.
+/// One example of a row whose home is inside a given folder, used to detect nested homes. If any such row has a quota,
+/// the example is one that does.
 struct NestedHome {
     row: u32,
     has_quota: bool,
@@ -134,7 +137,7 @@ impl RowIndex {
             .take_while(move |other| other.folded == folded)
     }
 
-    /// Returns another row with the same home.
+    /// Returns the number of a row other than `row` whose home is also `home`, if there is one.
     fn sharing(&self, home: &str, row: u64) -> Option<u32> {
         let own = self.digests.hash_one(Path::new(home));
         let from = &self.homes[self.homes.partition_point(|(other, _)| *other < own)..];
@@ -147,10 +150,10 @@ impl RowIndex {
         self.alike(own.folded).any(|other| other.exact == own.exact)
     }
 
-    /// Refuses the row if it conflicts with another.
+    /// Marks the row as refused if it conflicts with another row.
     ///
-    /// All rows with the same name are refused. Of two conflicting homes, the outer one is refused. Otherwise one
-    /// supervisor's home would exclude every user below it.
+    /// All rows that share a user name are refused. If a home conflicts with a home nested inside it, the outer one is
+    /// refused. Otherwise one user with a top-level home would block the import of every user below it.
     pub fn check_conflicts(&self, mut row: Row) -> Row {
         let Outcome::User(user) = &mut row.outcome else { return row };
         if let Some(home) = &user.home

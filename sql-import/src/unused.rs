@@ -1,4 +1,5 @@
-//! Finds unused columns that look like a status, an expiry or a limit, by their names or by their values.
+//! Detects source columns that the import would ignore although their names or values suggest a restriction on users,
+//! such as a status, an expiry or a limit.
 
 use crate::fields::normalize;
 use crate::value::{self, date, number};
@@ -14,8 +15,8 @@ enum RestrictionKind {
     Status,
 }
 
-/// The name fragments that suggest each kind of restriction. A fragment of up to five letters must begin a word, and
-/// one of up to three must be a whole word.
+/// The fragments of a column name that suggest each kind of user restriction. A fragment of up to three letters must
+/// match a whole word of the name, and a fragment of four or five the start of a word. Longer fragments match anywhere.
 const NAMES: [(RestrictionKind, &str); 7] = [
     (RestrictionKind::Shell, "shell loginshell"),
     (RestrictionKind::Ageing, "passwordexpir"),
@@ -59,7 +60,8 @@ pub(crate) struct UnusedColumn {
 }
 
 impl UnusedColumn {
-    /// Starts tracking a column. Returns `None` if its name shows that it is not a restriction.
+    /// Starts tracking the values of a column that the import does not use. Returns `None` if the name suggests an id
+    /// or a statistic, which cannot restrict a user.
     pub fn new(at: usize, name: &str) -> Option<UnusedColumn> {
         let (words, whole) = (words(name), normalize(name));
         let has = |part: &str| match part.len() {
@@ -102,7 +104,7 @@ impl UnusedColumn {
         };
     }
 
-    /// Returns a question for the operator if the column looks like a restriction.
+    /// Returns a message that asks the operator to map or exclude this column, if the column seems to restrict users.
     pub fn question(&self) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
         let (what, fields) = match self.by_value.or(is_flag.then_some(RestrictionKind::Status))? {

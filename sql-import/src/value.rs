@@ -17,7 +17,7 @@ fn is_among(text: &str, words: &[impl AsRef<str>]) -> bool {
     words.iter().any(|word| word.as_ref().eq_ignore_ascii_case(text))
 }
 
-/// Parses a boolean. If `yes` is not empty, exactly its values mean true.
+/// Parses a boolean. A non-empty `yes` lists all the values that mean true, and any other value then means false.
 pub(crate) fn is_yes(text: &str, yes: &[String]) -> Result<bool> {
     match text {
         _ if !yes.is_empty() => Ok(is_among(text, yes)),
@@ -35,7 +35,8 @@ pub(crate) fn is_enabled(text: &str, yes: &[String]) -> Result<bool> {
     }
 }
 
-/// Returns whether a shell allows logins. If `valid` is not empty, exactly its shells do.
+/// Returns whether the shell `text` allows logins. A non-empty `valid` lists all the allowed shells. Otherwise only
+/// shells such as `nologin` and `false` deny logins.
 pub(crate) fn is_login_shell(text: &str, valid: &[String]) -> bool {
     if !valid.is_empty() {
         return is_among(text, valid);

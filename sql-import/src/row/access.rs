@@ -1,4 +1,4 @@
-//! Determines whether a row's user can log in at the source. It works for refused rows too.
+//! Determines whether a row's user can log in on the old server, even if the row cannot be imported.
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
@@ -8,12 +8,12 @@ use crate::fields::CellType;
 use crate::mapping::Mapping;
 use crate::value::{self, date, password};
 
-/// Whether a user can log in at the source.
+/// Whether a user can log in on the server that is being imported from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Access {
     #[default]
     Open,
-    /// A relevant cell cannot be parsed.
+    /// The row's status or expiry date cannot be parsed.
     Unknown,
     Closed,
 }

@@ -1,4 +1,5 @@
-//! CSV as spreadsheets save it: any separator, titles above the header, empty rows and columns.
+//! Reads users from CSV files as spreadsheets save them. Detects the separator, and tolerates title lines above the
+//! header, empty rows and empty columns.
 
 use std::path::Path;
 
@@ -40,8 +41,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Finds the header line and the separator that give the most known columns. Ties go to the earliest line, and then to
-/// the most columns.
+/// Finds the header by trying each line of `head` with each separator, and choosing the pair with the most recognized
+/// column names. Ties go to the earliest line, and then to the most columns.
 fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<String>)> {
     let tries = head.iter().enumerate().flat_map(|(at, line)| SEPARATORS.map(|separator| (at, separator, line)));
     let split = tries.filter_map(|(at, separator, line)| {
@@ -59,8 +60,8 @@ fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<S
     })
 }
 
-/// Parses CSV records line by line. Line numbers match an editor's, and an unclosed quote is an error instead of one
-/// long cell.
+/// A CSV parser that is fed one line at a time. This keeps reported line numbers exact, and makes an unclosed quote an
+/// error instead of a cell that swallows the rest of the file.
 struct Records {
     reader: Reader,
     bytes: Vec<u8>,

@@ -14,7 +14,7 @@ use super::{Preset, file};
 use crate::fields::FIELDS;
 use crate::intake::Intake;
 
-/// The mapping fields that SFTPGo does not have.
+/// The importable user fields that do not occur in an SFTPGo dump.
 const NON_SFTPGO_FIELDS: [&str; 8] =
     ["deleted", "disabled", "shell", "password_expires", "writable", "read_only", "allowed_ip", "denied_ip"];
 const MAX_USER_BYTES: usize = 16 << 20;
@@ -37,7 +37,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(json.end()?)
 }
 
-/// A reader that fails when one user exceeds the size limit, before all of that user is in memory.
+/// A reader that fails after `remaining` bytes. The limit is reset for each user record, so an oversized record is
+/// rejected before it is fully in memory.
 struct BoundedReader<R> {
     inner: R,
     remaining: Rc<Cell<usize>>,

@@ -1,5 +1,5 @@
-//! Reads a folder with one entry per user. An entry is a key file (`NAME` or `NAME.pub`), or a folder with keys in the
-//! usual places.
+//! Reads users from a folder of public keys. Each user is a key file (`NAME` or `NAME.pub`), or a subfolder with a file
+//! such as `.ssh/authorized_keys`.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! `passwd` with `shadow`, ProFTPD's `AuthUserFile` (7 fields each), and Pure-FTPd's `pureftpd.passwd` (18).
+//! Reads users from colon-separated password files: Unix `passwd` with `shadow`, ProFTPD's `AuthUserFile`, and
+//! Pure-FTPd's `pureftpd.passwd`. A user's line has 18 fields for Pure-FTPd, and otherwise 7.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -22,10 +23,10 @@ unserved = ["allowed_local_ip", "denied_local_ip", "hours"]
 "#;
 const NOBODY: u32 = 65_534;
 
-/// The maximum password age, in days, from which `chage` treats it as unlimited.
+/// The number of days at or above which a maximum password age means "never expires", as in `chage`.
 const NO_MAX_AGE: i64 = 10_000;
 
-/// The password hash and the cells of [`SHADOW_COLUMNS`], by user name.
+/// The contents of a shadow file: each user name with its password hash, account expiry and password expiry.
 type Shadow = HashMap<String, [String; 3]>;
 
 pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mut Intake<'_>) -> Result<()> {
@@ -65,8 +66,8 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
     Ok(())
 }
 
-/// Returns whether no password can match this value. These files never hold clear text, and a leading `!` or `*` locks
-/// a hash.
+/// Returns whether a password field can match no password. That is so if a leading `!` or `*` locks it, or if it is not
+/// a hash, since password files never hold clear text.
 fn is_unusable_hash(text: &str) -> bool {
     text.starts_with(['!', '*']) || stored::read(text) == PasswordForm::Clear && stored::kind_by_prefix(text).is_none()
 }
@@ -101,7 +102,8 @@ fn read_shadow(path: &Path, mapping: &Mapping) -> Result<Shadow> {
     file::entries(path, mapping)?.map(|entry| account(entry?)).collect()
 }
 
-/// Returns the last day on which a password works without a change. Day 0 demands a change at once.
+/// Returns the date on which a password expires, from the shadow file's day of last change and maximum age. A last
+/// change of 0 means "must change now" and gives a date in the past.
 fn last_day(changed: &str, max_age: &str) -> Option<String> {
     let day = match changed.parse::<u32>().ok()? {
         0 => 0,

@@ -50,7 +50,8 @@ pub(crate) fn has_passed(ms: u64) -> bool {
     (1..=now()).contains(&ms)
 }
 
-/// Returns whether a text is a date after tomorrow. The margin excludes current timestamps in any time zone.
+/// Returns whether `text` is a date more than two days from now. The margin keeps a current timestamp from another time
+/// zone from counting as a future date.
 pub(crate) fn is_in_future(text: &str) -> bool {
     let is_ahead = |order| read(text, None, Some(order)).ok().map(|ms| ms > now() + 2 * DAY_MS as u64);
     // Every format has a four-digit year, so this cheap test avoids parsing most texts.

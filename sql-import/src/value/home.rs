@@ -5,8 +5,8 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-/// Parses a home folder. `moved` maps folders at the source to folders on the nodes, and the longest match wins. The
-/// key `.` stands for the parent of relative homes.
+/// Converts a home path on the old server to its path on the nodes. `moved` maps old path prefixes to new ones, and the
+/// longest matching prefix wins. Its entry for `.` gives the base folder of relative paths.
 pub(crate) fn read(text: &str, username: &str, moved: &BTreeMap<String, String>) -> Result<Option<String>> {
     if text.is_empty() {
         return Ok(None);

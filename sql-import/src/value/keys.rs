@@ -1,5 +1,5 @@
-//! Reads public keys from cells, files and folders. An unusable key is skipped with a note, which can lock a user out
-//! but never grants access.
+//! Reads public keys from table cells, files and folders. An unusable key is skipped with a warning. Skipping a key can
+//! lock a user out, but never grants access.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +7,11 @@ use anyhow::{Context, Result, ensure};
 use flotilla_auth::key::file::{self, KeyFileError};
 use flotilla_auth::{PublicKey, text};
 
-/// The maximum number of notes about one user's keys.
+/// The maximum number of warnings about unusable keys that are reported for one user.
 const MAX_NOTES: usize = 8;
 
-/// Splits a cell into texts, each with any number of keys.
+/// Splits a table cell of public keys into pieces that are parsed separately: list items or RFC 4716 blocks. A piece
+/// may hold several keys.
 pub(crate) fn split_cell(text: &str) -> Result<Vec<String>> {
     // A damaged RFC 4716 block must not invalidate the next one.
     let blocks = || text.split_inclusive("---- END SSH2 PUBLIC KEY ----").map(Into::into).collect();
@@ -26,8 +27,10 @@ pub(crate) fn read_path(path: &Path) -> Result<Vec<String>> {
     read().with_context(|| path.display().to_string())
 }
 
-/// Checks that the fixed part of the `--keys` path is a file or a non-empty folder. A user without a file has no keys,
-/// so a mistyped or unmounted folder would remove every user's keys.
+/// Checks that the `--keys` path, up to the component with `%username%`, is a file or a non-empty folder.
+///
+/// A missing key file means that the user has no keys. Without this check, a mistyped or unmounted folder would remove
+/// every user's keys.
 pub(crate) fn check_template(template: &str) -> Result<()> {
     let fixed = template
         .split_once("%username%")
@@ -44,8 +47,10 @@ pub(crate) fn sorted_entries(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(entries)
 }
 
-/// Returns the valid keys, and adds notes for the others. The keys are sorted, because a table returns them in any
-/// order, and a different order must not count as a change.
+/// Returns the valid public keys in `texts`, and adds warnings about invalid keys to `notes`.
+///
+/// The keys are sorted, because a database returns them in any order, and a repeated import must not take a new order
+/// for a change.
 pub(crate) fn usable(texts: &[String], notes: &mut Vec<String>) -> Vec<String> {
     let checked = |line: String| PublicKey::parse_line(&line).map(|_| line).map_err(KeyFileError::from);
     let all = texts.iter().flat_map(|text| match file::read(text) {

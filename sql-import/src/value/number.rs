@@ -1,12 +1,14 @@
-//! Counts, sizes and rates. Empty, 0 and -1 all mean no limit.
+//! Parses limits on counts, sizes and transfer rates. An empty cell, 0 and -1 all mean no limit.
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// The smallest quota without a unit that is read as bytes. A smaller one is more likely in megabytes.
+/// The smallest quota that is accepted without a unit and read as bytes. A smaller number probably means megabytes, so
+/// it is refused as ambiguous.
 const MIN_BARE_BYTES: f64 = 100_000.0;
 pub(crate) const UNIT_HINT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
-/// Returns the bytes in a unit. `M`, `MB` and `MiB` all mean 1024 × 1024, as in other servers, so no quota shrinks.
+/// Returns the number of bytes in `unit`. `M`, `MB` and `MiB` all mean 1024 × 1024, as in other servers, so an imported
+/// quota is never smaller than the original.
 fn bytes_of_unit(unit: &str) -> Option<u64> {
     let unit = unit.to_ascii_uppercase();
     let prefix = unit.strip_suffix("IB").or(unit.strip_suffix('B')).unwrap_or(&unit);
@@ -32,7 +34,7 @@ pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
     whole(number * factor as f64)
 }
 
-/// Returns a limit that has no unit of its own.
+/// Parses a positive number that has no unit suffix. Returns `None` for any other text.
 pub(crate) fn bare(text: &str) -> Option<f64> {
     limit(text, true).ok().filter(|number| *number > 0.0)
 }
@@ -46,7 +48,7 @@ pub(crate) fn rate(text: &str, unit: Option<&str>) -> Result<u64> {
     Ok(size(text.trim_end_matches("/s"), unit.or(Some("KiB")))?.div_ceil(1024))
 }
 
-/// Rounds up, because a limit must not become 0, which means unlimited.
+/// Converts a limit to an integer. Rounds up, so that a small limit does not become 0, which means unlimited.
 fn whole(number: f64) -> Result<u64> {
     ensure!(number <= i64::MAX as f64, "{number} is too large");
     Ok((number.ceil() as i64).unsigned_abs())

@@ -23,7 +23,8 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
 
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
 
-/// Parses a password cell. Returns `None` if no password matches at the source either.
+/// Parses a password cell. Returns `None` if it is empty or holds a lock marker, so that the user had no password login
+/// on the old server.
 pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Password>> {
     let Ok(text) = std::str::from_utf8(cell) else {
         return bare_digest(cell, formats).context("it is not UTF-8")?.map(Some);
@@ -45,7 +46,8 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Pas
     Ok(Some(password))
 }
 
-/// Returns whether a hash was locked by adding text around it, so that its password no longer matches.
+/// Returns whether `text` is a password hash with extra text around it, such as a leading `!`. Administrators disable a
+/// password that way.
 pub(crate) fn is_locked(text: &str) -> bool {
     !matches!(stored::read(text), PasswordForm::Known(_)) && stored::contains_hash(text)
 }

@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 
 use crate::mapping::Mapping;
 
-/// Parses permissions by path, or one list for the whole home, as in SFTPGo 0.9 and hand-written tables.
+/// Parses a user's permissions. The cell is either a JSON object that maps paths to permissions, or a single list for
+/// the whole home. SFTPGo 0.9 and hand-written tables use the list.
 pub(crate) fn permissions(text: &str) -> Result<Value> {
     ensure!(!text.is_empty(), "none are given; use * for all");
     if text.starts_with('{') && text.contains(':') {
@@ -29,14 +30,16 @@ pub(crate) fn allow_changes(permissions: &Value) -> bool {
     )
 }
 
-/// Parses the filters and removes the excluded ones. A node later refuses unsupported filters by name.
+/// Parses SFTPGo's `filters` object, and drops the filters that `mapping` excludes. Unsupported filters are kept, so
+/// that the node which validates the user can name them in its refusal.
 pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String, Value>>> {
     let mut filters = object(text)?;
     filters.retain(|name, _| !mapping.excludes(&format!("filters.{name}")));
     Ok(Some(filters).filter(|filters| !filters.is_empty()))
 }
 
-/// Fails unless the user's files are in a plain local folder. Any other user would get an empty home.
+/// Fails unless SFTPGo's `filesystem` setting describes an unencrypted local folder. A user whose files are stored any
+/// other way would have an empty home after the import.
 pub(crate) fn local_only(text: &str) -> Result<()> {
     let place = match object(text)?.get("provider").map_or(Some(0), Value::as_u64) {
         Some(0) => return Ok(()),

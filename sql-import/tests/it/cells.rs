@@ -1,4 +1,5 @@
-//! Tests of the spellings of each value, and of the refusal of ambiguous ones.
+//! Tests that the import accepts the different ways to write a cell value, such as a date or a size, and refuses
+//! ambiguous values.
 
 use flotilla_sql_import::source::Format;
 use serde_json::Value;
@@ -7,7 +8,7 @@ fn read(field: &str, mapping: &str, cell: &str) -> Value {
     crate::rows(format!("login\t{field}\nann\t{cell}"), Format::Csv, mapping).unwrap().remove(0)
 }
 
-/// `cells` are separated by `|`.
+/// Asserts that each of the `|`-separated values in `cells` is imported as `expected` in the user field `field`.
 fn same(field: &str, mapping: &str, cells: &str, expected: impl Into<Value>) {
     let expected = expected.into();
     for cell in cells.split('|') {

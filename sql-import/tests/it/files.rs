@@ -8,7 +8,8 @@ use crate::{file, rows, rows_at};
 const HASH: &str = "$1$NgSPkLGY$gZ252iwevZ5HctmL5GVPi.";
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q";
 
-/// Checks that the text gives the expected rows in each encoding and with each line ending.
+/// Asserts that importing `text` as a file yields the `expected` rows, in several encodings and with each kind of line
+/// ending.
 fn gives(text: &str, format: impl Fn() -> Format, expected: Value) {
     let text = text.replace("HASH", HASH).replace("KEY", KEY);
     for text in ["\n", "\r\n", "\r"].map(|end| text.replace('\n', end)) {

@@ -11,7 +11,8 @@ use flotilla_sql_import::row::{Outcome, Password};
 use flotilla_sql_import::source::{Format, Source};
 use serde_json::{Value, json};
 
-/// Returns each row's user, or the reason why it has none. A clear-text password appears under `clear`.
+/// Reads an import file and returns one JSON value per row: the user, or the reason why the row was refused or skipped.
+/// A clear-text password is added to the user under the key `clear`.
 fn rows_at(path: &Path, format: Format, mapping: &str) -> Result<Vec<Value>, String> {
     let mut rows = Vec::new();
     let mut take = |row: flotilla_sql_import::row::Row| {

@@ -109,8 +109,8 @@ impl Database {
         })
     }
 
-    /// Returns the first of these tables that exists. An unreadable table is an error, because its keys or quotas would
-    /// otherwise be lost silently.
+    /// Returns the first table in `names` that exists. A table that exists but cannot be read is an error, because
+    /// skipping it would silently lose users' public keys or quotas.
     pub async fn find(&mut self, names: &[impl AsRef<str>]) -> Result<Option<Table>> {
         for name in names {
             let quoted = self.dialect.quoted(name.as_ref());
@@ -130,8 +130,9 @@ impl Database {
         }
     }
 
-    /// Wraps the query so that the database truncates long cells to just over the size limit. A query that cannot be
-    /// nested is returned unchanged.
+    /// Wraps `query` so that the database truncates each cell to one byte or character over the size limit. Oversized
+    /// cells are thus detected without being transferred whole. A query that cannot be a subquery is returned
+    /// unchanged.
     pub async fn bounded(&mut self, query: &str) -> Result<String> {
         let types = self.describe(query).await??.into_iter().map(|(_, kind)| kind);
         let cell = |(at, kind): (usize, String)| {
@@ -152,8 +153,10 @@ impl Database {
         Ok(self.describe(query).await?.map(|columns| columns.into_iter().map(|(name, _)| name).collect()))
     }
 
-    /// Returns each column's name and type without running the query. Servers prepare one statement only, so none can
-    /// end the read-only transaction and go on.
+    /// Returns the name and type of each result column, by preparing `query` without running it.
+    ///
+    /// Database servers refuse to prepare several statements at once. So this also rejects a query that would end the
+    /// read-only transaction and then write.
     async fn describe(&mut self, query: &str) -> Result<Result<Vec<(String, String)>, DriverError>> {
         fn names(statement: impl Statement) -> Vec<(String, String)> {
             statement.columns().iter().map(|column| (column.name().into(), column.type_info().name().into())).collect()
@@ -199,14 +202,15 @@ impl Database {
     }
 }
 
-/// Makes a decimal unambiguous. Three decimal places could be read as a group of thousands, so it adds a fourth.
+/// Appends a zero to a number with exactly three decimal places, so that the point in `1.500` is not later taken for a
+/// thousands separator.
 fn decimal(text: &str) -> Vec<u8> {
     let has_three_places = text.split_once('.').is_some_and(|(_, places)| places.len() == 3);
     [text, if has_three_places { "0" } else { "" }].concat().into()
 }
 
-/// Strips the NULs with which `binary(n)` pads text. Other data stays unchanged, because a raw digest may end with
-/// NULs.
+/// Strips the trailing NUL padding from a MySQL `binary(n)` value that holds text. A value that is not text stays
+/// unchanged, because a raw password digest may end with NUL bytes.
 fn unpadded(bytes: Vec<u8>) -> Vec<u8> {
     let text = str::from_utf8(&bytes).ok().map(|text| text.trim_end_matches('\0'));
     text.filter(|text| !text.contains(char::is_control)).map(Vec::from).unwrap_or(bytes)

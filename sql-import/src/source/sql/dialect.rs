@@ -9,8 +9,8 @@ pub(super) struct Dialect {
     lines_of: &'static str,
     /// Returns the expression that truncates a cell of this type, or `None` if the type is always short.
     pub truncate: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
-    /// The URL parameters that the driver supports. It ignores others, so a misspelt `sslmode` would disable
-    /// verification.
+    /// The connection URL parameters that the driver supports, separated by spaces. URLs are checked against this list,
+    /// because the driver would silently ignore a misspelt `sslmode` and skip certificate verification.
     pub parameters: &'static str,
 }
 

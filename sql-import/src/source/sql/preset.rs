@@ -77,7 +77,8 @@ impl Preset {
         }
     }
 
-    /// Builds the query that joins the users with those of the product's other tables that exist.
+    /// Builds the SELECT for this preset's user table. Related tables, such as those of keys or quotas, are joined if
+    /// the database has them.
     pub(super) async fn query(self, database: &mut Database, table: Option<&str>) -> Result<String> {
         let users = database.require_table(table.as_ref().map_or(self.tables(), std::slice::from_ref)).await?;
         // The other tables have the same schema, and SFTPGo's the same prefix.
@@ -145,7 +146,8 @@ async fn proftpd_joins(database: &mut Database, users: &Table, schema: &str) -> 
     Ok(joins)
 }
 
-/// Gives each account its customer's disk space, which is in KiB.
+/// Builds the join with Froxlor's customer table, if that exists. Each FTP account gets the owning customer's disk
+/// quota (in KiB) and deactivation flag.
 async fn froxlor_join(database: &mut Database, schema: &str) -> Result<Option<Join>> {
     Ok(database.find(&[[schema, "panel_customers"].concat()]).await?.map(|customers| Join {
         columns: "CASE WHEN c.diskspace > 0 THEN c.diskspace END AS quota_kb, COALESCE(c.deactivated, 1) AS disabled"
