@@ -44,7 +44,8 @@ pub struct Timing {
     pub connect: Duration,
     /// The timeout for sending and installing a snapshot.
     pub snapshot: Duration,
-    /// The minimum time between a node's last read round and one that only refusals need.
+    /// The minimum time between two ReadIndex rounds, if the second is needed only to confirm refusals, such as of a
+    /// wrong password.
     pub refusal_round: Duration,
 }
 

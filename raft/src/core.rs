@@ -110,7 +110,7 @@ impl Core {
         join_all(outcomes).await
     }
 
-    /// Queues a peer's renewal. Returns whether this node accepted it as the leader.
+    /// Queues a peer's lease renewal for the log. Returns false if this node is not the leader or the queue is full.
     pub fn renew(&self, renewal: Renewal) -> bool {
         self.proposer.take_renewal(renewal)
     }

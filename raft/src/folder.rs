@@ -33,7 +33,8 @@ pub enum FolderError {
     Io(PathBuf, #[source] io::Error),
 }
 
-/// Identifies a store and one start of a process on it. It is synced before the node contacts a peer.
+/// Identifies a data folder and one process start on it, so that peers can detect a wiped or rolled-back folder. The
+/// value is synced to disk before the node contacts a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreStart {
     /// A random id, generated with the folder.
@@ -88,7 +89,7 @@ impl DataFolder {
         self.path.join("ROSTER")
     }
 
-    /// Returns the file that records the last seen start of each peer's store.
+    /// Returns the file that records the last seen identity and start counter of each peer's data folder.
     pub fn peers_file(&self) -> PathBuf {
         self.path.join("PEERS")
     }

@@ -25,7 +25,8 @@ use crate::roster::Roster;
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// The timeout of a probe call: 2 s for the probe itself (protocol rule 2.5), and 0.5 s for the network.
+/// The timeout for asking a node whether its sessions are alive: 2 s for the check itself (protocol rule 2.5), and 0.5
+/// s for the network.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -148,8 +149,10 @@ impl Handle {
         asked.await.unwrap_or(false)
     }
 
-    /// Fails if a member has reported that this node was removed. After `recover`, removed nodes may still reach each
-    /// other and form a majority of the old membership.
+    /// Fails if a member has reported that this node was removed from the cluster.
+    ///
+    /// Raft alone would not stop such a node: after a forced recovery, the removed nodes may still reach each other and
+    /// form a majority of the old membership.
     fn refuse_if_removed(&self) -> Result<(), String> {
         self.peers.us().removal().map_or(Ok(()), Err)
     }

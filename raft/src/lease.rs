@@ -1,4 +1,5 @@
-//! Leases (protocol section 1): each replica's records, the renewal of a node's own lease, and expiry by the leader.
+//! Node leases. A lease is a node's right to serve sessions until a deadline (protocol section 1). Each node renews its
+//! own lease through the log, and the leader expires the leases that are not renewed.
 
 mod keeper;
 mod leader;

@@ -135,7 +135,8 @@ impl StateMachine {
         Ok(replies)
     }
 
-    /// Records the base of the leader's log time at the first entry of a term. Followers do not use it.
+    /// At the first entry of a new term, records the state's time and the local clock. If this node leads the term, it
+    /// computes the timestamps of new entries from that pair.
     fn record_term(&mut self, term: u64) {
         if term == self.last_term {
             return;

@@ -146,8 +146,8 @@ impl MembershipTask {
     }
 }
 
-/// Updates the peers' addresses from the roster, and drops connections to removed nodes. Followers need the addresses
-/// too, to forward commands and confirm cuts.
+/// Keeps the peers' addresses in step with the member list, and drops connections to removed nodes. It also runs on
+/// followers, which call peers to forward commands and to confirm that revoked sessions have ended.
 pub async fn follow_roster(shared: Arc<Shared>, peers: Arc<Peers>) {
     let mut changes = shared.rosters.changes();
     loop {

@@ -1,4 +1,5 @@
-//! The peer network: mutual TLS, a hello on every connection, three connections per peer.
+//! The network between nodes. Each peer gets three connections, which use mutual TLS and begin with a handshake of our
+//! own, the hello.
 
 mod append_stream;
 mod calls;

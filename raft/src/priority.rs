@@ -1,7 +1,7 @@
-//! Raises the priority of consensus threads above that of transfers, where the system allows it.
+//! Raises the priority of consensus threads above that of file transfers, where the system allows it.
 //!
-//! A heartbeat must be answered within one interval, so the interval must exceed a busy machine's round trip. A leader
-//! that no quorum has answered for an election timeout accepts no commands, even if no other node is elected.
+//! Otherwise a busy machine may answer heartbeats late, and they time out after one heartbeat interval. A leader that
+//! no quorum has answered for an election timeout accepts no commands, even if no other node is elected.
 
 use rustix::process::setpriority_process;
 

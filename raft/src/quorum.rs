@@ -14,7 +14,8 @@ use crate::types::Raft;
 pub struct QuorumMonitor {
     raft: Raft,
     own: u64,
-    /// The time without a quorum's response after which a leader has lost it. By then the others elect a new one.
+    /// How long a leader may go without a majority's response before the quorum counts as lost. By then the other nodes
+    /// start an election.
     within: Duration,
     /// The start of the outage, if one is logged.
     lost: Option<Instant>,

@@ -1,9 +1,9 @@
 //! Linearizable reads: a shared ReadIndex round at the leader, then a wait for the local apply (protocol rule 3.4).
 //! LeaseRead is never used.
 //!
-//! A node has at most one round in flight. Callers that arrive meanwhile share the next one, which starts when it ends.
-//! So a read on an idle node costs one round trip, and concurrent reads add no rounds. Rounds that only refusals need
-//! are rate limited, so password guessing cannot multiply them.
+//! A node has at most one round in flight. Callers that arrive meanwhile share the next round. So a read on an idle
+//! node costs one round trip, and concurrent reads add no rounds. A round that only confirms refusals, such as of a
+//! wrong password, is rate limited, so that password guessing cannot flood the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::net::PeerRpc;
 use crate::shared::Shared;
 use crate::types::Raft;
 
-/// The maximum number of reads in the next round. The channel holds as many again.
+/// The maximum number of reads that share one ReadIndex round. The same number can queue for later rounds.
 const QUEUE: usize = 8_192;
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -62,7 +62,8 @@ impl ReadBarriers {
         ReadBarriers { queue, shared }
     }
 
-    /// Waits for a round begun after this call, and until its index is applied here.
+    /// Waits for a ReadIndex round that begins after this call, and then until this node has applied the returned
+    /// index.
     pub async fn barrier(&self, purpose: Purpose, within: Duration) -> Result<LogIndex, Unavailable> {
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("stale-read") {
@@ -85,15 +86,15 @@ impl ReadBarriers {
     }
 }
 
-/// The callers that wait for a round.
+/// The callers that wait for the next ReadIndex round.
 struct WaiterQueue {
     waiters: mpsc::Receiver<Waiter>,
     waiting: Vec<Waiter>,
 }
 
 impl WaiterQueue {
-    /// Moves callers into `waiting`, up to its capacity, until a round is due. It is due immediately for a read, and at
-    /// `next_refusal` if only refusals wait. Returns `None` when the channel is closed.
+    /// Collects callers in `waiting`, up to its capacity, until a ReadIndex round should start. That is immediately if
+    /// any caller has [`Purpose::Read`], and otherwise at `next_refusal`. Returns `None` when the channel is closed.
     async fn round_due(&mut self, next_refusal: Instant) -> Option<()> {
         loop {
             while self.has_room()
@@ -146,7 +147,7 @@ struct RoundTask {
     shared: Arc<Shared>,
     calls: Arc<dyn PeerRpc>,
     line: WaiterQueue,
-    /// The minimum time between a round and a following one that only refusals need.
+    /// The minimum time between two ReadIndex rounds, if all callers of the second have [`Purpose::Refusal`].
     refusal_interval: Duration,
 }
 

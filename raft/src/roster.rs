@@ -28,7 +28,7 @@ pub struct Member {
     pub address: String,
     /// The DER SubjectPublicKeyInfo. If empty, any key that the cluster's CA signed is accepted (tests only).
     pub public_key: Vec<u8>,
-    /// The last start that it registered, if any.
+    /// The data folder id and start counter with which the member last registered, if it ever has.
     pub start: Option<StoreStart>,
 }
 
@@ -64,8 +64,8 @@ impl Roster {
         Roster { index: state.applied_index(), last_node: state.last_node(), members }
     }
 
-    /// Checks that this key may act as this node. Returns the voucher's issuer if the node is not a known member. The
-    /// error text is for the peer's operator.
+    /// Checks that a peer with `public_key` may connect as `node`. If the node is not a known member yet, returns the
+    /// member that signed its proof of membership. The error text is for the peer's operator.
     pub fn admits(
         &self,
         cluster_id: &str,
@@ -111,8 +111,8 @@ impl Roster {
     }
 }
 
-/// Returns the start of the refusal for a removed node. The node recognises its removal by this text, so versions may
-/// differ only in the text that follows.
+/// Returns the prefix of the error message that a removed node gets when it connects. The node recognises its removal
+/// by this prefix, so it must be the same in all releases.
 pub(crate) fn removal_message(node: NodeId) -> String {
     format!("node {node} was removed from the cluster")
 }

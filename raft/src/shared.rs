@@ -1,5 +1,5 @@
-//! The data that apply publishes to all other tasks: the state, the applied index, the lease and the leader's time
-//! base.
+//! The data that the state machine publishes to all other tasks: the state, the applied index, this node's lease, and
+//! the reference point for entry timestamps.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,7 +12,8 @@ use tokio::sync::{Notify, watch};
 use crate::lease::LeaseTracker;
 use crate::roster::RosterStore;
 
-/// The origin of a leader's log time: the state's time when it applied the first entry of its term.
+/// The reference point from which a leader computes entry timestamps: the state's time and the local clock when the
+/// term's first entry was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBase {
     pub term: u64,
@@ -35,7 +36,7 @@ pub struct Shared {
     pub leadership: watch::Sender<Leadership>,
     pub term_base: watch::Sender<Option<TermBase>>,
     pub lease: watch::Sender<Option<Arc<Lease>>>,
-    /// Number of the last renewal that was applied here in the current epoch.
+    /// The number of the last applied renewal of this node's current lease.
     pub renewed: watch::Sender<u64>,
     /// The number of entries since the last snapshot. `grown` wakes the task that triggers snapshots.
     pub grown_entries: AtomicU64,
@@ -119,7 +120,8 @@ impl Shared {
         *slot = Some(callbacks);
     }
 
-    /// Makes a batch visible. Safety depends on the order: state, cuts, lease, applied index (protocol rule 1.2).
+    /// Makes a batch of applied entries visible. Safety depends on this order: publish the state, end revoked sessions,
+    /// extend the lease, advance the applied index (protocol rule 1.2).
     pub fn publish(&self, state: State, index: LogIndex, changed: &StateChange) {
         let state = Arc::new(state);
         self.state.store(Arc::clone(&state));

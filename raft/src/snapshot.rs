@@ -134,7 +134,8 @@ fn index_of(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_suffix(SUFFIX)?.parse().ok()
 }
 
-/// Gives a synced file its final name, and removes the older of it and the current snapshot.
+/// Gives a synced snapshot file its final name. Of this snapshot and the current one, the newer is kept and the older
+/// is deleted.
 ///
 /// No IO happens under the lock, because openraft reads the current snapshot on a thread that must not block.
 fn publish(dir: &Path, current: &CurrentSnapshot, meta: &SnapshotMeta, from: &Path) -> io::Result<()> {
@@ -190,7 +191,8 @@ mod tests {
     use super::*;
     use crate::types::LogId;
 
-    /// The test's only thread represents one of the two consensus threads.
+    /// While a snapshot installation waits for a lock, other tasks on the same async thread must keep running.
+    /// Consensus has only two such threads.
     #[tokio::test]
     async fn the_thread_that_installs_a_snapshot_goes_on_while_its_file_gets_its_place() {
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -216,7 +218,8 @@ mod tests {
         assert!(holder.join().expect("no panic"), "nothing else went on meanwhile");
     }
 
-    /// A received snapshot and a newer local one both try to remove their predecessor.
+    /// A received snapshot and a newer local one are published concurrently, and both may delete the same old file.
+    /// Both must succeed, and one file must remain.
     #[test]
     fn snapshots_that_get_their_places_at_once_do_not_fail_over_each_others_files() {
         let dir = tempfile::tempdir().expect("a temporary folder");

@@ -15,7 +15,8 @@ use crate::folder::StoreStart;
 use crate::propose::Proposer;
 use crate::shared::Shared;
 
-/// The delay from an applied renewal to the next one. It is also the interval of new renewals while none is applied.
+/// The delay before the next lease renewal. It counts from when the last renewal was applied, or from when it was sent
+/// if it is not applied yet.
 const INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 /// The delay before a renewal that did not reach the leader is resent under the same number.
 const RESEND_DELAY: Duration = Duration::from_millis(100);
@@ -53,7 +54,8 @@ impl LeaseKeeper {
         self.shared.lease.borrow().clone().filter(|lease| !lease.is_dead())
     }
 
-    /// Attempts to replace the epoch in the local state. If that epoch is stale, apply refuses and the caller retries.
+    /// Makes one attempt to register this node for a new lease. The command names the node's previous lease, as the
+    /// local state shows it. If that is out of date, the command is refused and the caller retries.
     async fn register(&self) {
         let state = self.shared.state();
         // An earlier attempt may have succeeded, and its epoch must not be replaced. The state is published before the
@@ -103,8 +105,8 @@ impl LeaseKeeper {
         Ok(submitted?.reply)
     }
 
-    /// Pauses if the registration gave no lease. The reply follows the local apply, so that happens when the
-    /// registration arrived in a snapshot.
+    /// Sleeps briefly if this node has no lease although its registration succeeded. That happens when the node
+    /// received the registration in a snapshot, instead of applying its log entry.
     async fn wait_for_lease(&self) {
         if self.lease().is_none() {
             sleep(REGISTER_RETRY_DELAY).await;

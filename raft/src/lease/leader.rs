@@ -1,4 +1,5 @@
-//! The leader's lease task. It logs one renewal entry per round and expires overdue leases (protocol rules 1.1, 1.3).
+//! The leader's lease task. It batches the nodes' lease renewals into log entries, and expires overdue leases (protocol
+//! rules 1.1, 1.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use super::{Renewal, RenewalRecord};
 use crate::propose::{LeaderQueue, Outcome};
 use crate::shared::Shared;
 
-/// A round waits this long after its first renewal for the other live nodes.
+/// How long the leader holds back a lease renewal, so that the other live nodes' renewals can share its log entry.
 const ROUND: Duration = Duration::from_millis(150);
 /// The interval at which the leader checks for overdue leases.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,10 +34,10 @@ struct TermState {
     term: u64,
     pending: BTreeMap<NodeId, (Epoch, u64)>,
     flush_at: Option<Instant>,
-    /// Whether this is the term's first round, which is logged as soon as one renewal arrives.
+    /// Whether the term's first renewal is still to come. That renewal is logged without waiting for other nodes.
     first: bool,
-    /// The time elapsed in this term. It sums the smaller step of the two clocks, so it never exceeds either (protocol
-    /// rule 1.4).
+    /// The time elapsed in this term. Each update adds the smaller advance of the boot clock and the raw monotonic
+    /// clock, so the sum never runs ahead of either (protocol rule 1.4).
     counted_ns: u64,
     counted_at: Clocks,
 }
@@ -134,7 +135,8 @@ impl LeaderLeaseTask {
         });
     }
 
-    /// Drains the received renewals, then proposes to expire every lease that is overdue on both clocks.
+    /// Drains the received renewals, then proposes to expire every lease that is overdue by both the boot clock and the
+    /// raw monotonic clock.
     fn expire(&mut self, term: &mut TermState, expiring: &mut BTreeSet<NodeId>, ended: &mpsc::Sender<NodeId>) {
         while let Ok(renewal) = self.renewals.try_recv() {
             self.receive(term, renewal);
@@ -155,8 +157,8 @@ impl LeaderLeaseTask {
     }
 }
 
-/// Returns the command that expires a node's lease, if its last renewal is overdue on both clocks and no newer one is
-/// waiting to be logged.
+/// Returns the command that expires a node's lease, if the lease is overdue by both of the leader's clocks and no
+/// renewal of it is waiting to be logged.
 pub fn due_expiry(
     row: &Node,
     note: Option<RenewalRecord>,

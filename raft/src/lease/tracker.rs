@@ -1,6 +1,8 @@
-//! Tracks when this node sent its registrations and renewals, and when it applied each node's last renewal.
+//! Tracks the times that lease deadlines are computed from: when this node sent its own lease requests, and when it
+//! applied each node's last renewal.
 //!
-//! This is bookkeeping over an injected clock. Apply, `LeaseKeeper` and `LeaderLeaseTask` share it under a lock.
+//! The tracker only keeps records, with an injected clock. The state machine, `LeaseKeeper` and `LeaderLeaseTask` share
+//! it under a lock.
 
 mod frozen;
 
@@ -30,14 +32,15 @@ pub struct RenewalRecord {
     pub at: Clocks,
 }
 
-/// The last entry that carried a renewal of this node, for the stopped-clock check (protocol rule 1.4).
+/// The leader's and this node's clock readings for this node's last applied renewal. Comparing two samples reveals
+/// whether this node's clocks stopped in between (protocol rule 1.4).
 struct ClockSample {
     term: u64,
     leader_clock_ms: u64,
     sent: Clocks,
 }
 
-/// Attempts to register in place of one epoch.
+/// This node's pending request for a new lease, across all retries.
 struct Registration {
     sent: Clocks,
     /// Whether an attempt has an unknown outcome, and so may still be applied.
@@ -55,14 +58,15 @@ pub struct LeaseTracker {
     start: u64,
     clock: Arc<dyn Clock>,
     lease: Option<Arc<Lease>>,
-    /// First send of a registration that may be applied, by the epoch that it replaces.
+    /// This node's requests for a new lease that may still be applied, keyed by the epoch of the lease they replace.
     registrations: BTreeMap<Epoch, Registration>,
-    /// First sends of renewals of the current epoch, by number.
+    /// The time at which each renewal of the current lease was first sent, by renewal number.
     sends: BTreeMap<u64, Clocks>,
     next_number: u64,
     clock_sample: Option<ClockSample>,
     renewals: BTreeMap<NodeId, RenewalRecord>,
-    /// Extensions that wait until the batch's cuts are effective.
+    /// New leases and extensions from the batch of entries being applied. They take effect only after the node has
+    /// ended the sessions that the batch revokes.
     pending: Vec<PendingExtension>,
 }
 
@@ -88,8 +92,8 @@ impl LeaseTracker {
         self.registrations.entry(replaces).or_insert(Registration { sent: now, unresolved: false });
     }
 
-    /// Records a failed registration attempt. If no attempt can still be applied, the next one counts from its own
-    /// send.
+    /// Records a failed attempt to register for a lease. If no attempt can still be applied, the send time is
+    /// forgotten, so the lease will count from the next attempt.
     pub fn registration_failed(&mut self, replaces: Epoch, definite: bool) {
         let Some(registration) = self.registrations.get_mut(&replaces) else { return };
         registration.unresolved |= !definite;
@@ -204,8 +208,8 @@ impl LeaseTracker {
         }
     }
 
-    /// Dates every renewal that this replica has not seen itself at the current time. Called after a restart or a
-    /// snapshot.
+    /// Updates the tracker from a whole state, after a restart or a snapshot. A lease renewal that this node has not
+    /// seen before is recorded as applied now.
     pub fn observe_snapshot(&mut self, state: &State) {
         self.renewals.retain(|node, _| state.node(*node).is_some_and(|row| row.alive));
         let news: Vec<NodeId> = state
@@ -237,7 +241,8 @@ impl LeaseTracker {
         }
     }
 
-    /// Puts pending registrations and extensions into effect. Call it once the batch's cuts are effective.
+    /// Puts the new leases and extensions of an applied batch of entries into effect. Call it after the node has ended
+    /// the sessions that the batch revokes.
     pub fn settle(&mut self, lease: &watch::Sender<Option<Arc<Lease>>>, renewed: &watch::Sender<u64>) {
         for pending in std::mem::take(&mut self.pending) {
             match pending {
@@ -280,7 +285,8 @@ fn record_latency(number: u64, ns: u64) {
     }
 }
 
-/// Returns whether the holder measured over 2 rho less than the leader, although its interval contains the leader's.
+/// Returns whether this node's clocks must have stopped. The interval `own_ns` encloses the interval `leader_ns`, so
+/// with running clocks it is shorter by at most twice the allowed drift (`RHO_PERCENT`).
 fn clocks_stood_still(own_ns: u64, leader_ns: u64) -> bool {
     own_ns.saturating_mul(100) < leader_ns.saturating_mul(100 - 2 * RHO_PERCENT)
 }

@@ -1,6 +1,7 @@
 //! Pipelined appends. Requests are sent on one stream without waiting, and responses return in the same order.
 //!
-//! A stream ends when its next entry is purged, because openraft may resume an old command after a failure.
+//! After a failure, openraft may resume replication at an entry that has since been purged. The stream then ends, which
+//! makes openraft plan the replication again.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -91,7 +92,7 @@ fn request_frames(
 
 struct ResponseReader {
     answers: Streaming<Frame>,
-    /// The start of the peer's store that all responses on this stream come from.
+    /// Identifies the peer's data folder and the process that sends this stream's responses.
     start: StoreStart,
     sent: InFlight,
     peers: Arc<Peers>,

@@ -1,4 +1,5 @@
-//! Calls to a peer that are not openraft's: proposals, renewals, reads, cuts, probes.
+//! The peer calls outside Raft itself: forwarding commands, renewing leases, requesting a read index, and checking
+//! whether sessions have ended or are alive.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -123,8 +124,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(1_500);
 impl Peers {
     /// Keeps the control connection to every member open, and never returns.
     ///
-    /// A revoking command waits at most 1 s for peers to confirm their cuts (protocol rule 3.3). That leaves no time
-    /// for dialling, TLS, the hello, or the disk write that a peer's first hello causes.
+    /// A command that revokes access waits at most 1 s for peers to confirm that they have ended the affected sessions
+    /// (protocol rule 3.3). That is too short to connect on demand, which takes TCP, TLS, our handshake and possibly a
+    /// disk write.
     pub async fn keep_connected(self: Arc<Self>, rosters: Arc<RosterStore>) {
         loop {
             let others: Vec<NodeId> =
@@ -138,7 +140,8 @@ impl Peers {
         }
     }
 
-    /// Whether the peer's cuts up to the index became effective in time.
+    /// Returns whether the peer confirms in time that it has applied the log up to `index`, and so has ended the
+    /// sessions that those entries revoke.
     pub async fn cuts_effective(&self, node: NodeId, index: LogIndex, within: Duration) -> Result<bool, CallError> {
         let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.control;
         let request = CutsRequest { index, within_ms: within.as_millis() as u64 };

@@ -85,7 +85,7 @@ impl Network {
         self.channels().map(|channels| channels.control)
     }
 
-    /// Records the peer's acknowledgement, so that a store that later lacks these entries is refused.
+    /// Records which entries the peer has acknowledged, so that it is refused if it later restarts without them.
     fn record_ack(
         &self,
         start: &StoreStart,

@@ -1,7 +1,8 @@
 //! The hello, a handshake that both sides send on every connection before any Raft message.
 //!
-//! Each side sends its node id, its store's identity and start, and the end of its log. The other side refuses it, with
-//! a reason, if it knows another identity, a later start, or acknowledged entries that the log now lacks.
+//! Each side sends its node id, its data folder's id and start counter, and its last log index. The receiver refuses
+//! the peer, with a reason, if the folder's id has changed, the counter has gone back, or the log lacks entries that
+//! the peer has acknowledged.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -47,7 +48,7 @@ enum HelloResponse {
     Refused(String),
 }
 
-/// This node's side of every hello.
+/// The data that this node needs to send its own handshake message and to validate a peer's.
 pub struct HelloContext {
     pub cluster_id: String,
     pub node: NodeId,
@@ -97,8 +98,8 @@ impl HelloContext {
         })
     }
 
-    /// Exchanges hellos and responses with a peer that TLS has authenticated. Both sides run the same steps. Returns
-    /// the issuer of the peer's voucher, if the peer is not a known member.
+    /// Performs the hello handshake with a peer that TLS has authenticated. Both sides run the same steps. If the peer
+    /// is not a known member yet, returns the member that signed its proof of membership.
     pub async fn exchange<S>(
         &self,
         stream: &mut S,

@@ -32,10 +32,11 @@ impl AckPosition {
     }
 }
 
-/// One peer's acknowledgements, split by start.
+/// The log positions that one peer has acknowledged, kept separately for its current process and its earlier ones.
 ///
-/// A hello may be older than entries that arrived on another connection. So it is checked only against earlier starts.
-/// That suffices, because a log is never rolled back while its process runs.
+/// The log end in a peer's handshake is checked only against the earlier processes, because the current one may have
+/// acknowledged more on another connection meanwhile. That suffices, because a log is never rolled back while its
+/// process runs.
 #[derive(Clone, Debug, Default)]
 struct PeerAcks {
     earlier: AckPosition,
@@ -56,16 +57,17 @@ struct KnownPeers {
     logs: BTreeMap<u64, PeerAcks>,
 }
 
-/// The last known start and the acknowledgements of each peer.
+/// Remembers each peer's data folder id, start counter and acknowledged entries, to detect a peer that has lost data.
 pub struct PeerMemory {
     file: PathBuf,
     known: Mutex<KnownPeers>,
-    /// Held while the file is written. Only the holder changes the starts.
+    /// The lock for writing the file. `KnownPeers::starts` changes only under this lock.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl KnownPeers {
-    /// Validates a hello. Returns whether its start is already known, or the reason to refuse the peer.
+    /// Validates a peer's handshake message. Returns whether that peer process has connected before, or the reason to
+    /// refuse it.
     fn validate(&self, hello: &Hello) -> Result<bool, String> {
         let node = hello.node.0;
         let seen = self.starts.get(&node);
@@ -89,8 +91,8 @@ impl PeerMemory {
         self.known.lock().expect("no panic while the peers' memory is locked")
     }
 
-    /// Validates a peer's hello, and saves a new start before returning. The write runs on the blocking pool, and
-    /// completes even if this future is dropped.
+    /// Validates a peer's handshake message. If the peer is new or has restarted, saves its [`StoreStart`] before
+    /// returning. The write runs on the blocking pool, and completes even if this future is dropped.
     pub async fn admit(self: &Arc<Self>, hello: &Hello) -> Result<(), String> {
         if self.known().validate(hello)? {
             return Ok(());
@@ -104,8 +106,8 @@ impl PeerMemory {
         remembered.await.map_err(|error| format!("the record of its start cannot be written: {error}"))?
     }
 
-    /// Saves a new start, to the file first and then in memory. Validates the hello again, because another connection
-    /// may have come first.
+    /// Saves the [`StoreStart`] of a new or restarted peer, to the file first and then in memory. Validates `hello`
+    /// again, because another connection may have updated the record meanwhile.
     fn remember(&self, hello: &Hello) -> Result<(), String> {
         let mut starts = {
             let known = self.known();
@@ -127,8 +129,8 @@ impl PeerMemory {
     /// Records that a peer acknowledged entries up to `index` in this leader's term. `committed` is the cluster's
     /// commit index.
     ///
-    /// Fails if `start` is not the peer's known start. A newer start was admitted without these entries, so they must
-    /// not count.
+    /// Fails unless `start` identifies the peer's current process. A late acknowledgement from before a restart must
+    /// not count, because the restarted peer's log was not checked for those entries.
     pub fn record_ack(
         &self,
         node: NodeId,
@@ -147,7 +149,8 @@ impl PeerMemory {
     }
 }
 
-/// Validates the start that a peer presents against a start that was seen before.
+/// Checks that a peer's data folder was not wiped, rolled back or copied. Compares the id and start counter that the
+/// peer presents (`shown`) with those recorded earlier (`seen`).
 pub(super) fn validate_start(node: NodeId, seen: &StoreStart, shown: &StoreStart) -> Result<(), String> {
     compare_starts(seen, shown).map_err(|why| with_remedy(node, &why))
 }
@@ -246,7 +249,8 @@ mod tests {
         assert!(memory.admit(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
     }
 
-    /// The acknowledgement is read after the next start's first hello, whose log lacked those entries.
+    /// A peer restarts with a log that ends at 10. Then its old process's acknowledgement of index 14 arrives, which
+    /// must be rejected.
     #[tokio::test]
     async fn what_an_earlier_start_acknowledged_does_not_count_once_the_next_is_known() {
         let (_dir, memory) = memory();

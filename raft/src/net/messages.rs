@@ -19,7 +19,7 @@ pub struct SnapshotHead {
     pub meta: SnapshotMeta,
 }
 
-/// A request to respond once the cuts up to `index` are effective.
+/// Asks a node to respond once it has applied the log up to `index` and ended the sessions that those entries revoke.
 #[derive(Serialize, Deserialize)]
 pub struct CutsRequest {
     pub index: LogIndex,
@@ -68,16 +68,17 @@ pub enum ManageResponse {
     Storages(Vec<String>),
 }
 
-/// The metadata key under which an append response names the start of the acknowledging store.
+/// The gRPC metadata key for the [`StoreStart`] in an append response. The value identifies the responding process.
 const START: &str = "flotilla-start-bin";
 
-/// Adds this store's start to a response. The leader attributes the acknowledgements to it (see `PeerMemory`).
+/// Adds `start` to a response's metadata, so that the leader knows which process of this node acknowledged the entries
+/// (see `PeerMemory`).
 pub fn with_start<T>(start: &StoreStart, mut response: Response<T>) -> Response<T> {
     response.metadata_mut().insert_bin(START, MetadataValue::from_bytes(&codec::encode(start)));
     response
 }
 
-/// Returns the start of the peer's store from a response's metadata.
+/// Reads from a response's metadata the [`StoreStart`] that identifies the responding process.
 pub fn start_of<T>(response: &Response<T>) -> Result<StoreStart, String> {
     let value = response.metadata().get_bin(START).and_then(|value| value.to_bytes().ok());
     let value = value.ok_or("the response does not identify the start of its store")?;

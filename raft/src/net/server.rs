@@ -50,7 +50,7 @@ pub struct PeerServer {
 #[derive(Clone, Debug)]
 pub struct PeerNode {
     pub identity: PeerIdentity,
-    /// The issuer of its voucher, if it was not a known member.
+    /// The member that signed this peer's proof of membership. `None` if the peer was already a known member.
     pub vouched_by: Option<NodeId>,
 }
 
@@ -62,7 +62,7 @@ impl PeerNode {
     }
 }
 
-/// A connection that has passed TLS and hello. It ends with the peer's membership.
+/// An authenticated incoming connection. Its reads and writes fail once the peer is removed from the cluster.
 pub struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: PeerNode,

@@ -27,7 +27,7 @@ use crate::types::SnapshotMeta;
 
 /// The upper bound on the timeout of a `CutsEffective` request.
 const MAX_CUTS_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout of a probe, which itself takes up to 2 s (protocol rule 2.5).
+/// The timeout for checking whether sessions are alive. The check itself takes up to 2 s (protocol rule 2.5).
 const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// A sanity limit on the size of a received snapshot. The practical limit is the free disk space.
 const SNAPSHOT_MAX: u64 = 64 << 30;

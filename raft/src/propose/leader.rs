@@ -116,7 +116,8 @@ impl EntryBatcher {
         group
     }
 
-    /// Returns the time base of the term that this node leads, if any. Waits briefly for it after an election.
+    /// Returns the reference point for the timestamps of new entries, or `None` if this node does not lead. After an
+    /// election, waits briefly for the term's first entry to be applied, which sets that point.
     async fn term_base(&self) -> Option<TermBase> {
         let term = self.raft.as_leader().ok()?.term();
         let mut base = self.shared.term_base.subscribe();

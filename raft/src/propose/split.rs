@@ -1,4 +1,4 @@
-//! The limits of one entry: 256 commands, 1 MiB, 20,000 rows and one registration.
+//! The limits of one log entry: 256 commands, 1 MiB, 20,000 touched rows of the state, and one `RegisterNode` command.
 
 use flotilla_model::command::ENTRY_ROWS;
 use flotilla_model::{Command, Envelope};

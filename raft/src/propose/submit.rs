@@ -35,8 +35,8 @@ pub struct Proposer {
 }
 
 impl Proposer {
-    /// Retries a command until it is applied locally or the time is up. An error is definite only if no attempt has an
-    /// unknown outcome.
+    /// Retries a command until it is applied locally or the time is up. A failure is reported as `SubmitError::Unknown`
+    /// if any attempt may have reached the log.
     pub async fn submit(
         &self,
         id: CommandId,
@@ -98,7 +98,8 @@ impl Proposer {
         }
     }
 
-    /// Returns whether this node may be announcing a new address. No leader can contact it before that is known.
+    /// Returns whether `command` may announce a new address of this node. Such a command must be sent to all members,
+    /// because the leader cannot make itself known to this node until it has the address.
     fn may_have_moved(&self, command: &Command) -> bool {
         let is_own = matches!(command, Command::PutNode(put) if put.node == self.shared.node);
         is_own && !self.shared.caught_up.load(Ordering::Acquire)

@@ -13,7 +13,7 @@ pub enum Op {
     /// Encoded entries at consecutive indexes.
     Append(Vec<(u64, Bytes)>),
     Vote(Vote),
-    /// The commit index. It is written with the next group, and never causes a sync.
+    /// Saves the commit index. This never causes a sync, so it becomes durable with a later write.
     Committed(Option<LogId>),
     /// Removes all entries above the index.
     TruncateAfter(Option<u64>),

@@ -46,7 +46,7 @@ pub struct LogId {
 #[derive(Serialize, Deserialize)]
 pub struct Vote {
     term: u64,
-    /// Always `Some`.
+    /// The node that was voted for. Always `Some`.
     node: Option<u64>,
     committed: bool,
 }
@@ -66,7 +66,7 @@ enum Content {
 
 #[derive(Serialize, Deserialize)]
 pub struct Members {
-    /// Two sets while the voters change.
+    /// The ids of the voters: one set, or two during joint consensus.
     voters: Vec<BTreeSet<u64>>,
     /// The addresses of voters and learners.
     addresses: BTreeMap<u64, String>,
@@ -77,7 +77,7 @@ pub struct SnapshotHead {
     last: Option<LogId>,
     members_since: Option<LogId>,
     members: Members,
-    /// Always empty.
+    /// An unused field that is part of the format. Always empty.
     name: String,
 }
 

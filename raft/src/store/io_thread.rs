@@ -12,11 +12,11 @@ use crate::{metric, priority};
 const QUEUE: usize = 16_384;
 /// The maximum number of requests in one group.
 const MAX_GROUP: usize = 512;
-/// Maintenance runs at least once per this many groups.
+/// The back end's maintenance runs at least once per this many batches of writes.
 const MAINTAIN_EVERY: u64 = 64;
 /// The pause between maintenance steps while no request arrives.
 const MAINTENANCE_DELAY: Duration = Duration::from_millis(5);
-/// A group that takes longer is logged as slow, because it delays elections and renewals.
+/// A batch of writes that takes longer is logged as slow, because it delays elections and lease renewals.
 const SLOW_WRITE: Duration = Duration::from_millis(500);
 
 /// A callback that runs on the IO thread once the operation is written, and synced if required.

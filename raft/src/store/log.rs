@@ -37,7 +37,7 @@ struct LogMetadata {
 }
 
 struct Disk {
-    /// Must be dropped before `io`, which unlocks the folder when it ends.
+    /// The back end's read half. It must be dropped before `io`, which unlocks the data folder when it ends.
     reads: Box<dyn LogReads>,
     io: Box<dyn Writer>,
 }
@@ -126,15 +126,16 @@ impl LogStore {
         CloseGuard(self.clone())
     }
 
-    /// Purges the log up to `snapshot` if it ends before that. This happens after a kill between a snapshot's
-    /// installation and its purge. The log end in this node's hello must not fall below the snapshot that it
-    /// acknowledged.
+    /// If the log ends before `snapshot`, purges it up to there, which advances its end.
+    ///
+    /// A kill between installing a snapshot and purging leaves such a log. Peers would refuse this node if it reported
+    /// a log end below the snapshot that it has acknowledged.
     pub async fn covered_by(&mut self, snapshot: LogId) -> io::Result<()> {
         let behind = self.metadata().last.is_none_or(|last| last.index < snapshot.index);
         if behind { RaftLogStorage::purge(self, snapshot).await } else { Ok(()) }
     }
 
-    /// Returns a view for hellos and append streams that does not keep the store open.
+    /// Returns a read-only view of the log's vote and bounds. The view does not keep the store open.
     pub fn view(&self) -> LogView {
         LogView(Arc::downgrade(&self.inner))
     }
@@ -166,7 +167,7 @@ impl LogStore {
         blocking::run(move || store.read_stored(from, to, max_bytes)).await
     }
 
-    /// Reads from memory. Returns `None` if the range begins before the tail.
+    /// Reads entries from the in-memory cache. Returns `None` if the range begins before the first cached entry.
     fn read_tail(&self, from: u64, to: u64, max_bytes: usize) -> Option<Vec<RaftEntry>> {
         let metadata = self.metadata();
         let Some(last) = metadata.last else { return Some(Vec::new()) };

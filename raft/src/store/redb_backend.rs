@@ -30,7 +30,7 @@ const PURGED: &str = "purged";
 
 pub const FILE: &str = "log.redb";
 const TEMP_FILE: &str = "log.redb.new";
-/// The size of the page cache, in bytes. The tail already caches the newest entries.
+/// The size of redb's page cache, in bytes. `LogStore` has its own cache for the newest entries.
 const CACHE: usize = 64 << 20;
 /// The number of purged entries removed per maintenance step.
 const PURGE_SLICE: usize = 2_048;

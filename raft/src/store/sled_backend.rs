@@ -33,8 +33,8 @@ const KEY_PURGED: &[u8] = b"p";
 /// 138 ms.
 const PURGE_SLICE: usize = 512;
 
-/// The space budget of one sled store: `factor` times its initial contents, plus `floor` bytes.
-/// `SledStore::preallocate` preallocates it. The log moves into a new store when a quarter is left.
+/// The disk space to preallocate for a sled database: `factor` times the size of its initial entries, plus `floor`
+/// bytes. When only a quarter is left, the log is compacted by copying it into a new database.
 #[derive(Clone, Copy, Debug)]
 pub struct SpaceBudget {
     pub floor: u64,
@@ -50,18 +50,19 @@ impl Default for SpaceBudget {
 
 pub struct SledWriter {
     dir: PathBuf,
-    /// Must be dropped before `files`, so that the store stays locked until the removal has finished.
+    /// The background removal of the previous sled database. It must be dropped before `files`, so that the log stays
+    /// locked until the removal has finished.
     cleanup: StoreCleanup,
     files: SledStore,
     readers: Arc<ArcSwap<Tree>>,
     purged: Option<u64>,
     space: SpaceBudget,
-    /// Bytes of entries when the store was begun or opened.
+    /// The total size of the entries, in bytes, when the current sled database was created or opened.
     live: u64,
-    /// Bytes of entries written since the last move was begun.
+    /// The bytes of entries appended since the log last began to be copied into a new sled database.
     appended: u64,
     moving: Option<LogMove>,
-    /// Bytes of entries written since the last slice was copied.
+    /// The bytes of entries appended since the last step of copying the log into a new sled database.
     written: usize,
 }
 
@@ -182,8 +183,8 @@ impl SledWriter {
         self.live * self.space.factor + self.space.floor
     }
 
-    /// Begins a move if enough was written since the last one, and most of the preallocated space is used or was
-    /// truncated by sled.
+    /// Starts to compact the log by copying it into a new sled database. Does so only if little preallocated space is
+    /// left, and enough was appended since the last compaction. Returns whether work remains.
     fn move_if_large(&mut self) -> io::Result<bool> {
         let (used, left) = self.files.extent()?;
         metrics::gauge!("flotilla_raft_log_bytes").set((used + left) as f64);
@@ -202,10 +203,10 @@ impl SledWriter {
         Ok(self.moving.is_some())
     }
 
-    /// Aborts a move. It is retried after enough further writes.
+    /// Aborts copying the log into a new sled database. The copy is retried after enough further writes.
     ///
-    /// Fails if the new store may still be chosen as the log at the next start. It then holds the whole log, and the
-    /// old store must accept no more writes.
+    /// Fails if the new database's `COMPLETE` marker cannot be removed. The next start may then open that database, so
+    /// the old one must accept no more writes.
     fn give_up_moving(&mut self, error: &io::Error) -> io::Result<()> {
         tracing::warn!(event = "log_move_failed", %error, "the log stays in its file, which is larger than it needs to be");
         self.moving = None;
@@ -216,7 +217,8 @@ impl SledWriter {
         Ok(())
     }
 
-    /// Copies a slice, and returns whether more work remains. A failure discards only the new store.
+    /// Copies the next entries into the new sled database, and switches to it once it has all. Returns whether more
+    /// work remains. A failed copy discards only the new database.
     fn move_slice(&mut self, mut moving: LogMove) -> io::Result<bool> {
         let from = self.purged.map_or(0, |purged| purged + 1);
         match moving.slice(&self.files.tree, from, std::mem::take(&mut self.written)) {

@@ -73,7 +73,7 @@ impl Testbed {
         config
     }
 
-    /// Starts a node; the first time on the socket that was bound for it.
+    /// Starts or restarts a node. The first start uses the socket that the testbed bound in advance.
     pub async fn start(&self, node: u64) -> Running {
         let bound = self.listeners.lock().expect("no panic").remove(&NodeId(node));
         let listener = match bound {
@@ -94,7 +94,8 @@ impl Testbed {
         panic!("the folder of node {node} stays locked");
     }
 
-    /// The sockets of a node that was dropped close when its threads have ended.
+    /// Binds a stopped node's port again. Retries, because the old socket stays open until the node's threads have
+    /// ended.
     async fn bind_again(&self, node: u64) -> TcpListener {
         let address = &self.peers[&NodeId(node)].peer;
         for _ in 0..200 {
@@ -168,7 +169,8 @@ pub async fn leader(nodes: &[Running]) -> usize {
     panic!("no leader");
 }
 
-/// A command with a visible result: a token of that name.
+/// Returns a command that creates a token called `name`. Tests look for the token to see whether the command was
+/// applied.
 pub fn put_token(name: &str) -> Command {
     // A hash belongs to one token.
     let mut hash = [0; 32];
@@ -208,7 +210,7 @@ impl NodeCallbacks for Recorder {
     }
 }
 
-/// Node callbacks that block on matching states until the test releases them.
+/// Node callbacks that stall the state machine when the state matches a predicate, until the test releases them.
 pub struct Held {
     which: Box<dyn Fn(&State) -> bool + Send + Sync>,
     held: Mutex<Receiver<()>>,

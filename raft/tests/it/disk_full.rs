@@ -14,7 +14,8 @@ use crate::cluster::{LONG, Testbed, leader, put_token, request};
 
 const PLACE: &str = "FLOTILLA_SMALL_DISK";
 
-/// Runs itself again in a mount namespace of its own, on a file system of 48 MiB.
+/// A node whose disk fills up must stop with a reason, and lose no acknowledged command. The test reruns itself in its
+/// own mount namespace, on a file system of 48 MiB.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_disk_is_full_stops_with_a_reason_and_loses_nothing() {
     if let Some(place) = std::env::var_os(PLACE) {
@@ -43,7 +44,7 @@ fn large() -> Change {
     Change::PutToken(PutToken { name: "large".into(), hash: [0; 32], permissions, expires_at: 0, replace: true })
 }
 
-/// Leaves about 2 MiB of the file system free.
+/// Writes a file at `path` that fills the file system except for about 2 MiB.
 fn fill(path: &Path) -> File {
     let mut ballast = File::create(path).expect("the ballast");
     let block = vec![7; 64 << 10];

@@ -28,7 +28,8 @@ async fn the_cluster_goes_on_when_its_leader_dies() {
     }
 }
 
-/// The node itself retries at the next leader, under the same id.
+/// The leader freezes while a follower sends it writes and a read. The follower must retry them at the next leader, and
+/// each write must be applied once.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_and_reads_in_flight_at_a_leader_that_freezes_are_answered_by_the_next_one() {
     let (bed, links) = Testbed::linked(3, |_| {}).await;

@@ -29,7 +29,7 @@ async fn the_folder_of_another_cluster_or_node_is_refused() {
     assert!(refused.contains("belongs to node 1 of cluster test, not to node 1 of cluster another"), "{refused}");
 }
 
-/// The refusal, once the folder's lock is free.
+/// Returns the error with which a node fails to start. Retries while a killed node still locks the data folder.
 async fn refusal_of(config: flotilla_raft::Config) -> String {
     loop {
         match RaftNode::start(config.clone()).await {

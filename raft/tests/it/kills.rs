@@ -9,8 +9,8 @@ use flotilla_raft::StoreChoice;
 use crate::writer::{ARGUMENTS, Dice, Promises, command, stores};
 
 const ROUNDS: u64 = 50;
-/// The bound on extra rounds. The test needs one complete move of the log and one kill during a move, which are rare on
-/// a busy machine.
+/// The maximum number of kills. The sled test goes past `ROUNDS` until it has seen one finished compaction of the log
+/// and one kill during a compaction, which are rare on a busy machine.
 const MAX_ROUNDS: u64 = 4 * ROUNDS;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -24,7 +24,8 @@ async fn on_redb_too() {
     kill(StoreChoice::Redb).await;
 }
 
-/// Returns the rounds in which sled's log moved, and the kills within a move.
+/// Repeatedly kills a process that writes the log, and checks the store each time. Returns the number of rounds in
+/// which sled's log was compacted, and the number of kills during a compaction.
 async fn kill(engine: StoreChoice) -> (u64, u64) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let log = dir.path().join("log");

@@ -1,4 +1,4 @@
-//! Tests of leases on real nodes: expiry, replacement by a registration, and cuts before extensions.
+//! Tests of leases on real nodes: expiry, registering for a new lease, and confirming that revoked sessions have ended.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -69,7 +69,8 @@ async fn a_node_whose_epoch_was_replaced_drops_its_lease_for_good_and_registers_
     assert!(lease.is_dead(), "broken promise P1: dead before the index moved");
 }
 
-/// The registration times out but is applied. It appears in the state before the lease does.
+/// A node's request for a new lease is applied, but the node stalls before it gets the lease, so the request times out.
+/// The node must wait for that lease instead of requesting another.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_does_not_register_in_place_of_an_epoch_whose_lease_is_on_its_way() {
     let bed = Testbed::new(3);
@@ -121,7 +122,7 @@ async fn a_node_is_asked_about_its_sessions() {
     assert_eq!(answers, Some(vec![flotilla_cluster::ProbeAnswer::Alive]));
 }
 
-/// The kernel's clocks at another rate, in parts per thousand.
+/// A clock that runs at `per_mille` thousandths of the system clock's speed.
 struct Skewed {
     began: Clocks,
     per_mille: u64,
@@ -135,8 +136,8 @@ impl Clock for Skewed {
     }
 }
 
-/// Makes node 1's clocks a tenth slower than the others. That far exceeds the assumed 1 %, but the timeouts still cover
-/// it.
+/// Makes node 1's clocks a tenth slower than the other nodes'. The protocol assumes only 1 % of drift, but the lease
+/// timeouts have enough margin for this.
 fn skew(config: &mut Config) {
     let per_mille = if config.node == NodeId(1) { 950 } else { 1_045 };
     config.clock = Arc::new(Skewed { began: SystemClock.now(), per_mille });

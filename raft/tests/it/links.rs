@@ -10,7 +10,7 @@ use flotilla_raft::{PeerAddress, Route};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// From one node to another.
+/// One direction of the network between two nodes: (from, to).
 type Link = (NodeId, NodeId);
 
 pub struct Links {
@@ -18,7 +18,7 @@ pub struct Links {
     cut: watch::Sender<BTreeSet<Link>>,
     /// The nodes whose connections stay open but carry no data.
     frozen: watch::Sender<BTreeSet<NodeId>>,
-    /// Connections that were tried.
+    /// The number of connection attempts on all links.
     tried: Arc<AtomicU64>,
     open: Open,
 }

@@ -1,4 +1,5 @@
-//! Tests of definite and unknown outcomes across leader changes, and of retries under the same id.
+//! Tests that a failed command is correctly reported as either "not applied" or "may be applied" across leader changes,
+//! and that a retry under the same id is applied once.
 
 use std::time::Duration;
 

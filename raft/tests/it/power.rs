@@ -12,11 +12,12 @@ use flotilla_raft::StoreChoice;
 use self::recording::{CALLS, Fate, Recording};
 use crate::writer::{ARGUMENTS, Dice, ENGINES, Promises, command};
 
-/// The number of disk images checked per test, in addition to those around moves of the log.
+/// The number of simulated power cuts per test, in addition to those around compactions of the log.
 const DISKS: usize = 160;
-/// The number of moments checked on each side of a move's marker. They cover its syncs and the old store's removal.
+/// The number of extra power cuts before and after a compaction writes its `COMPLETE` marker file. They cover the
+/// compaction's syncs and the removal of the old database.
 const AROUND: usize = 10;
-/// The number of moves that are checked so closely.
+/// The maximum number of log compactions around which extra power cuts are simulated.
 const MOVES: usize = 4;
 
 /// Returns `None` if strace is unusable and the test may be skipped.
@@ -28,10 +29,11 @@ fn strace() -> Option<()> {
     works.then_some(())
 }
 
-/// The seed and number of turns of three successive processes.
+/// The seed and the number of log operations for each of three successive writer processes.
 const LIVES: [(u64, u64); 3] = [(11, 60), (12, 80), (13, 40)];
 
-/// Records successive processes on one folder. Each kills itself.
+/// Runs one log writer process per element of `lives` on the same folder, and records their system calls with strace.
+/// Each process ends by killing itself.
 fn record(engine: StoreChoice, dir: &Path, lives: &[(u64, u64)]) -> Recording {
     let log = dir.join("log");
     let mut recording = Recording::of(&log);
@@ -70,7 +72,8 @@ async fn check(
     promises.check(&log).await.map_err(|why| format!("power cut at line {line}, {fate:?}: {why}"))
 }
 
-/// Moments spread over the whole recording, and all around some moves of the log.
+/// Chooses the trace lines at which to simulate a power cut: an even sample of the whole recording, and a dense one
+/// around some compactions of the log.
 fn moments(engine: StoreChoice, recording: &Recording) -> Vec<usize> {
     let all = recording.moments();
     assert!(all.len() > 200, "only {} moments were recorded", all.len());

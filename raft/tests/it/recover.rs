@@ -67,7 +67,7 @@ async fn a_removed_node_makes_no_second_cluster_beside_the_first() {
     assert!(!told.is_empty() && told.iter().all(|event| event.wall >= began), "{told:?}");
 }
 
-/// The events of the entry with this index, which is applied before the node is up.
+/// Returns the events that the log entry at `index` produced. The node must have applied that entry.
 fn told_from(node: &Running, index: u64) -> Vec<Arc<Event>> {
     let state = node.handle.state();
     let events = state.events_after(state.events_compacted_through()).expect("all that are kept");

@@ -71,8 +71,8 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed_however_long_th
     soon(|| handle.status().caught_up).await;
 }
 
-/// Waits until the only node has one recent snapshot, so that no other is due. A shutdown does not wait for a running
-/// build.
+/// Waits until the node's folder holds exactly one snapshot, so recent that no other is due. Call it before a shutdown,
+/// which does not wait for a snapshot that is being written.
 async fn until_one_recent_snapshot_is_kept(bed: &Testbed, node: &Running) {
     let is_recent = |index: u64| index + 45 > node.handle.state().applied_index();
     let index_of = |name: &str| name.strip_suffix(".fls")?.parse().ok();
@@ -169,7 +169,7 @@ async fn a_snapshot_that_comes_damaged_or_in_part_is_refused_and_the_next_one_ta
     panic!("twelve times away, and {} kinds of damage never sent", left.len());
 }
 
-/// As large as a token may be, so that a snapshot takes a while.
+/// Returns a command that creates a token of the maximum size, to make snapshots slow to transfer.
 fn large(number: usize) -> Command {
     let permissions = (0..64).map(|number| format!("{number:064}")).collect();
     let mut hash = [0; 32];

@@ -14,9 +14,9 @@ const BATCH: u64 = 64;
 /// The number of entries that a purge retains.
 const KEPT: u64 = 500;
 const LIVE: u64 = (KEPT + 16 * BATCH) * ENTRY as u64;
-/// The preallocated size, plus the possible growth before the log moves.
+/// The maximum size of one sled database: its preallocated space, plus its possible growth before a compaction.
 const STORE: u64 = SPACE.floor + SPACE.factor * LIVE + SPACE.floor;
-/// While the log moves it lies in two stores.
+/// The maximum size of the log's folder. It holds two databases during a compaction.
 const BOUND: u64 = 2 * STORE;
 
 fn log_id(index: u64) -> LogId {
@@ -24,7 +24,7 @@ fn log_id(index: u64) -> LogId {
     LogId { leader_id: leader.to_committed(), index }
 }
 
-/// Does not compress, and differs from entry to entry.
+/// Returns a log entry whose payload varies with `index`, so that the log does not compress well.
 fn entry(index: u64) -> RaftEntry {
     let bytes: Vec<u8> = (0..ENTRY as u64).map(|at| (index.wrapping_mul(0x9e37_79b9) >> (at % 32)) as u8).collect();
     RaftEntry { log_id: log_id(index), payload: EntryPayload::Normal(Payload(Bytes::from(bytes))) }
@@ -101,7 +101,8 @@ async fn a_log_through_which_much_has_passed_stays_small_and_whole() {
     assert!(found == (first..=last).map(entry).collect::<Vec<_>>(), "the same after a reopen");
 }
 
-/// Each move copies the whole log, so it must leave space in proportion to the log's size.
+/// A log that is never purged must be compacted at most twice while it doubles in size, because each compaction copies
+/// the whole log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_only_grows_moves_seldom() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -118,7 +119,8 @@ async fn a_log_that_only_grows_moves_seldom() {
     assert!(moves.len() <= 3, "{moves:?}");
 }
 
-/// The new store would become the log at the next start, and lack the later writes to the old one.
+/// A compaction fails, and the new database's `COMPLETE` marker cannot be removed. The log must then refuse appends,
+/// because the next start opens the new database, which would lack them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_whose_new_store_may_stay_marked_takes_nothing_any_more() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -138,7 +140,8 @@ async fn a_log_whose_new_store_may_stay_marked_takes_nothing_any_more() {
     assert_eq!(store.get_log_state().await.expect("the state").last_log_id, Some(log_id(last)), "all is there");
 }
 
-/// redb reuses freed pages. Two transactions hold pages, so the file stays within a few times the live size.
+/// After 96 MiB of appends and purges, redb's file must have stayed within six times the size of the retained entries.
+/// redb reuses freed pages, but two transactions can hold pages at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_on_redb_through_which_much_has_passed_stays_small_too() {
     let dir = tempfile::tempdir().expect("a temporary folder");

@@ -29,7 +29,7 @@ async fn open(dir: &Path) -> std::io::Result<LogStore> {
     reopened(|| LogStore::open_sled(dir, ())).await
 }
 
-/// Opens a store that may just be closing.
+/// Calls `open`, and retries while the store's previous instance still holds its lock.
 async fn reopened(open: impl Fn() -> std::io::Result<LogStore>) -> std::io::Result<LogStore> {
     for _ in 0..200 {
         match open() {
@@ -104,7 +104,8 @@ async fn truncation_and_purge_are_there_after_a_reopen() {
     assert_eq!(found.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), (11..=30).collect::<Vec<_>>());
 }
 
-/// Sending the unpurged rest of such a range would leave a gap in the follower's log.
+/// A read for replication that begins at a purged index must return no entries. Sending the rest of the range would
+/// leave a gap in the follower's log.
 #[tokio::test]
 async fn a_range_that_begins_before_the_log_has_no_entries_to_replicate() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -115,7 +116,8 @@ async fn a_range_that_begins_before_the_log_has_no_entries_to_replicate() {
     assert_eq!(found.first().map(|entry| entry.log_id.index), Some(11));
 }
 
-/// Replication to a slow follower may read entries during their purge. sled's iterators see the removals.
+/// Reads entries while they are purged, as replication to a slow follower may. The store must not report damage,
+/// although sled's iterators can see partly removed entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_purged_while_it_is_read_is_no_damage() {
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -143,7 +145,8 @@ async fn what_is_purged_while_it_is_read_is_no_damage() {
     assert!(reading.await.expect("it reads on") > 10);
 }
 
-/// The log holds a deposed leader's uncommitted entries, and a snapshot of a lower term covers them.
+/// The log holds entries 1 to 3 of term 5, and is purged up to index 10 of term 2. It must then end at index 10,
+/// despite the lower term.
 #[tokio::test]
 async fn a_log_reaches_as_far_as_its_purge_whatever_the_terms() {
     let dir = tempfile::tempdir().expect("a temporary folder");

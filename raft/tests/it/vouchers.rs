@@ -1,4 +1,4 @@
-//! Tests of a node that is admitted by a member's voucher.
+//! Tests of a node that its peers do not know, and accept only on a member's signed statement (a voucher).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,12 +33,12 @@ impl JoinHandler for KeyHandler {
     }
 }
 
-/// Whether the first node answers a call of the stranger.
+/// Returns whether node 1 answers a call from `stranger`, a node that is not a member.
 async fn call(stranger: &Handle, within: Duration) -> bool {
     stranger.cuts_effective(&[ASKED], 0, within).await.is_empty()
 }
 
-/// Starts node 99, which has only a voucher from node 3.
+/// Starts node 99, which is not a member, but holds a proof of membership that node 3 has signed.
 async fn start_stranger(bed: &Testbed) -> (RaftNode, Handle) {
     let identity = pki::make_node(&bed.ca, "test", STRANGER.0).expect("a certificate");
     let public_key = pki::public_key(&identity.key_pem).expect("its key");

@@ -19,10 +19,11 @@ use openraft::vote::RaftLeaderId;
 
 pub const ENGINES: [StoreChoice; 2] = [StoreChoice::Sled, StoreChoice::Redb];
 const TASK: &str = "FLOTILLA_WRITER";
-/// Small, so that the log moves into new files all the time.
+/// A small disk space budget, so that the log is compacted often.
 const SPACE: SpaceBudget = SpaceBudget { floor: 512 << 10, factor: 2 };
 
-/// Runs this binary as a writer: `turns` turns (0: without end), then it kills itself.
+/// Builds the command for a child process that performs `turns` log operations and then kills itself. If `turns` is 0,
+/// the child runs until it is killed.
 pub fn command(
     program: impl AsRef<std::ffi::OsStr>,
     engine: StoreChoice,
@@ -39,7 +40,8 @@ pub fn command(
 /// The arguments that make this binary run nothing but the writer.
 pub const ARGUMENTS: [&str; 3] = ["--exact", "writer::process", "--nocapture"];
 
-/// The writer process. Without the environment variable, it is an ordinary test of a writer that is not killed.
+/// The entry point of the child process that writes the log. If `FLOTILLA_WRITER` is not set, it runs as an ordinary
+/// test that writes and checks a log without a kill.
 #[tokio::test]
 async fn process() {
     let Ok(task) = std::env::var(TASK) else {
@@ -97,7 +99,7 @@ fn entry(term: u64, index: u64) -> RaftEntry {
     RaftEntry { log_id: log_id(term, index), payload: EntryPayload::Normal(Payload(Bytes::from(bytes))) }
 }
 
-/// Opens the store; a process that was just killed may still hold it.
+/// Opens the store, and retries while a killed process still holds its lock.
 async fn open(engine: StoreChoice, dir: &Path) -> Result<LogStore, String> {
     for _ in 0..200 {
         let opened = match engine {
@@ -157,7 +159,7 @@ async fn write(engine: StoreChoice, dir: &Path, seed: u64, turns: u64, mut say: 
     }
 }
 
-/// Numbers of the stores `sled.N` in the folder of a log, lowest first. More than one: the log is moving.
+/// Returns the numbers of the `sled.N` databases in `dir`, lowest first. There are several during a compaction.
 pub fn stores(dir: &Path) -> Vec<u64> {
     let Ok(found) = std::fs::read_dir(dir) else { return Vec::new() };
     let names = found.filter_map(|found| Some(found.ok()?.file_name().to_string_lossy().into_owned()));
@@ -171,9 +173,9 @@ pub fn stores(dir: &Path) -> Vec<u64> {
 pub struct Promises {
     engine: StoreChoice,
     term: u64,
-    /// Term of each entry that must be there.
+    /// The term of each acknowledged entry, by index.
     entries: BTreeMap<u64, u64>,
-    /// Entries up to here may be gone.
+    /// The index of the last requested purge. Entries up to it may be missing.
     purging: u64,
 }
 
@@ -200,7 +202,7 @@ impl Promises {
         self.entries.len()
     }
 
-    /// Opens the store and compares.
+    /// Opens the store in `dir`, and checks that it holds the acknowledged vote and entries.
     pub async fn check(&self, dir: &Path) -> Result<(), String> {
         let mut store = open(self.engine, dir).await?;
         let found_vote = store.read_vote().await.map_err(|error| error.to_string())?;

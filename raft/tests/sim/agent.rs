@@ -1,5 +1,5 @@
-//! A simplified session layer and ledger for each node. It opens, serves, cuts and closes sessions under the node's
-//! lease (protocol section 2).
+//! Simulates a node's SFTP sessions and quota use. Sessions are opened, served, revoked and closed while the node holds
+//! its lease (protocol section 2).
 
 mod ledger;
 
@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 
-/// Connections that a node has at once.
+/// The maximum number of concurrent client connections per node.
 const MAX_CONNECTIONS: usize = 6;
 
 #[derive(Clone)]
@@ -30,10 +30,10 @@ pub struct Held {
     pub incarnation: LogIndex,
     pub limit: u32,
     pub lease: Arc<Lease>,
-    /// Its open was answered and its close has not begun.
+    /// Whether the session is being served: `OpenSession` has succeeded, and the session has not begun to close.
     pub serving: bool,
     cut: bool,
-    /// Its client left before the open was answered.
+    /// Whether the client has disconnected, which may happen before `OpenSession` is answered.
     gone: bool,
 }
 
@@ -45,7 +45,7 @@ pub struct Sessions {
     ended: AtomicBool,
 }
 
-/// Whether a lease is alive by these clocks, without touching it.
+/// Returns whether a lease is alive at `now`. This check never marks the lease as dead.
 pub fn lives(lease: &Lease, now: Clocks) -> bool {
     let (deadline, dead) = lease.deadline();
     !dead && !is_over(deadline, now)
@@ -94,13 +94,13 @@ impl Sessions {
         self.held().iter().filter(|(_, held)| held.serving).map(|(id, held)| (*id, held.clone())).collect()
     }
 
-    /// The process is gone.
+    /// Drops all sessions, because the node's process was killed.
     pub fn end(&self) {
         self.ended.store(true, Ordering::Relaxed);
         self.held().clear();
     }
 
-    /// Opens, closes and spends while operations are wanted and there is a lease.
+    /// Randomly opens sessions, closes them and uses quota, whenever `wanted` is set and the node holds a lease.
     pub async fn run(self: Arc<Self>, core: Core, wanted: Arc<AtomicBool>) {
         loop {
             sleep(Duration::from_millis(self.draw(|rng| rng.between(40, 400)))).await;
@@ -202,7 +202,7 @@ impl Sessions {
         }
     }
 
-    /// Repeats a numbered command until its outcome is known or the lease is over.
+    /// Retries a command under the same id until its outcome is known or the node's lease ends.
     async fn submit(&self, core: &Core, lease: &Lease, id: CommandId, command: Command) -> Option<Reply> {
         let actor = format!("node {}", self.node);
         let mut uncertain = false;

@@ -13,7 +13,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::faults::FaultCounts;
 use crate::run::{self, Options, Outcome};
 
-/// The subcommand of a process that is one run.
+/// The subcommand with which a child process simulates a single seed.
 pub const ONE: &str = "one";
 /// The argument that selects no planted bug.
 pub const NO_BUG: &str = "none";
@@ -117,27 +117,28 @@ impl Sum {
     }
 }
 
-/// How long seeds are run.
+/// The limit at which a batch stops starting new simulation runs.
 #[derive(Clone, Copy)]
 pub enum Bound {
     Clock(Duration),
-    /// CPU time, so that a busy machine covers as many seeds.
+    /// A limit on CPU time, so that a busy machine covers as many seeds as an idle one.
     Processor(Duration),
     /// Exactly this many seeds.
     Seeds(u64),
 }
 
-/// Seeds to run, beginning with the first.
+/// A series of simulation runs with consecutive seeds, starting at `first`.
 pub struct Batch<'a> {
     pub first: u64,
     pub bound: Bound,
-    /// Runs at a time.
+    /// The number of concurrent runs.
     pub at_once: usize,
     pub bug: &'a str,
 }
 
 impl Batch<'_> {
-    /// Runs until the bound is reached or a run fails. The sum, and the failure with the least seed, if any.
+    /// Runs seeds until the limit is reached or a run fails. Returns the totals, and the failed run with the lowest
+    /// seed, if any.
     pub fn run(&self) -> (Sum, Option<Outcome>) {
         let began = Instant::now();
         let (next, failed) = (AtomicU64::new(self.first), AtomicBool::new(false));
@@ -173,7 +174,7 @@ impl Batch<'_> {
     }
 }
 
-/// The run of a seed, in a process of its own.
+/// Simulates one seed in a child process, and returns its outcome.
 pub fn apart(seed: u64, bug: &str) -> Outcome {
     let program = std::env::current_exe().expect("this program");
     let run = Command::new(program).args([ONE, &seed.to_string(), bug]).stderr(Stdio::piped()).output();
@@ -187,7 +188,7 @@ pub fn apart(seed: u64, bug: &str) -> Outcome {
     Outcome { seed, violation: Some(ended), ..Outcome::default() }
 }
 
-/// One run for a batch: its outcome on the standard output.
+/// The entry point of a child process. Simulates one seed, and writes the encoded outcome to standard output.
 pub fn one(seed: u64, bug: &str) -> ExitCode {
     if let Err(error) = plant(bug) {
         eprintln!("{error}");

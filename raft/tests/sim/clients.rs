@@ -14,7 +14,7 @@ use crate::node::{Node, WALL};
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 
-/// Users that the clients know of.
+/// The number of distinct usernames in the clients' commands.
 const USERS: u64 = 6;
 /// The maximum number of requests in flight.
 const FLIGHTS: usize = 24;
@@ -76,7 +76,8 @@ impl Clients {
         }
     }
 
-    /// One ms: takes answers, repeats, and begins something new now and then.
+    /// Advances the clients by one millisecond. Collects results, sends due retries, and sometimes starts a new
+    /// request.
     pub fn tick(&mut self, now: u64, nodes: &[Node], wanted: bool) {
         self.take_results(now, nodes);
         let due: Vec<Request> = {

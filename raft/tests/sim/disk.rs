@@ -1,5 +1,5 @@
-//! An in-memory disk under the product's log store. A power cut loses some or all unsynced groups. A sync may be slow
-//! or fail.
+//! An in-memory disk under the real log store. A power cut loses some or all unsynced writes. A sync may be slow or
+//! fail.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::rng::Rng;
 
-/// The maximum number of operations in a group, as in the product's writer.
+/// The maximum number of operations that are written as one batch, as in the real IO thread.
 const GROUP: usize = 512;
 
 /// The contents of a disk.
@@ -50,7 +50,7 @@ struct Inner {
     durable: Image,
     /// The contents that the process reads, including unsynced writes.
     current: Image,
-    /// Written and not synced, in order.
+    /// The batches of operations that are written but not synced, oldest first.
     unsynced: Vec<Vec<Op>>,
     rng: Rng,
     /// Longest time of a write and a sync, in ms.
@@ -60,7 +60,7 @@ struct Inner {
     pub lost_groups: u64,
 }
 
-/// The disk outlives the process that uses it.
+/// A node's simulated disk. It keeps its contents when the node's process restarts.
 pub struct Disk {
     inner: Mutex<Inner>,
 }
@@ -91,12 +91,12 @@ impl Disk {
         self.inner().fail = true;
     }
 
-    /// How many groups power cuts have taken.
+    /// Returns the number of write batches that were lost in power cuts.
     pub fn lost_groups(&self) -> u64 {
         self.inner().lost_groups
     }
 
-    /// Simulates a power cut. A random prefix of the unsynced groups survives.
+    /// Simulates a power cut. A random prefix of the unsynced write batches survives.
     pub fn power_cut(&self) {
         let inner = &mut *self.inner();
         let kept = if inner.rng.permille(500) { 0 } else { inner.rng.below(inner.unsynced.len() as u64 + 1) };
@@ -114,7 +114,7 @@ impl Disk {
         self.inner().fail = false;
     }
 
-    /// Opens the store as a starting process does. On the runtime of its node.
+    /// Opens a log store on this disk. Call it on the node's runtime, because it spawns the writer task.
     pub fn open(self: &Arc<Self>) -> io::Result<LogStore> {
         let recovered = {
             let inner = self.inner();
@@ -133,7 +133,7 @@ impl Disk {
         LogStore::open(Box::new(QueueWriter(queue)), Box::new(Reads(Arc::clone(self))), recovered)
     }
 
-    /// How long the next group takes until it is written, and until it is synced.
+    /// Draws random durations for the next write and for its sync.
     fn takes(&self) -> (Duration, Duration) {
         let inner = &mut *self.inner();
         let most = inner.slow_ms;

@@ -13,11 +13,11 @@ enum Undo {
     Start(usize),
     Resume(usize),
     Links,
-    /// Reconnects an isolated node.
+    /// Reconnects an isolated node briefly, and schedules [`Undo::CutAgain`].
     Hear(usize),
-    /// Isolates the node again once it has applied this index, or at this time.
+    /// Isolates the node again as soon as it has applied the given index, and at the latest at the given time.
     CutAgain(usize, LogIndex, u64),
-    /// Reconnects the node. The epoch is the one that it held when it was isolated.
+    /// Reconnects a node after its second isolation. The epoch identifies the lease that it held when that began.
     Back(usize, Option<Epoch>),
     Disk(usize),
 }
@@ -27,13 +27,13 @@ pub struct FaultCounts {
     pub kills: u64,
     pub power_cuts: u64,
     pub pauses: u64,
-    /// Leaders that were suspended until another was elected, and woke in the belief that they lead.
+    /// The number of suspended leaders that woke after another was elected, and still considered themselves the leader.
     pub overtaken: u64,
     pub links: u64,
     pub flaps: u64,
-    /// Flaps in which the node had caught up before it was cut off again …
+    /// How often a briefly reconnected node caught up with the log before it was isolated again.
     pub caught_up: u64,
-    /// … and lost its lease in the log meanwhile.
+    /// How often the cluster ended a node's lease while the node was isolated for the second time.
     pub ended_cut: u64,
     pub disks: u64,
     pub snapshots: u64,
@@ -97,7 +97,7 @@ impl Faults {
         }
     }
 
-    /// Everything works again from here on.
+    /// Ends all active faults.
     pub fn end(&mut self, now: u64, nodes: &mut [Node], oracle: &Oracle) {
         oracle.note(|| "faults end".to_owned());
         for (_, undo) in std::mem::take(&mut self.undo) {
@@ -166,7 +166,7 @@ impl Faults {
         }
     }
 
-    /// One in three faults strikes the leader.
+    /// Chooses the node for the next fault: the leader about one time in three, otherwise any node.
     fn victim(&mut self, nodes: &[Node]) -> usize {
         let leader = nodes.iter().position(|node| node.leads().is_some());
         match leader {
@@ -175,7 +175,8 @@ impl Faults {
         }
     }
 
-    /// How long something is gone: often within an election timeout, sometimes past a lease.
+    /// Draws the duration of a fault, in ms. It is often shorter than an election timeout, and sometimes outlasts a
+    /// lease.
     fn outage(&mut self) -> u64 {
         match self.rng.below(10) {
             0..=3 => self.rng.between(5, 250),
@@ -271,7 +272,8 @@ impl Faults {
         self.undo.push((back, Undo::Hear(at)));
     }
 
-    /// Returns whether a flap is running. Other link faults must not disturb it.
+    /// Returns whether a node is going through the fault that isolates it, reconnects it and isolates it again. Other
+    /// link faults must not disturb that sequence.
     fn is_flapping(&self) -> bool {
         self.undo.iter().any(|(_, undo)| matches!(undo, Undo::Hear(_) | Undo::CutAgain(..) | Undo::Back(..)))
     }

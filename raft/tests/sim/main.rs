@@ -24,7 +24,8 @@ use run::{Options, Outcome};
 
 const USAGE: &str = "sim gate [FIRST_SEED] | soak SECONDS [FIRST_SEED] | replay SEED | hunt BUG SEED SECONDS | score [SECONDS] [BUG...]";
 
-/// The number of seeds in the gate. It is fixed, so a fast machine runs no seed that a slow one has not run.
+/// The number of seeds that `sim gate` runs. It is a count, not a time, so that fast and slow machines run the same
+/// seeds.
 const GATE_SEEDS: u64 = 300;
 
 fn main() -> ExitCode {
@@ -68,7 +69,8 @@ fn report(failed: Option<Outcome>, sum: &Sum, took: Duration) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Runs the gate's share: three seeds twice, to compare their traces, and then [`GATE_SEEDS`] seeds.
+/// Runs the default check. Three seeds are run twice and must give equal traces, and then [`GATE_SEEDS`] seeds must
+/// pass.
 fn gate(first: u64) -> ExitCode {
     for seed in first..first + 3 {
         let [one, two] = [0, 1].map(|_| replayed(seed));

@@ -45,7 +45,7 @@ pub enum Answer {
     Proposed(Vec<Outcome>),
     Renewed(bool),
     ReadIndex(Result<LogIndex, String>),
-    /// The node is there, but its engine has ended.
+    /// The target's process is running, but its Raft instance has stopped.
     Failed(String),
 }
 
@@ -67,7 +67,7 @@ pub enum Packet {
         call: u64,
         answer: Box<Answer>,
     },
-    /// The n-th request of a stream.
+    /// A request on an append stream. `number` is its position in the stream.
     StreamAsk {
         from: u64,
         stream: u64,
@@ -82,13 +82,13 @@ pub enum Packet {
     StreamReset {
         stream: u64,
     },
-    /// The leader has closed it.
+    /// Notifies the follower that the leader has closed an append stream.
     StreamClose {
         stream: u64,
     },
 }
 
-/// One direction between two nodes.
+/// The faults of the network from one node to another.
 #[derive(Clone, Copy, Default)]
 pub struct Link {
     pub cut: bool,
@@ -108,7 +108,7 @@ struct Inner {
     now: u64,
     rng: Rng,
     links: BTreeMap<(u64, u64), Link>,
-    /// By receiver, then by time of arrival and order of sending.
+    /// The packets in flight, by receiver and then by arrival time and send order.
     flying: BTreeMap<u64, BTreeMap<(u64, u64), Packet>>,
     waiting: BTreeMap<u64, Waiting>,
     sent: u64,

@@ -33,9 +33,9 @@ pub const WALL: u64 = 1_795_000_000_000;
 /// The way in which a node is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
-    /// SIGSTOP: its clocks go on.
+    /// The process is stopped, as by SIGSTOP. All clocks keep running.
     Stop,
-    /// Suspend: CLOCK_BOOTTIME goes on, the others stand.
+    /// The machine is suspended. CLOCK_BOOTTIME keeps running, but the monotonic clocks stop.
     Suspend,
 }
 
@@ -72,7 +72,7 @@ struct Process {
     core: Arc<Mutex<Option<Core>>>,
     sessions: Arc<Sessions>,
     began: Instant,
-    /// The node's own ms at its start.
+    /// The node's local time, in ms, when the process started.
     started: u64,
 }
 
@@ -89,7 +89,7 @@ pub struct Node {
     local: u64,
     boot_ahead: u64,
     wall_ahead: i64,
-    /// The global milliseconds in which the node was not suspended.
+    /// The simulated time, in ms, during which the node was not suspended.
     lived: u64,
     starts: u64,
     identity: u128,
@@ -140,12 +140,12 @@ impl Node {
         self.is_up() && self.paused.is_none()
     }
 
-    /// How many processes it has had.
+    /// Returns how often the node has been started.
     pub fn starts(&self) -> u64 {
         self.starts
     }
 
-    /// The core, once the process has opened its store.
+    /// Returns the node's consensus core, or `None` while the node is down or still starting.
     pub fn core(&self) -> Option<Core> {
         self.process.as_ref()?.core.lock().expect("no panic while the core is set").clone()
     }
@@ -241,7 +241,7 @@ impl Node {
         self.disk.power_cut();
     }
 
-    /// One global ms passes.
+    /// Advances the node by one simulated millisecond. Unless it is paused, delivers its packets and runs its tasks.
     pub fn tick(&mut self, now: u64) {
         let before = self.local;
         if self.paused != Some(Pause::Suspend) {

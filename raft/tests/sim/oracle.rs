@@ -13,15 +13,16 @@ use flotilla_raft::testing::simulation::Witness;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// States kept for comparing whole states: those of the last entries.
+/// The number of recent log indexes whose full state is kept, for comparison between nodes.
 const STATES: usize = 1_024;
 /// Every so many entries a node's whole state is compared, not only its hash.
 const WHOLE_EVERY: u64 = 32;
 
-/// The number of entries between checks of the events' whole hash chain. A broken chain stays broken.
+/// The number of entries between checks of the event log's hash chain. Occasional checks suffice, because a broken
+/// chain stays broken.
 const ALL_EVERY: u64 = 16;
 
-/// All invariants but the events' chain.
+/// Checks all invariants of the state except the event log's hash chain.
 fn most_invariants(state: &State) -> Result<(), invariant::Violation> {
     invariant::sessions_within_limit(state)?;
     invariant::indices_agree(state)?;
@@ -48,12 +49,12 @@ struct Inner {
     now: u64,
     rows: BTreeMap<LogIndex, Row>,
     states: BTreeMap<LogIndex, State>,
-    /// The last index that each running process applied; none before its first.
+    /// The last index that each node's current process has applied. A node is absent until it applies an entry.
     applied: BTreeMap<u64, LogIndex>,
     starts: BTreeMap<u64, u64>,
-    /// The first answer of each command that is to be taken once.
+    /// The log index and reply from the first time each command id was applied. Retries are checked against them.
     answers: BTreeMap<CommandId, (LogIndex, Reply)>,
-    /// The commands that were reported as definite failures.
+    /// The commands whose clients were told that they will never be applied.
     never: BTreeSet<CommandId>,
     acknowledged: LogIndex,
     leaders: BTreeMap<u64, u64>,
@@ -141,12 +142,12 @@ impl Oracle {
         self.inner().applied.get(&node).copied().unwrap_or(0)
     }
 
-    /// Whether all nodes have their row.
+    /// Returns whether the newest replicated state lists exactly `count` nodes.
     pub fn has_nodes(&self, count: usize) -> bool {
         self.inner().states.last_key_value().is_some_and(|(_, state)| state.nodes().count() == count)
     }
 
-    /// Whether the log has ended an epoch of a node.
+    /// Returns whether the node's lease with this epoch has ended in the newest replicated state.
     pub fn has_ended(&self, node: u64, epoch: Epoch) -> bool {
         self.inner().states.last_key_value().is_some_and(|(_, state)| !state.epoch_alive(NodeId(node), epoch))
     }

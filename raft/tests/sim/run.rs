@@ -41,7 +41,7 @@ pub struct Outcome {
     pub seed: u64,
     pub violation: Option<String>,
     pub trace: String,
-    /// The trace's lines where they are kept.
+    /// The lines of the trace. Empty unless `Options::keep_trace` is set.
     pub lines: Vec<String>,
     pub counts: Counts,
     pub faults: FaultCounts,
@@ -217,7 +217,7 @@ impl Run {
         }
     }
 
-    /// Checks that no ended epoch is served, and that no user exceeds the session limit.
+    /// Checks that no node relies on a lease that the cluster has ended, and that no user exceeds the session limit.
     fn look_at_leases(&self) {
         let mut users: BTreeMap<(Username, LogIndex), (u32, Vec<SessionId>)> = BTreeMap::new();
         for node in self.nodes.iter().filter(|node| node.runs()) {
@@ -237,7 +237,7 @@ impl Run {
     }
 }
 
-/// A folder in memory for snapshots, gone with the value.
+/// A temporary folder for snapshots, in memory if possible. It is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {

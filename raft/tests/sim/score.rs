@@ -1,4 +1,5 @@
-//! Tests that the simulation finds planted bugs, one at a time. The median of five seeds must be within the time limit.
+//! Tests that the simulation finds deliberately planted bugs. Each bug is searched for five times, and the median
+//! search time must be within the limit.
 //!
 //! Times are CPU times, so they do not depend on the machine's load.
 
@@ -27,7 +28,8 @@ pub fn hunt(bug: &str, seed: u64, seconds: u64) -> ExitCode {
     if found(bug, seed, seconds).is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// The seconds until a planted bug was found, if it was. Each hunt has seeds of its own.
+/// Runs simulations with a planted bug until one fails. Returns the CPU seconds used, or `None` if the bug was not
+/// found in time. `hunt` selects the range of seeds.
 fn found(bug: &str, hunt: u64, seconds: u64) -> Option<f64> {
     let bound = Bound::Processor(Duration::from_secs(seconds));
     let (sum, failed) = Batch { first: hunt * 1_000_000, bound, at_once: 1, bug }.run();
@@ -42,7 +44,8 @@ fn found(bug: &str, hunt: u64, seconds: u64) -> Option<f64> {
     (!outcome.trace.is_empty()).then_some(took)
 }
 
-/// Each bug with five seeds; the median must lie within the time.
+/// Searches for each planted bug five times, with different seeds. Fails if a bug's median search time exceeds
+/// `seconds`.
 pub fn score(seconds: u64, only: &[&str]) -> ExitCode {
     if !cfg!(feature = "planted-bugs") {
         eprintln!("this build has no planted bugs: `make sim-mutants`");

@@ -9,7 +9,7 @@ use flotilla_model::{Epoch, NodeId};
 
 use super::{ClockSample, LeaseTracker, Registration, RenewalRecord};
 
-/// A lease as sessions see it: its epoch, its deadline, and whether it is latched dead.
+/// A plain-data copy of a [`Lease`]: its epoch, its deadline, and whether it is permanently marked dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FrozenLease {
     pub epoch: Epoch,
@@ -17,13 +17,14 @@ pub struct FrozenLease {
     pub dead: bool,
 }
 
-/// The contents of a [`LeaseTracker`] between two batches.
+/// A plain-data copy of a [`LeaseTracker`], taken while no batch of log entries is being applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FrozenTracker {
     pub lease: Option<FrozenLease>,
-    /// For each registration: the replaced epoch, the first send time, and whether an attempt is unresolved.
+    /// The pending requests for a new lease. Each has the previous lease's epoch, the first send time, and whether an
+    /// attempt has an unknown outcome.
     pub registrations: Vec<(Epoch, Clocks, bool)>,
-    /// First sends of renewals, by number.
+    /// The number and first send time of each lease renewal.
     pub sends: Vec<(u64, Clocks)>,
     pub next_number: u64,
     /// The last applied renewal: its term, the leader's clock in ms, and its first send time.
@@ -65,7 +66,7 @@ impl LeaseTracker {
         tracker
     }
 
-    /// The newest lease, as sessions hold it.
+    /// Returns this node's newest lease, which may be dead.
     pub fn lease(&self) -> Option<Arc<Lease>> {
         self.lease.clone()
     }

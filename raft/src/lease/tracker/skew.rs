@@ -10,11 +10,13 @@ use proptest::prelude::*;
 use super::*;
 
 const MS: u64 = 1_000_000;
-/// The safe difference of clock rates, a ninth. The holder waits TTL(1 - rho) = 5,940 ms, and the leader TTL(1 + 2
-/// rho) + margin = 6,620 ms.
+/// The largest difference between two machines' clock rates that leases tolerate: one ninth.
+///
+/// A node gives up its lease after TTL(1 - rho) = 5,940 ms, and the leader expires it after TTL(1 + 2 rho) + margin =
+/// 6,620 ms. Rho is the assumed clock drift.
 const SAFE_PER_MILLE: u64 = 111;
 
-/// Both clocks of one machine: rates in parts per thousand of true time.
+/// A simulated machine with a boot clock and a raw monotonic clock. Their rates are in thousandths of true time.
 struct Machine {
     rates: (u64, u64),
     clocks: Mutex<Clocks>,
@@ -71,15 +73,15 @@ impl Replica {
 struct ClockScenario {
     holder: (u64, u64),
     leader: (u64, u64),
-    /// The boot clock of one machine jumps ahead by an hour at this ms.
+    /// The time, in ms, at which the lease holder's boot clock jumps ahead by an hour.
     holder_jumps: Option<u64>,
     leader_jumps: Option<u64>,
-    /// One clock of one machine stands still from this ms on.
+    /// The time, in ms, at which the lease holder's boot clock stops.
     holder_stops: Option<u64>,
     leader_stops: Option<u64>,
-    /// True ms from sending to the apply at the leader, and from there to the apply at the holder.
+    /// Two delays for each renewal, in ms: until the leader applies it, and from then until the lease holder does.
     delays: [(u64, u64); 4],
-    /// This renewal is the last that gets through.
+    /// The index of the last renewal that reaches the leader.
     last: usize,
 }
 

@@ -37,7 +37,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// Node 1 of an initialised cluster, first start of its store.
+    /// Creates a fixture for node 1 of an initialised cluster, as on the node's first start.
     fn new() -> Self {
         let clock = Arc::new(ManualClock::default());
         clock.advance(1_000 * MS, 1_000 * MS);
@@ -52,7 +52,7 @@ impl Bench {
         bench
     }
 
-    /// Applies without settling: as within a batch whose cuts are not effective yet.
+    /// Applies a command but does not call `LeaseTracker::settle`, so any lease extension stays pending.
     fn observe(&mut self, command: Command) -> Reply {
         self.index += 1;
         let envelope = Envelope { id: CommandId::Unnumbered, actor: "test".into(), command };

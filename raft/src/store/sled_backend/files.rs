@@ -52,7 +52,7 @@ impl SledStore {
         Ok(SledStore { number, dir, db, tree, file })
     }
 
-    /// Creates an empty store that is not the log yet.
+    /// Creates an empty sled database. A starting node does not use it until [`Self::complete`] has been called.
     pub fn make(parent: &Path, number: u64) -> io::Result<Self> {
         let dir = folder(parent, number);
         if dir.exists() {
@@ -99,7 +99,7 @@ impl SledStore {
         Ok(())
     }
 
-    /// Durably marks this store as the log.
+    /// Syncs this database and writes its `COMPLETE` marker file, so that the next start opens it as the log.
     pub fn complete(&self) -> io::Result<()> {
         self.sync()?;
         File::create(self.dir.join(COMPLETE))?.sync_all()?;
@@ -149,12 +149,13 @@ pub fn open_current(parent: &Path) -> io::Result<SledStore> {
     Ok(files)
 }
 
-/// Whether there is any store.
+/// Returns whether `parent` holds a sled database, even a partly created one.
 pub fn exists(parent: &Path) -> bool {
     parent.join(MAKING).exists() || numbers(parent).is_ok_and(|numbers| !numbers.is_empty())
 }
 
-/// Fails if an unmarked store holds a vote or entries, which means that it has lost its marker.
+/// Fails if any of these databases, which have no `COMPLETE` marker file, holds a vote or entries. Its marker must then
+/// have been lost.
 fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
         let files = SledStore::open(parent, *number)?;
@@ -167,7 +168,7 @@ fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     Ok(())
 }
 
-/// Durably removes the marker, if any, of a store that did not become the log.
+/// Durably removes the `COMPLETE` marker file of database `number`, if any, so that the next start does not use it.
 pub fn remove_marker(parent: &Path, number: u64) -> io::Result<()> {
     let dir = folder(parent, number);
     match fs::remove_file(dir.join(COMPLETE)) {
@@ -176,7 +177,7 @@ pub fn remove_marker(parent: &Path, number: u64) -> io::Result<()> {
     }
 }
 
-/// Removes every store but one.
+/// Removes all `sled.N` folders except the one with this number.
 pub fn remove_others(parent: &Path, number: u64) -> io::Result<()> {
     for other in numbers(parent)? {
         if other != number {

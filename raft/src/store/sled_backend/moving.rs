@@ -12,7 +12,8 @@ use super::entries::{self, EntryScan};
 use super::files::{self, SledStore};
 use super::{KEY_COMMITTED, KEY_PURGED, KEY_VOTE, to_io};
 
-/// The entries and bytes copied per step. Twice the bytes written meanwhile are added, so that the copy catches up.
+/// The limits of one copy step, in entries and in bytes. The byte limit grows by twice the bytes appended since the
+/// last step, so that the copy catches up.
 const SLICE_ENTRIES: usize = 2_048;
 const SLICE_BYTES: usize = 512 << 10;
 

@@ -1,5 +1,5 @@
-//! The crash-point enumerator. It cuts short recordings at every point, and tries every subset of the unsynced writes
-//! if they are few.
+//! Simulates a power cut at every point of short strace recordings of a log writer. Where few writes are unsynced, it
+//! checks the store with every subset of them.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
@@ -12,16 +12,16 @@ use super::recording::crash::{Count, Disk, Ignored, PER_POINT};
 use super::{record, strace};
 use crate::writer::{ENGINES, Promises};
 
-/// Recordings in an ordinary run; `FLOTILLA_CRASH_TRACES` asks for more.
+/// The default number of strace recordings to check. `FLOTILLA_CRASH_TRACES` overrides it.
 const TRACES: u64 = 2;
-/// Disks that are opened at the same time.
+/// The number of threads that check disk images.
 const WORKERS: usize = 2;
 
 fn traces() -> u64 {
     std::env::var("FLOTILLA_CRASH_TRACES").ok().and_then(|text| text.parse().ok()).unwrap_or(TRACES)
 }
 
-/// Returns a temporary folder, in memory if possible. The enumerator simulates the syncs.
+/// Returns a temporary folder, in memory if possible. No real disk is needed, because power cuts are simulated.
 fn place() -> tempfile::TempDir {
     let memory = PathBuf::from("/dev/shm");
     let made = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
@@ -115,7 +115,7 @@ fn no_cut_at_any_point_of_a_short_life_on_redb_does() {
     cut_everywhere(StoreChoice::Redb);
 }
 
-/// Each kind of sync is necessary, and the enumerator detects its absence.
+/// Treats each kind of sync call in turn as a no-op. Some simulated power cut must then fail the check of the store.
 #[test]
 fn a_store_that_leaves_a_kind_of_sync_out_is_caught() {
     let Some(()) = strace() else { return };

@@ -24,7 +24,7 @@ enum Act {
     Said(String),
 }
 
-/// A call: the line at which it began, the line at which it had returned.
+/// One recorded system call, with the trace lines at which it began and returned.
 #[derive(Debug)]
 struct Step {
     began: usize,
@@ -40,16 +40,17 @@ pub struct Recording {
     lines: usize,
     files: usize,
     names: BTreeMap<String, usize>,
-    /// How far `write` has come in each file.
+    /// The offset of the next `write` call in each file.
     written: BTreeMap<usize, usize>,
 }
 
 /// The effect of a power cut on unsynced changes.
 #[derive(Clone, Copy, Debug)]
 pub enum Fate {
-    /// All of it is gone.
+    /// All unsynced writes are lost.
     Lost,
-    /// Each write is randomly intact, lost or torn. The last changes of names may be lost.
+    /// Each unsynced write is intact, lost or torn, at random from this seed. The latest file creations, renames and
+    /// removals may be lost too.
     Chance(u64),
 }
 
@@ -163,7 +164,7 @@ impl Recording {
         lines
     }
 
-    /// Returns the lines at which a later store was marked as the log.
+    /// Returns the trace lines at which a compaction of the log created the `COMPLETE` marker file of its new database.
     pub fn moves(&self) -> Vec<usize> {
         let marked = |step: &&Step| match &step.act {
             Act::Made { path, .. } => path.ends_with("/COMPLETE") && !path.ends_with("/sled.1/COMPLETE"),
@@ -195,7 +196,8 @@ impl Recording {
         names.into_iter().map(|(path, file)| (path, contents.get(&file).cloned().unwrap_or_default())).collect()
     }
 
-    /// Names are journalled in order: some of the last changes may be missing, back to the last sync of a folder.
+    /// Chooses the trace line up to which file creations, renames and removals survive a power cut at `line`. They are
+    /// journalled in order, so only the latest can be lost, back to the last sync of a folder.
     fn names_reach(&self, line: usize, fate: Fate, dice: &mut Dice) -> usize {
         let Fate::Chance(_) = fate else { return line };
         let folder = |step: &&Step| matches!(step.act, Act::FolderSynced) && step.ended <= line;
@@ -271,7 +273,7 @@ fn torn(content: &mut Vec<u8>, at: usize, bytes: &[u8], dice: &mut Dice) {
     }
 }
 
-/// The hexadecimal strings between two marks.
+/// Decodes every hex-escaped string in `text` that lies between the delimiters `left` and `right`.
 fn strings(text: &str, left: char, right: char) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -299,7 +301,7 @@ fn unescaped(mut text: &[u8]) -> Vec<u8> {
     }
 }
 
-/// `Vec::resize` writes a byte at a time when it is not optimised.
+/// Truncates or zero-extends `content`. Avoids `Vec::resize`, which writes a byte at a time in a debug build.
 fn set_length(content: &mut Vec<u8>, length: usize) {
     content.truncate(length);
     content.append(&mut vec![0; length - content.len()]);

@@ -1,4 +1,4 @@
-//! A minimal ledger. It requests a grant, spends a part and returns the rest.
+//! Simulates a node's quota use. The node reserves quota through the log, uses some of it and returns the rest.
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ impl Sessions {
         self.submit(&core, &lease, lease.number(), Command::Account(command)).await;
     }
 
-    /// Reports the account's root as empty, so that it can give grants.
+    /// Reports that the quota account's folder is empty. No quota can be reserved before such a report.
     async fn inspect(&self, core: &Core, account: &Account) {
         let command = RootInspection { account: account.id, found: Amount::ZERO, uncounted: false };
         let command = Command::Account(AccountCommand::Inspected(command));

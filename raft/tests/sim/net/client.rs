@@ -1,4 +1,4 @@
-//! A node's side of the network: openraft's traits and the product's calls.
+//! A node's clients for the simulated network. They implement openraft's network traits and `PeerRpc`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use openraft::raft::{
 
 use super::{Answer, Net, Question};
 
-/// As in the product's settings.
+/// The timeout of a peer call. It equals the default of `Timing::call`.
 const CALL: Duration = Duration::from_secs(2);
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
@@ -161,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
     }
 }
 
-/// The product's own calls.
+/// Sends commands, lease renewals and ReadIndex requests over the simulated network.
 pub struct PeerCalls(pub Factory);
 
 impl PeerCalls {

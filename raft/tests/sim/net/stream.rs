@@ -30,7 +30,7 @@ struct Sending {
     answers: UnboundedSender<Appended>,
 }
 
-/// The follower's end.
+/// The follower's end of an append stream.
 struct Receiving {
     at: u64,
     next: u64,
@@ -68,14 +68,14 @@ impl Streams {
         }
     }
 
-    /// The leader's end is closed: its answers end.
+    /// Closes the leader's end of a stream, so that it receives no more responses.
     pub fn reset(&mut self, stream: u64) {
         self.sending.remove(&stream);
         self.last.remove(&(stream, true));
         self.last.remove(&(stream, false));
     }
 
-    /// The follower's end is closed.
+    /// Closes the follower's end of a stream.
     pub fn close(&mut self, stream: u64) {
         self.receiving.remove(&stream);
     }
@@ -91,7 +91,8 @@ impl Streams {
         self.sending.iter().filter(|(_, one)| one.to == node).map(|(id, one)| (*id, one.from)).collect()
     }
 
-    /// Takes a request at the follower. `Ok(Some)`: the stream begins. An error: it is broken.
+    /// Delivers a request to the follower's end of a stream. For the first request, returns the new stream's receiver.
+    /// Fails if the stream is closed or the request is out of sequence.
     fn take(
         &mut self,
         at: u64,
@@ -116,7 +117,8 @@ impl Streams {
 }
 
 impl Net {
-    /// A request arrived at a node: the stream of requests, if it is the first.
+    /// Delivers an append request to node `at`. If it opens a new stream, returns the sending node, the stream's id and
+    /// the receiver of its requests.
     pub fn stream_arrived(&self, at: u64, packet: Packet) -> Option<(u64, u64, UnboundedReceiver<Request>)> {
         let Packet::StreamAsk { from, stream, number, request } = packet else { return None };
         let inner = &mut *self.inner();
@@ -133,7 +135,7 @@ impl Net {
         self.inner().send(from, to, Packet::StreamReply { stream, number, result: Box::new(result) });
     }
 
-    /// The follower's engine has ended the stream.
+    /// Closes a stream that the follower's Raft instance has ended, and sends a reset to the leader.
     pub fn stream_ended(&self, from: u64, to: u64, stream: u64) {
         let inner = &mut *self.inner();
         inner.streams.close(stream);
@@ -200,7 +202,8 @@ impl<S> State<S> {
 }
 
 impl<S: Stream<Item = Request> + Unpin> State<S> {
-    /// Sends while there is room and waits for the next answer, until the oldest request has waited too long.
+    /// Returns the next response, and meanwhile sends requests until [`IN_FLIGHT`] are unanswered. Fails when the
+    /// oldest request times out.
     async fn next(&mut self) -> Option<Answer> {
         loop {
             let oldest = self.under_way.front().copied();

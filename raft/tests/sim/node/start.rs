@@ -70,7 +70,7 @@ impl Starting {
     }
 }
 
-/// Mirrors `bootstrap`, with deterministic request ids.
+/// Creates the cluster as `raft/src/bootstrap.rs` does, but with deterministic request ids.
 async fn found(core: &Core, config: &Config) -> Result<(), String> {
     let member = |(node, address): (&NodeId, &PeerAddress)| (node.0, BasicNode::new(&address.peer));
     let members: BTreeMap<u64, BasicNode> = config.peers.iter().map(member).collect();

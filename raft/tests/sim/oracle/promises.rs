@@ -8,7 +8,8 @@ use flotilla_model::{
 
 use super::{Inner, Oracle};
 
-/// A repeated command may be answered that its reply is not kept any more.
+/// Returns whether the reply refuses a command because its id is too old or too new for deduplication. A retry may get
+/// such a refusal in place of the original reply.
 fn forgotten(reply: &Reply) -> bool {
     matches!(
         reply,
@@ -46,7 +47,7 @@ impl Inner {
     }
 }
 
-/// Returns the id without the fields that may differ in a repeat.
+/// Returns a key that is equal for all retries of a command, or `None` if the command is not deduplicated.
 fn once(id: CommandId) -> Option<CommandId> {
     match id {
         CommandId::Unnumbered => None,
@@ -56,7 +57,8 @@ fn once(id: CommandId) -> Option<CommandId> {
 }
 
 impl Oracle {
-    /// A client was answered.
+    /// Records a reply to a client. Checks that the entry at `index` produced the reply, and that `node` has applied
+    /// it.
     pub fn acknowledged(&self, node: u64, id: CommandId, index: LogIndex, reply: &Reply) {
         let inner = &mut *self.inner();
         inner.counts.acknowledged += 1;
@@ -77,7 +79,7 @@ impl Oracle {
         inner.check(at >= index, || format!("node {node} answered {index} before it applied it, at {at}"));
     }
 
-    /// Records that a client received a definite failure.
+    /// Records that a client was told that its command will never be applied, and checks that it has not been.
     pub fn never(&self, id: CommandId) {
         let inner = &mut *self.inner();
         inner.counts.definite += 1;
@@ -133,12 +135,13 @@ impl Oracle {
         self.inner().counts.opened += 1;
     }
 
-    /// A close was answered: the session must be gone.
+    /// Reports a violation if a session still exists after its `CloseSession` command succeeded.
     pub fn session_closed(&self, session: SessionId, still_there: bool) {
         self.inner().check(!still_there, || format!("session {session} was closed and is still there"));
     }
 
-    /// Sessions that may be served right now, per user and creation, with the limit.
+    /// Checks that no user has more active sessions than allowed. `users` maps each user's name and creation index to
+    /// the session limit and the sessions.
     pub fn serving(&self, users: &BTreeMap<(Username, LogIndex), (u32, Vec<SessionId>)>) {
         let inner = &mut *self.inner();
         for ((name, _), (limit, sessions)) in users {
@@ -152,7 +155,7 @@ impl Oracle {
 }
 
 impl Oracle {
-    /// Checks that the log has not ended the epoch of a lease that is alive by its node's clocks.
+    /// Checks that a lease which its node still considers valid has not ended in the replicated state.
     pub fn lease_lives(&self, node: u64, epoch: Epoch) {
         let inner = &mut *self.inner();
         let Some((index, state)) = inner.states.last_key_value() else { return };

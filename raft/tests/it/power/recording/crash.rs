@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::{Act, Recording, put, set_length, torn};
 use crate::writer::Dice;
 
-/// The maximum number of disk images per point.
+/// The maximum number of disk images to generate for one point in time at which the power is cut.
 pub const PER_POINT: usize = 48;
 
 /// The kinds of sync to treat as no-ops, to test the enumerator itself.
@@ -23,7 +23,7 @@ pub struct Ignored {
 /// A disk after a power cut: paths with contents.
 #[derive(Clone)]
 pub struct Disk {
-    /// The recording was cut after this line.
+    /// The trace line after which the power was cut.
     pub line: usize,
     pub what: String,
     pub files: BTreeMap<String, Arc<Vec<u8>>>,
@@ -33,12 +33,12 @@ pub struct Disk {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Count {
     pub points: usize,
-    /// The points at which every disk image was checked.
+    /// The number of crash points at which all possible disk images were checked, not just a sample.
     pub whole: usize,
-    /// Most changes of contents that were not synced at one point.
+    /// The largest number of unsynced writes and truncations at any crash point.
     pub most_pending: usize,
     pub disks: usize,
-    /// The images that were already checked with the same acknowledged writes.
+    /// The number of disk images skipped because an equal one was checked against the same acknowledged writes.
     pub repeated: usize,
 }
 
@@ -50,7 +50,7 @@ struct Pending<'a> {
     act: &'a Act,
 }
 
-/// The durable and the pending changes at one point.
+/// The file system at one point of the recording: its durable contents and its unsynced changes.
 #[derive(Default)]
 struct Point<'a> {
     contents: BTreeMap<usize, Arc<Vec<u8>>>,
@@ -58,7 +58,8 @@ struct Point<'a> {
     versions: BTreeMap<usize, u64>,
     pending: Vec<Pending<'a>>,
     names: BTreeMap<String, usize>,
-    /// The name changes since the last sync of a folder, in order. The journal retains a prefix of them.
+    /// The file creations, renames and removals since the last sync of a folder, in order. A prefix of them survives a
+    /// power cut.
     renames: Vec<(usize, &'a Act)>,
     /// The changes that each running sync will make durable.
     covers: BTreeMap<usize, BTreeSet<usize>>,
@@ -66,7 +67,7 @@ struct Point<'a> {
 
 /// The pending changes that survive one power cut.
 enum Choice {
-    /// One flag for each pending change.
+    /// For each unsynced change, whether it survives.
     These(Vec<bool>),
     /// Each change is intact, lost or torn, according to this seed.
     Torn(u64),
@@ -170,8 +171,8 @@ impl<'a> Point<'a> {
         }
     }
 
-    /// Returns outcomes of a power cut here, and whether the list is exhaustive. Each has a number of name changes and
-    /// a set of writes.
+    /// Returns possible outcomes of a power cut at this point, and whether the list is exhaustive. Each outcome gives
+    /// the number of directory changes that survive, and the writes that survive.
     fn choices(&self, dice: &mut Dice) -> (Vec<(usize, Choice)>, bool) {
         let (changes, names) = (self.pending.len(), self.renames.len());
         let of = |bits: u64| Choice::These((0..changes).map(|at| bits >> at & 1 == 1).collect());
