@@ -4,8 +4,10 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// An IP address with a prefix length. An IPv4-mapped address (`::ffff:192.0.2.1`) counts as IPv4, because clients are
-/// identified by that form.
+/// A range of IP addresses, given as an address and a prefix length.
+///
+/// An IPv4-mapped address (`::ffff:192.0.2.1`) counts as IPv4, because the server identifies such a client by its IPv4
+/// address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cidr {
     address: IpAddr,

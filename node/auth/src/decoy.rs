@@ -1,8 +1,10 @@
-//! Decoy hashes for unknown names, so that login timing does not reveal which names exist.
+//! Decoy password hashes for logins with unknown names, so that timing does not reveal which names exist.
 //!
-//! An unknown name gets a real record's hash, chosen by a keyed digest of the name. Unknown and known names thus have
-//! the same distribution of costs, and one name costs the same each time and on each node. Using the hash of the next
-//! name in order would be unsafe. The cost would change exactly at existing names, and a binary search would find them.
+//! Such a login computes the hash of a real user or admin, chosen by a keyed digest of the name. Unknown and known
+//! names thus have the same distribution of costs, and one name costs the same each time and on each node.
+//!
+//! Choosing the hash of the alphabetically next name would be unsafe. The cost would change exactly at existing names,
+//! and a binary search would find them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,25 +16,26 @@ use sha2::{Digest, Sha256};
 use crate::name;
 use crate::password::check_hash;
 
-/// The maximum number of records in a sample. They are evenly spread.
+/// The maximum number of users or admins whose hashes are sampled as decoys. They are taken at even intervals.
 const MAX_SAMPLE_SIZE: usize = 1024;
-/// How long a sample is reused, unless the number of records changes.
+/// How long the sample of decoy hashes is reused, unless the number of users or admins changes.
 const SAMPLE_TTL: Duration = Duration::from_secs(10);
 
-/// A cached sample of the password hashes of one kind of record.
+/// A cached sample of the password hashes of users or of admins. Logins with unknown names compute one of them.
 #[derive(Default)]
 pub struct Decoys(Mutex<Option<Sample>>);
 
 struct Sample {
     taken: Instant,
     records: usize,
-    /// Sorted cheapest first, so that a name keeps its cost while other records change.
+    /// The sampled hashes, cheapest first. With this order, an unknown name keeps a decoy of the same cost when the
+    /// sample changes.
     hashes: Vec<Arc<str>>,
 }
 
 impl Decoys {
-    /// Returns the decoy hash for a name, or `None` if no sampled record has a password. `hashes` has one item per
-    /// record.
+    /// Returns the hash to compute for a login with the unknown name `typed`. `hashes` has one item per existing user
+    /// or admin. Returns `None` if none of those sampled has a password.
     pub fn pick<'a>(
         &self,
         state: &State,
@@ -56,8 +59,8 @@ impl Sample {
     }
 }
 
-/// Returns a keyed digest of the name. The key is a sealed secret, which is the same on all nodes and unknown to
-/// clients.
+/// Returns a keyed digest of a login name. The key is one of the cluster's encrypted secrets, so it is the same on all
+/// nodes and unknown to clients.
 fn keyed_digest(state: &State, typed: &str) -> u16 {
     let key = state.secrets().next().map_or(&[][..], |secret| &secret.sealed);
     let digest = Sha256::new_with_prefix(key).chain_update(name::folded(typed)).finalize();

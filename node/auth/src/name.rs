@@ -1,7 +1,7 @@
 //! Unicode normalization and case folding of names.
 //!
-//! Systems encode `ë` as one character or as two, and records hold the composed form (NFC). Names are normalized here,
-//! because apply must not depend on a library's Unicode tables.
+//! Systems encode `ë` as one character or as two, and the cluster stores the composed form (NFC). Names are normalized
+//! before they enter the Raft log, because the state machine must not depend on a library's Unicode tables.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,14 +23,14 @@ pub fn folded(typed: &str) -> String {
     composed(typed).to_lowercase()
 }
 
-/// Finds the user for a login name, first as typed and then in lowercase. Servers backed by MySQL compare names
-/// case-insensitively.
+/// Finds the user for a login name, first as typed and then in lowercase. The second lookup serves users who come from
+/// servers backed by MySQL, which ignores case.
 pub fn find_login_user<'a>(state: &'a State, typed: &str) -> Option<&'a Arc<User>> {
     state.user(&username(typed).ok()?).or_else(|| state.user(&username(&folded(typed)).ok()?))
 }
 
-/// Returns the users whose names differ from this one only by case. The search extends only prefixes that exist, so it
-/// reads few rows.
+/// Returns the users whose names differ from `username` only by case. Builds the spellings letter by letter and drops
+/// those that begin no existing name, so it needs few lookups.
 pub fn case_variants<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
     let mut beginnings = vec![String::new()];
     for letter in folded(username.as_str()).chars() {

@@ -31,7 +31,7 @@ pub enum HashError {
 /// The time and memory that one verification takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cost {
-    /// An estimate, for one core of a server.
+    /// The estimated time of one verification on one core of a server.
     pub time: Duration,
     pub memory_bytes: u64,
 }
@@ -48,7 +48,8 @@ pub fn hash_password(password: &[u8]) -> Result<String, HashError> {
     argon2::hash(password, &rand::random()).ok_or(HashError::Failed)
 }
 
-/// Returns a deterministic digest of a secret. A guess at it costs as much as a guess at a stored password.
+/// Returns the argon2id digest of a secret with the given salt. Brute-forcing the digest is as slow as brute-forcing a
+/// stored password hash.
 pub fn harden(secret: &[u8; 32], salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     argon2::digest(secret, salt).ok_or(HashError::Failed)
 }

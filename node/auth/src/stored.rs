@@ -53,7 +53,8 @@ pub enum PasswordForm {
     Known(HashKind),
     /// Shaped like a hash, but of no known kind.
     UnknownHash,
-    /// Shaped like a hex digest or an old `crypt` hash. Generated passwords can have these shapes too.
+    /// Either a password or a hash. The value looks like a hex digest or an old `crypt` hash, but so do some generated
+    /// passwords.
     Ambiguous,
     /// A placeholder that account files use to disable password logins.
     Lock,

@@ -80,7 +80,8 @@ impl Verifier {
         }
     }
 
-    /// Verifies a user's password. `revision` is the index of the last change of the credentials.
+    /// Verifies a user's password against the hash `stored`. `revision` is the Raft log index of the last change of the
+    /// user's credentials, so a change invalidates cached successes.
     pub async fn verify(&self, user: &str, revision: u64, stored: &str, password: &Secret) -> Verdict {
         let possible = (1..=MAX_PASSWORD_BYTES).contains(&password.expose().len());
         let key = self.cache_key(user, revision, password);
@@ -113,9 +114,11 @@ impl Verifier {
         permit.run(verify_job(hash, password)).await.map_or(Verdict::Busy, |_| Verdict::Wrong)
     }
 
-    /// Returns the command that replaces a hash with argon2id, after `password` has matched it.
+    /// Returns the Raft command that replaces the hash `stored` with an argon2id hash. `password` must already have
+    /// matched `stored`.
     ///
-    /// Returns `None` if the upgrade is needless or unsafe. Also returns `None` under load, and a later login upgrades.
+    /// Returns `None` if the upgrade is needless or unsafe. Also returns `None` under load, which leaves the upgrade to
+    /// a later login.
     pub async fn upgrade(&self, of: PasswordOwner, stored: &str, password: &Secret) -> Option<UpgradePassword> {
         // In these cases several passwords match the old hash, and this may not be the original. HMAC and bcrypt pad
         // with NUL.
@@ -129,8 +132,8 @@ impl Verifier {
         Some(UpgradePassword::new(of, stored, now))
     }
 
-    /// Returns the hash to compute and whether it is large. An invalid hash is replaced by the dummy, so it costs as
-    /// much as a wrong password.
+    /// Returns the hash to verify a password against, and whether it needs more than [`LARGE_BYTES`] of memory. If
+    /// `stored` is invalid, returns a dummy hash, so that the login takes as long as one with a wrong password.
     fn hash_or_dummy(&self, stored: &str) -> (Arc<str>, bool) {
         match check_hash(stored) {
             Ok(cost) => (stored.into(), cost.memory_bytes > LARGE_BYTES),
@@ -138,7 +141,7 @@ impl Verifier {
         }
     }
 
-    /// Waits for a worker. Returns `None` if `queue` others are already waiting.
+    /// Waits for a permit to compute one hash. Returns `None` if the number of waiting logins has reached `queue`.
     async fn acquire(&self, queue: usize, is_large: bool) -> Option<HashPermit<'_>> {
         let place = QueueEntry::take(&self.waiting, queue + self.config.workers)?;
         let memory = if is_large { Some(Arc::clone(&self.large).acquire_owned().await.ok()?) } else { None };
@@ -146,7 +149,8 @@ impl Verifier {
         Some(HashPermit { _place: place, permits: Arc::new((worker, memory)) })
     }
 
-    /// Computes HMAC-SHA-256 (RFC 2104) of the unambiguously encoded fields, under a secret of this process.
+    /// Returns the key under which a correct password is cached: an HMAC-SHA-256 (RFC 2104) of the unambiguously
+    /// encoded arguments, keyed by a secret of this process.
     fn cache_key(&self, user: &str, revision: u64, password: &Secret) -> CacheKey {
         let pad = |byte: u8| self.secret.map(|b| b ^ byte);
         let mut inner = Sha256::new_with_prefix(pad(0x36));
@@ -198,7 +202,7 @@ impl HashPermit<'_> {
     }
 }
 
-/// A place in the bounded queue.
+/// One login's place in the bounded queue for password verification. Dropping it frees the place.
 struct QueueEntry<'a>(&'a AtomicUsize);
 
 impl<'a> QueueEntry<'a> {

@@ -22,7 +22,8 @@ pub(super) fn parse(text: &str) -> ParseResult {
     }
 }
 
-/// Returns whether bcrypt's length limit lets passwords with a different ending match this hash too.
+/// Returns whether `hash` is bcrypt and `password` reaches bcrypt's limit of 72 bytes. If so, passwords that differ
+/// only after the limit match the hash too.
 pub(crate) fn ignores_tail(hash: &str, password: &[u8]) -> bool {
     hash.starts_with("$2") && password.len() >= READ_BYTES
 }

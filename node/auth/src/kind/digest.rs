@@ -56,7 +56,7 @@ fn parse_mysql(digest: &str) -> Option<Hash> {
     Some(Hash::new(TIME_NS, 0, move |password| constant_time_eq(&sha1.of(&[&sha1.of(&[password])]), &expected)))
 }
 
-/// Parses an LDAP hash. In a salted scheme, marked by a leading `ModelState`, the salt follows the digest.
+/// Parses an LDAP hash. In a salted scheme such as `SSHA` or `SMD5`, the salt follows the digest.
 fn parse_ldap(scheme: &str, encoded: &str) -> Option<Hash> {
     let salted = scheme.strip_prefix('S').and_then(Function::named);
     let function = salted.or_else(|| Function::named(scheme))?;

@@ -9,7 +9,7 @@ use flotilla_auth::{HashError, verify_password};
 
 const HASHES: &str = include_str!("hashes.tsv");
 
-/// Returns rows of kind, password and hash.
+/// Returns the test vectors of `hashes.tsv`, each as `[algorithm, password, hash]`.
 fn hashes() -> Vec<[&'static str; 3]> {
     let row = |line: &'static str| {
         let columns: Vec<_> = line.split('\t').collect();
@@ -48,7 +48,8 @@ fn what_is_verified_lets_the_password_in_and_not_the_hash() {
     assert_eq!(seen, 42);
 }
 
-/// A truncated or mistyped hash must be reported in the import plan, before any login.
+/// `check_hash` refuses a truncated hash, and neither panics nor accepts an excessive cost when any character is
+/// changed. A user import relies on it to report bad hashes before any login.
 #[test]
 fn a_hash_that_is_cut_or_damaged_anywhere_is_judged_without_a_panic() {
     for [_, _, hash] in hashes() {

@@ -47,8 +47,8 @@ fn keys_are_read_whatever_ends_their_lines() {
     }
 }
 
-/// The keys above, exported with `ssh-keygen -e`. The second has PuTTYgen's line width, a continued header and an
-/// unquoted comment.
+/// The public keys `ONE` and `TWO` in RFC 4716 format, as `ssh-keygen -e` exports them. The second has PuTTYgen's line
+/// width, a continued header and an unquoted comment.
 const RFC_4716: &str = r#"---- BEGIN SSH2 PUBLIC KEY ----
 Comment: "demo@example"
 AAAAC3NzaC1lZDI1NTE5AAAAIK2OYVpIxoLECvCAHJNwTJ2qluH/68RivyRZIcCfbdIa
