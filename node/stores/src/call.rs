@@ -1,4 +1,5 @@
-//! Requests to a store. They are retried where that is safe, and the guard is checked before each attempt.
+//! HTTP requests to an object store, retried where that is safe. Before each attempt, the caller's guard checks that
+//! its session and its node's lease have not ended.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -77,7 +78,7 @@ impl StoreRequest {
         self
     }
 
-    /// Adds the draft's metadata headers, which [`StoreResponse::object`] reads back.
+    /// Adds metadata headers with the upload's unique id and attributes. [`StoreResponse::object`] reads them back.
     pub fn with_metadata(mut self, draft: &Draft, meta: &str) -> Self {
         self = draft.attributes.foreign.iter().fold(self, |call, (name, value)| call.header(name, value));
         let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
@@ -141,7 +142,8 @@ impl StoreRequest {
         }
     }
 
-    /// Sends the request once. The outer error is final, and the inner one may be retried.
+    /// Sends the request once. An error in the outer `Result` is final. After an error in the inner one, the request
+    /// may be retried.
     async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<StoreResponse>> {
         let request = server.build_request(self).await?;
         guard.check()?;
@@ -228,7 +230,8 @@ impl StoreResponse {
         })
     }
 
-    /// Like [`Self::ok`], but returns `None` for these statuses.
+    /// Returns `None` if the status is one of `statuses`. Otherwise returns a 2xx response, or converts the status to
+    /// an error.
     pub fn unless(self, statuses: &[u16]) -> VfsResult<Option<StoreResponse>> {
         if statuses.contains(&self.status) { Ok(None) } else { self.ok().map(Some) }
     }

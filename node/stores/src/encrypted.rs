@@ -65,8 +65,8 @@ impl Storage for EncryptedStorage {
         self.inner.location_of(path).await
     }
 
-    /// Reads the marker and verifies its passphrase proof. Nodes with different passphrases could not read each other's
-    /// files.
+    /// Reads the marker that identifies the storage, and fails unless it was written with this node's passphrase. Nodes
+    /// with different passphrases could not read each other's files.
     async fn read_marker(&self) -> VfsResult<Option<Marker>> {
         let Some(marker) = self.inner.read_marker().await? else { return Ok(None) };
         let why = match marker.storage_id.split_once(Marker::ENCRYPTED) {

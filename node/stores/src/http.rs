@@ -27,7 +27,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The idle timeout of pooled connections. It is shorter than the servers' timeouts, because a request on a connection
 /// that has just closed has an unknown outcome.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-/// The size limit of responses other than file ranges. Tahoe-LAFS lists a whole folder in one response.
+/// The size limit of responses other than file content. It is large because Tahoe-LAFS lists a whole folder in one
+/// response.
 pub const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;

@@ -40,9 +40,10 @@ impl MemoryBudget {
         reservation
     }
 
-    /// Waits for the permit to exceed the budget. Returns `None` if the budget is no longer full.
+    /// Waits for the single permit to exceed the memory budget. Returns `None` if the budget is no longer full.
     ///
-    /// Only a full part can be sent, so one upload at a time must proceed or all would deadlock.
+    /// An upload frees memory only by filling a part and sending it. Without the permit, uploads with half-filled parts
+    /// would wait for each other forever.
     pub(crate) async fn acquire_permit(&self) -> Option<OverBudgetPermit> {
         let (alone, (turn, ended)) = (Arc::clone(&self.turn).lock_owned().await, oneshot::channel());
         self.is_full().then(|| {

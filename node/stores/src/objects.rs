@@ -25,10 +25,12 @@ pub use home::Options;
 use home::{ObjectRoot, Shared};
 pub(crate) use remove::RemovedObject;
 
-/// How long the marker is cached. The node polls it every 1.5 s, and requests cost money.
+/// How long the marker object, which identifies the storage, is cached. Without the cache, the node would send a billed
+/// request for it every 1.5 s.
 const MARKER_CACHE_TTL: Duration = Duration::from_secs(30);
 
-/// How often the marker is rewritten, so that a lifecycle rule never finds it a day old.
+/// How often the marker object, which identifies the storage, is rewritten. It thus never gets a day old, and no
+/// lifecycle rule of the bucket expires it.
 const MARKER_RENEWAL_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// A [`Storage`] in an object store.

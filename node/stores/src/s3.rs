@@ -1,7 +1,8 @@
-//! S3 and compatibles. A draft is a multipart upload, which any node can abort by its id.
+//! The [`Store`] for S3 and compatible servers. An unfinished upload is a multipart upload, which any node can abort by
+//! its id.
 //!
-//! reqsign signs requests and fetches credentials. No SDK sends them, because each attempt must check the guard and
-//! some requests must never be repeated.
+//! The `reqsign` crate signs requests and fetches credentials. No AWS SDK is used, because each attempt must first
+//! check the session and the node's lease, and some requests must never be retried.
 
 mod client;
 mod credentials;

@@ -13,12 +13,14 @@ use flotilla_vfs::{GuardRef, InodeName, VfsError, VfsResult};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The internal folder for markers, drafts and segments. Client paths must not contain this name.
+/// The name of the folder for Flotilla's own objects: the storage's identity marker, unfinished uploads and Swift
+/// segments. Client paths must not contain this name.
 pub const INTERNAL_DIR: &str = ".flotilla";
 pub const CHANGED: VfsError = VfsError::Invalid("the file was changed by another meanwhile");
 pub const UPLOAD_ENDED: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
 
-/// The metadata of a file or folder at one moment. It has no `Debug`, because a tag may be a secret Tahoe capability.
+/// The metadata of a file or folder at one moment. It does not implement `Debug`, because `tag` may hold a secret
+/// Tahoe-LAFS capability.
 #[derive(Clone, Default)]
 pub struct Object {
     pub key: String,
@@ -29,7 +31,8 @@ pub struct Object {
     pub tag: String,
     /// The file's identifier, which is never reused (protocol rule 13.3). Listings may omit it.
     pub stamp: String,
-    /// Whether the bytes may outlive this name. Such a file earns no credit and backs no loan.
+    /// Whether the content may remain stored under another name after this one is removed. Removing such a file frees
+    /// no quota, and an upload that replaces it cannot reuse its quota.
     pub is_shared: bool,
     /// Whether another program stored the file.
     pub is_foreign: bool,
@@ -38,7 +41,7 @@ pub struct Object {
     pub layout: Layout,
 }
 
-/// The attributes that a copy or a new version inherits.
+/// The attributes that a file retains when it is copied or modified.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub time: Option<i64>,
@@ -55,7 +58,7 @@ pub enum Layout {
     StaticManifest,
     /// A Swift large object whose segments have this prefix.
     DynamicManifest(String),
-    /// A link in the Tahoe folder that has this capability.
+    /// A Tahoe-LAFS folder entry. Holds the write capability (secret URI) of the parent folder.
     LinkIn(String),
 }
 
@@ -73,7 +76,10 @@ impl Object {
     }
 }
 
-/// Derives a file identity from a stamp or key. It has no birth time, so a second credit for it marks the account.
+/// Derives a synthetic inode number by hashing a file's unique id or a folder's key.
+///
+/// The birth time is left unknown. If the same file is reported as removed twice, the account is therefore flagged for
+/// a quota scan.
 pub fn name_of(text: &str) -> InodeName {
     InodeName { inode: u64::from_be_bytes(*Sha256::digest(text).first_chunk().expect("32 bytes")), birth_ns: 0 }
 }
@@ -101,12 +107,13 @@ pub struct Listing<'a> {
 
 #[derive(Default)]
 pub struct Page {
-    /// The entries, which may include the listed folder's own marker.
+    /// The entries of this page. They may include the empty object that represents the listed folder itself.
     pub objects: Vec<Object>,
     pub next: Option<String>,
 }
 
-/// An unpublished upload that a fence can destroy. Its JSON is stored at the key `record` (protocol rule 13.1).
+/// An unfinished upload, which clients cannot see yet. This struct is stored as JSON at the key `record`, so that
+/// another node can abort the upload if this node loses its lease (protocol rule 13.1).
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Draft {
     pub key: String,
@@ -129,7 +136,8 @@ pub struct Draft {
 impl Draft {
     pub const STAGED: &str = ".data";
 
-    /// Returns the key at which a store without upload ids holds the file until its commit.
+    /// Returns the temporary key that holds the uploaded file until it is published. Used by Swift and Tahoe-LAFS,
+    /// which have no multipart upload ids.
     pub fn staged(&self) -> String {
         [&self.record, Draft::STAGED].concat()
     }
@@ -147,13 +155,13 @@ pub enum CreateOutcome {
 /// The limits and features of a kind of store.
 #[derive(Clone, Copy)]
 pub struct StoreCapabilities {
-    /// How long an unanswered request may still take effect, or a listing may lag.
+    /// How long an unanswered request may still take effect, and how long listings may be stale.
     pub max_lag: Duration,
     pub max_parts: usize,
     /// The number of parts of one upload that may be in flight.
     pub max_concurrent_parts: usize,
     pub equal_parts: bool,
-    /// Whether a commit consumes its draft, so that a retry cannot publish twice.
+    /// Whether [`Store::commit`] can take effect only once per upload, which makes it safe to retry.
     pub commits_once: bool,
     /// Whether [`Store::copy_part`] is supported. Otherwise copies pass through the node.
     pub copies: bool,
@@ -162,14 +170,14 @@ pub struct StoreCapabilities {
     pub links_folders: bool,
 }
 
-/// The request conditions that a server enforces.
+/// The kinds of conditional request (`If-Match`, `If-None-Match`) that a server enforces.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Conditions {
-    /// Only one of several concurrent [`Store::create`] calls succeeds.
+    /// Whether only one of several concurrent [`Store::create`] calls for one key succeeds.
     pub create: bool,
-    /// A commit to a name that is no longer free fails.
+    /// Whether completing an upload can be made conditional on the key not existing.
     pub free: bool,
-    /// A commit fails if the content that it should replace has changed.
+    /// Whether completing an upload can be made conditional on the replaced object being unchanged.
     pub same: bool,
     pub delete: bool,
 }
@@ -178,16 +186,17 @@ pub struct Conditions {
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     fn capabilities(&self) -> StoreCapabilities;
-    /// Returns a name for the store's key space, without the server's address.
+    /// Returns a name for the place that holds the keys, such as `objects/BUCKET`. It omits the server's address.
     fn location(&self) -> String;
-    /// Returns the conditions that the server enforces. Call it before any change. It may write probes below `scratch`.
+    /// Returns the kinds of conditional request that the server enforces. Call it before changing any file. It may
+    /// write test objects under the prefix `scratch`.
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions>;
     /// Creates any container or folders needed to store files below the prefix.
     async fn prepare(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Refuses a name that the store would treat as a different name. Permissions are checked against the client's
-    /// spelling.
+    /// Refuses a path that the store would rewrite to a different one. Such a path could bypass permissions, which are
+    /// checked against the client's spelling.
     fn check_spelling(&self, _path: &str) -> VfsResult<()> {
         Ok(())
     }
@@ -208,7 +217,7 @@ pub trait Store: Send + Sync + 'static {
         Ok(object)
     }
 
-    /// Removes old leftovers below the prefix that no draft's record names.
+    /// Removes old leftovers under the prefix, such as test objects and multipart uploads that no node tracks.
     async fn sweep(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
@@ -259,17 +268,20 @@ pub trait Store: Send + Sync + 'static {
     ) -> VfsResult<String> {
         Err(VfsError::Unsupported("copying within the store"))
     }
-    /// Returns a tag for a whole stored file, if the store can link the file without copying it.
+    /// Returns an identifier by which an upload can reuse the whole content of a stored file without copying it.
+    /// Returns `None` if the store cannot do that.
     fn link(&self, _source: &Object) -> Option<String> {
         None
     }
-    /// Prepares the draft for its commit, after all parts are sent.
+    /// Prepares the upload for [`Self::commit`], after all parts are sent.
     async fn seal(&self, _draft: &Draft, _tags: &[String], _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Publishes the draft in place of `old`. Returns `false` if the name has changed concurrently.
+    /// Makes the upload visible at its key, replacing `old`. Returns `false` if another writer has changed that key
+    /// meanwhile.
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool>;
-    /// Aborts the draft, so that no later commit succeeds. A file that is already published stays intact.
+    /// Aborts the upload, so that no later [`Self::commit`] succeeds. If it is already committed, the file stays
+    /// intact.
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()>;
     /// Deletes the object. Returns `false` if it was already removed or replaced.
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool>;

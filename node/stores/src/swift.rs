@@ -1,5 +1,7 @@
-//! OpenStack Swift. A key begins with its container. A draft is a staged object or static manifest, and a copy
-//! publishes it.
+//! The [`Store`] for OpenStack Swift. The first component of a key is the container.
+//!
+//! An upload is stored at a temporary key, as a plain object or a static large object. A server-side copy then puts it
+//! at its destination.
 
 mod client;
 mod keystone;
@@ -45,7 +47,7 @@ impl Store for Swift {
         }
     }
 
-    /// Uses the same name as S3, because Swift also serves a container as an S3 bucket.
+    /// Returns the same location prefix as the S3 store, because a Swift container can also be reached as an S3 bucket.
     fn location(&self) -> String {
         "objects".into()
     }
@@ -63,8 +65,10 @@ impl Store for Swift {
         }
     }
 
-    /// Refuses keys outside a container or in a versioned one. Old versions of a large file need its segments, and a
-    /// DELETE may restore an old version.
+    /// Refuses a key that is outside any container, or in a container with versioning.
+    ///
+    /// With versioning, old versions of a large file would need the segments that we delete, and a DELETE may restore
+    /// an old version.
     async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         let (container, _) = key.split_once('/').ok_or(VfsError::Unsupported("a file outside a container"))?;
         let Some(head) = StoreRequest::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])?
@@ -140,7 +144,8 @@ impl Store for Swift {
             .ok_or(VfsError::NotEmpty)
     }
 
-    /// Refuses a container with another storage policy, because scans skip those.
+    /// Checks that the upload's container has the configured storage policy, because quota scans skip other containers.
+    /// Returns an empty upload id.
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
         self.check_policy(&draft.key, guard).await.map(|()| String::new())
     }
@@ -190,7 +195,8 @@ impl Store for Swift {
         Ok(true)
     }
 
-    /// Deletes the staged object before the segments, so that no later commit can refer to them.
+    /// Aborts an upload. Deletes its temporary object before its segments, so that a late commit cannot publish a file
+    /// with missing segments.
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         self.erase(&draft.staged(), guard).await?;
         if self.head(&draft.key, guard).await?.is_none_or(|found| found.stamp != draft.stamp) {

@@ -1,6 +1,7 @@
-//! Tahoe-LAFS, through a gateway's web API. A draft is a link in the staging folder, and a relink publishes it.
+//! The [`Store`] for Tahoe-LAFS, through a gateway's web API. An upload is first linked into a hidden folder, and
+//! `t=relink` then moves it to its destination.
 //!
-//! URLs and the gateway's error texts contain secret capabilities, so they are never shown.
+//! URLs and the gateway's error texts contain capabilities (secret access URIs), so they are never shown.
 
 mod gateway;
 mod node;
@@ -35,12 +36,14 @@ impl Store for Tahoe {
         }
     }
 
-    /// Uses the root's fingerprint, which its read and write capabilities share.
+    /// Identifies the store by its root folder's fingerprint, which is the same in that folder's read and write
+    /// capabilities.
     fn location(&self) -> String {
         format!("tahoe/{}", self.path("").rsplit(':').next().unwrap_or_default())
     }
 
-    /// Claims `same`, although a relink does not compare contents. That allows versions, as Tahoe's own frontend does.
+    /// Reports conditional replacement (`same`) as supported, although Tahoe-LAFS does not check that the replaced file
+    /// is unchanged. This lets clients modify existing files, as Tahoe's own frontend does.
     async fn conditions(&self, _scratch: &str, _guard: &GuardRef) -> VfsResult<Conditions> {
         Ok(Conditions { free: true, same: true, ..Conditions::default() })
     }
@@ -83,7 +86,8 @@ impl Store for Tahoe {
         Ok(self.call(Method::GET, key).send(self, guard).await?.unless(&[404])?.map(|response| response.body))
     }
 
-    /// Creates missing folders first. The PUT would create them too, but concurrent PUTs would replace each other's.
+    /// Stores a small internal object, after creating any missing parent folders. The PUT would create them too, but
+    /// concurrent PUTs would replace each other's new folders.
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         if self.head(split(key).0, guard).await?.is_none() {
             self.prepare(split(key).0, guard).await?;
@@ -159,14 +163,16 @@ impl Store for Tahoe {
     }
 }
 
-/// Returns the capability of the object's folder. Changes use it instead of the path, or a concurrently renamed folder
-/// could retain a file that is credited.
+/// Returns the write capability (secret URI) of the object's parent folder.
+///
+/// Deletes and overwrites address the folder by this URI. By path they could miss a folder that was just renamed, and
+/// free the quota of a file that still exists.
 fn folder_of(object: &Object) -> VfsResult<&str> {
     if let Layout::LinkIn(folder) = &object.layout { Ok(folder) } else { Err(VfsError::Denied) }
 }
 
 impl Tahoe {
-    /// Moves a link. Returns `false` if the new name is taken.
+    /// Renames a file or folder, replacing `old` if given. Returns `false` if the new name is taken.
     async fn relink(&self, from: &str, to: &str, old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
         let ((from_folder, from_name), (to_folder, to_name)) = (split(from), split(to));
         let call = self.call(Method::POST, from_folder).query("t", "relink").query("from_name", from_name);
@@ -185,7 +191,8 @@ impl Tahoe {
         Ok(call.query("replace", "false").send(self, guard).await?.unless(&[409])?.is_some())
     }
 
-    /// Writes the staged content into a mutable file. This preserves its capability, which others may hold.
+    /// Copies the uploaded content into an existing Tahoe-LAFS mutable file. The file thus keeps its capability (access
+    /// URI), which other people may hold.
     async fn overwrite(&self, mutable: &Object, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         const STEP: u64 = 8 << 20;
         let staged = self.head(&draft.staged(), guard).await?.ok_or(VfsError::Fenced)?;

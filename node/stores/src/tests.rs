@@ -1,4 +1,5 @@
-//! Tests the rules of `objects.rs` on a store in memory, which can lose a reply or a race at an exact request.
+//! Tests of `ObjectStorage` on an in-memory store, which can inject a lost reply or a concurrent write at a chosen
+//! request.
 //!
 //! The clients for S3, Swift and Tahoe-LAFS are tested against real servers by `make test-stores`.
 
@@ -20,7 +21,7 @@ const ACCOUNT: u64 = 7;
 const EPOCH: u64 = 1;
 const PART_SIZE: usize = 1_000;
 
-/// The home folder `home` in an empty store.
+/// An empty in-memory store with one open root folder, `home`.
 struct Fixture {
     store: MemoryStore,
     storage: Arc<ObjectStorage>,
@@ -52,13 +53,13 @@ impl Fixture {
         upload
     }
 
-    /// Begins a new version of a stored file.
+    /// Begins an upload that modifies the existing file at `path`.
     async fn stage_version(&self, path: &str) -> Arc<dyn StagedUpload> {
         let base = self.root.stat(path.as_bytes(), true, &self.guard).await.unwrap();
         self.root.stage_as(path.as_bytes(), UploadStart::Version(&base), EPOCH, &self.guard).await.unwrap()
     }
 
-    /// Begins the copy with which a rename starts.
+    /// Begins a rename by preparing the copy of `from` to `to`. The caller publishes the copy and removes the source.
     async fn stage_rename(&self, from: &str, to: &str) -> Arc<dyn StagedUpload> {
         let source = self.root.stat(from.as_bytes(), true, &self.guard).await.unwrap();
         let begin = UploadStart::Move { from: from.as_bytes(), of: &source, replaces: false };
@@ -84,7 +85,7 @@ impl Fixture {
 enum Credit {
     None,
     Bytes(u64),
-    /// The amount is unknown, so the account needs a scan.
+    /// The freed amount is unknown, so the account's usage must be recounted.
     Unknown,
 }
 

@@ -48,7 +48,8 @@ impl Passphrase {
         Ok(Passphrase(text.as_bytes().into()))
     }
 
-    /// Returns a MAC of the storage id, which identifies this passphrase.
+    /// Returns an HMAC of the storage id, keyed by the passphrase. Nodes compare it to check that they have the same
+    /// passphrase.
     pub(super) fn proof(&self, storage_id: &str) -> String {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
         BASE64_URL_SAFE_NO_PAD.encode(&hmac::sign(&key, storage_id.as_bytes()).as_ref()[..16])
@@ -77,7 +78,8 @@ impl Passphrase {
     }
 }
 
-/// The key of one version of a file. It must never seal a block number twice, so each change of a file takes a new key.
+/// The encryption key of one version of a file. Block numbers serve as nonces and must not repeat under one key, so
+/// each change of a file takes a new key.
 pub struct FileKey {
     pub header: [u8; HEADER],
     cipher: LessSafeKey,

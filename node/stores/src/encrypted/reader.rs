@@ -14,7 +14,7 @@ pub const IN_PLACE: VfsError = VfsError::Unsupported("writing in place");
 
 pub struct Reader {
     inner: Arc<dyn File>,
-    /// `None` if the file is empty.
+    /// The file's decryption key, or `None` if the file is empty.
     key: Option<FileKey>,
     pub size: u64,
 }

@@ -1,4 +1,4 @@
-//! A root whose files are encrypted. Names, folders and attributes pass through.
+//! A root folder whose file contents are encrypted. Names, folders and attributes are stored unencrypted.
 
 use std::sync::Arc;
 
@@ -31,7 +31,8 @@ impl EncryptedRoot {
         Upload::new(inner, writer, is_version_in_folder)
     }
 
-    /// Opens the base of a version. Fails if it is no longer the file `seen`, which the caller has charged for.
+    /// Opens the existing file that an upload will modify. Fails if its inode or size differs from `seen`, the metadata
+    /// by which the caller has charged the quota.
     async fn base(&self, path: &[u8], seen: &FileStat, guard: &GuardRef) -> VfsResult<Reader> {
         let file = self.inner.open(path, OpenHow { read: true, ..OpenHow::default() }, guard).await?;
         let base = Reader::open(file, &self.passphrase, guard).await?;
@@ -89,7 +90,8 @@ impl Root for EncryptedRoot {
         self.inner.real_path(path, guard).await
     }
 
-    /// Opens a file for reading, or creates one with EXCL. An empty file needs no encryption.
+    /// Opens a file for reading, or creates an empty file with EXCL, which needs no encryption. Refuses any other open
+    /// for writing.
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
         if how.write && !how.exclusive {
             return Err(IN_PLACE);

@@ -13,7 +13,7 @@ pub fn captured(stored: Box<dyn CapturedFile>) -> Box<dyn CapturedFile> {
     Box::new(PlaintextSizes(stored))
 }
 
-/// Converts the captured file that an error may carry.
+/// If the error carries a removed file ([`VfsError::Taken`]), makes that file report its plaintext size.
 pub fn error(error: VfsError) -> VfsError {
     match error {
         VfsError::Taken { caught: stored, after } => VfsError::Taken { caught: captured(stored), after },

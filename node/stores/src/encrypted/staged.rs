@@ -16,12 +16,13 @@ use crate::store::{CHANGED, UPLOAD_ENDED};
 
 pub struct Upload {
     inner: Arc<dyn StagedUpload>,
-    /// Whether this is a version on a file system. The inner storage has no versions, so this layer checks that only
-    /// the base is replaced.
+    /// Whether the upload is a modified copy of an existing file on a file system. If so, this layer must check that
+    /// the copy replaces only the original, because only object stores check that themselves.
     is_version_in_folder: bool,
     state: Mutex<State>,
     size: AtomicU64,
-    /// Whether the version was closed unchanged, which leaves the base in place.
+    /// Whether the upload was discarded at CLOSE because the client opened an existing file and left its content
+    /// unchanged.
     is_dropped: AtomicBool,
 }
 
@@ -29,12 +30,13 @@ struct State {
     writer: Writer,
     /// The attributes that the client has set. Times are applied again after the last block is written.
     wanted: SetStat,
-    /// Whether the upload has failed, or was published or discarded. Also set during a write, which may be cancelled.
+    /// Whether the upload has failed, or was published or discarded. It is also `true` during each write, so that a
+    /// cancelled write leaves the upload failed.
     is_over: bool,
 }
 
-/// A guard that lets a version replace its base, as authorized at OPEN. Replacing a file that the OPEN has just created
-/// needs no overwrite permission.
+/// A guard that skips the permission checks when a modified copy of a file replaces the original. The change was
+/// authorized at OPEN, and a file that the OPEN itself created must be replaceable without the overwrite permission.
 struct ReplaceBaseGuard(GuardRef);
 
 impl Guard for ReplaceBaseGuard {
@@ -59,7 +61,7 @@ impl Upload {
         Some(self.state.lock().await).filter(|state| !state.is_over).ok_or(UPLOAD_ENDED)
     }
 
-    /// Seals the last blocks. A second call writes nothing.
+    /// Encrypts and writes the upload's remaining blocks. A second call writes nothing.
     async fn finish(&self, state: &mut State, guard: &GuardRef) -> VfsResult<()> {
         if state.writer.is_changed {
             state.writer.finish(guard).await?;

@@ -1,5 +1,5 @@
-//! Turns WRITEs into encrypted blocks, and seals each block only once. Unwritten ranges of a version come from its
-//! base.
+//! Turns SFTP WRITEs into encrypted blocks, and encrypts ("seals") each block only once. If the upload modifies an
+//! existing file (its "base"), unwritten ranges are copied from that file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,12 +19,13 @@ const ALREADY_SEALED: VfsError = VfsError::Unsupported("going back to what an up
 const MAX_OPEN_BLOCKS: usize = 256;
 const MAX_OPEN_BLOCKS_LOW_MEMORY: usize = 16;
 const MAX_RUNS: usize = 1024;
-/// How many blocks the WRITEs may run ahead before a block of the base is sealed. These 8 MiB fit in a store's window.
+/// When an upload modifies an existing file, how many blocks the WRITEs may advance past an unwritten block before its
+/// old content is encrypted and stored. These 8 MiB are within the reordering that an object store upload accepts.
 const BASE_WINDOW: u64 = 128;
-/// How many blocks the WRITEs may run ahead before a hole is sealed. Any later, a store would fill it with unencrypted
-/// zeros.
+/// In an object store, how many blocks the WRITEs may advance past an unwritten block before it is encrypted as zeros.
+/// With a larger distance, the layer below would fill the gap with unencrypted zeros.
 const STORE_WINDOW: u64 = 255;
-/// The number of sealed bytes to collect for one write to the storage.
+/// The number of encrypted bytes to collect for one write to the storage.
 const BATCH: usize = 1 << 20;
 
 pub struct Writer {
@@ -34,16 +35,16 @@ pub struct Writer {
     key: FileKey,
     pub size: u64,
     pub base: Option<Reader>,
-    /// The number of leading bytes of the base that are still part of the file.
+    /// If the upload modifies an existing file, how many of that file's leading bytes have not been truncated away.
     inherited: u64,
-    /// Whether the content differs from the base, or there is no base.
+    /// Whether there is new content to store. It is `false` only while an existing file is open and unmodified.
     pub is_changed: bool,
     is_in_store: bool,
-    /// The numbers of the sealed blocks. The last block waits for [`Self::finish`], because only then is it known to be
-    /// the last.
+    /// The numbers of the blocks that are already encrypted. The file's last block is encrypted in [`Self::finish`],
+    /// because only then is it known to be the last.
     sealed: Runs,
     open: BTreeMap<u64, Part>,
-    /// The offset and bytes of sealed blocks that are not written yet.
+    /// The offset and bytes of encrypted blocks that are not written to the storage yet.
     batch: (u64, Vec<u8>),
 }
 
@@ -96,7 +97,7 @@ impl Writer {
         if self.open.len() > most_open || self.sealed.count() > MAX_RUNS { Err(TOO_MANY_GAPS) } else { Ok(()) }
     }
 
-    /// Sets the file's size. Unwritten growth reads as zeros.
+    /// Sets the file's size. If the file grows, the new bytes are zeros.
     pub async fn resize(&mut self, size: u64, guard: &GuardRef) -> VfsResult<()> {
         if size == 0 || !self.is_changed {
             self.restart(guard).await?;
@@ -111,15 +112,15 @@ impl Writer {
         Ok(())
     }
 
-    /// Empties the stored file and takes a new key. In a store, a version starts with the base's bytes, which have
-    /// another key.
+    /// Empties the underlying upload and generates a new key. Emptying is needed in an object store, where an upload
+    /// that modifies a file starts with that file's bytes, encrypted under the old key.
     async fn restart(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.inner.set_stat(SetStat { size: Some(0), ..SetStat::default() }, guard).await?;
         (self.key, self.sealed, self.is_changed) = (FileKey::new(&self.passphrase), Runs::default(), true);
         Ok(())
     }
 
-    /// Seals and writes the remaining blocks, so that the file can be published.
+    /// Encrypts and writes the remaining blocks, so that the file can be published.
     pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
         self.seal_below(self.size.div_ceil(BLOCK), guard).await?;
         self.write_batch(guard).await
@@ -175,7 +176,8 @@ impl Writer {
         if data.is_empty() { Ok(()) } else { self.inner.write(at, data.into(), guard).await }
     }
 
-    /// Returns the plaintext of an unsealed block. Unwritten bytes come from the base, or else are zero.
+    /// Returns the plaintext of a block that is not encrypted yet. Bytes that the client has not written come from the
+    /// file being modified, or else are zero.
     async fn unsealed(&self, number: u64, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let mut block = match &self.base {
             Some(base) => base.read(number * BLOCK, bytes_in_block(self.inherited, number), guard).await?.into(),

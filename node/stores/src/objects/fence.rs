@@ -1,4 +1,5 @@
-//! Destroys the drafts of a dead epoch and completes its renames (protocol rules 13.1 and 13.5).
+//! Cleans up after a node whose lease has ended: aborts its unfinished uploads and completes its half-done renames
+//! (protocol rules 13.1 and 13.5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +10,13 @@ use super::home::ObjectRoot;
 use super::listing::Pages;
 use crate::store::{Draft, is_older, split};
 
-/// The margin for clock skew between this node and the store.
+/// The extra age that an abandoned upload must reach before it is removed. It allows for clock skew between this node
+/// and the store.
 const STALE_AFTER: Duration = Duration::from_secs(3_600);
 
 impl ObjectRoot {
-    /// Returns the keys in the account's staging folder, grouped by epoch.
+    /// Returns the keys in the account's folder for unfinished uploads, grouped by the epoch (node lease) that wrote
+    /// them.
     pub async fn staged_keys(&self, guard: &GuardRef) -> VfsResult<BTreeMap<u64, Vec<String>>> {
         let (mut pages, mut found) = (Pages::new(self, self.staging(), true), BTreeMap::<_, Vec<_>>::new());
         while let Some(objects) = pages.next(guard).await? {
@@ -44,8 +47,11 @@ impl ObjectRoot {
         self.store.erase(key, guard).await
     }
 
-    /// Removes the drafts that a live node could not abort during an outage, and the store's other leftovers. The
-    /// account had no session `idle_ago` before now, so no older draft is in use.
+    /// Removes abandoned uploads, which a running node could not abort during an outage of the store, and other
+    /// leftover objects.
+    ///
+    /// `idle_ago` is the time since a moment at which the account had no session. Uploads older than that cannot be in
+    /// use.
     pub async fn remove_leftovers(&self, idle_ago: Duration, guard: &GuardRef) -> VfsResult<()> {
         let mut pages = Pages::new(self, self.staging(), true);
         while let Some(objects) = pages.next(guard).await? {
@@ -56,7 +62,8 @@ impl ObjectRoot {
         self.store.sweep(&self.prefix, guard).await
     }
 
-    /// Loads a draft's record. Other programs may write to the root, so a record that names keys outside it is ignored.
+    /// Loads the JSON record of an unfinished upload. Ignores a record that names keys outside this root folder,
+    /// because another program may have written it.
     async fn load_draft(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Draft>> {
         let text = if key.ends_with(Draft::STAGED) { None } else { self.store.load(key, guard).await? };
         let Some(Ok(draft)) = text.map(|text| serde_json::from_slice::<Draft>(&text)) else { return Ok(None) };

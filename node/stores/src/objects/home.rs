@@ -19,10 +19,11 @@ const MAX_PEEK_PAGES: usize = 100;
 /// The settings that all kinds of store have in common.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The key prefix of all roots.
+    /// The key prefix under which all root folders of this storage lie.
     pub prefix: String,
     pub part_size: u64,
-    /// How long an unanswered request may still take effect, or a listing may lag. `None` uses the store's default.
+    /// How long an unanswered request may still take effect, and how long listings may be stale. `None` uses the
+    /// default for the kind of store.
     pub max_lag: Option<Duration>,
     pub rename_folders: bool,
     pub counted: CountedSize,
@@ -36,7 +37,8 @@ pub struct Shared {
     pub store: Box<dyn Store>,
     pub options: Options,
     pub memory: Arc<MemoryBudget>,
-    /// Per account, the time since which this node has published without conditions and requested no scan.
+    /// For each account, the time of this node's first upload without conditional requests since it last requested a
+    /// quota scan. Such uploads can overwrite each other unnoticed, so they trigger a daily scan.
     pub unconditional_since: Mutex<HashMap<u64, Instant>>,
 }
 
@@ -89,7 +91,7 @@ impl ObjectRoot {
         guard.may_use(name.as_bytes(), how, &mut || Ok(folder.into()))
     }
 
-    /// Authorizes a path with the guard and returns its key.
+    /// Checks the user's permission for a path, and returns the path's object key.
     pub fn authorized_key(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.key(path)?;
         self.authorize(&key, NameUse::Operate, guard).map(|()| key)
@@ -103,7 +105,7 @@ impl ObjectRoot {
         self.store.conditions(&format!("{}{INTERNAL_DIR}/", self.prefix), guard).await
     }
 
-    /// Returns the first entries of a folder, including its own marker.
+    /// Returns the first few entries of a folder. They may include the empty object that represents the folder itself.
     pub async fn peek(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let (mut found, mut after) = (Vec::new(), String::new());
         for _ in 0..MAX_PEEK_PAGES {
@@ -130,7 +132,8 @@ impl ObjectRoot {
         if inside?.is_empty() { found } else { Ok(Some(Object::folder(key))) }
     }
 
-    /// Refuses a key below a file. The store would accept it, and the file would then appear as a folder.
+    /// Fails if a parent of `key` is a file, such as `a` for `a/b`. The store would accept the key, and the file would
+    /// then appear as a folder.
     pub async fn check_parents(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         for (end, _) in key.rmatch_indices('/').take_while(|(end, _)| *end >= self.prefix.len()) {
             if self.store.head(&key[..end], guard).await?.is_some_and(|found| !found.is_folder) {

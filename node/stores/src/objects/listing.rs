@@ -1,4 +1,4 @@
-//! Listings for clients and walks for scans, one page at a time.
+//! Lists objects page by page, to show a folder to a client or to count an account's usage.
 
 use std::collections::HashSet;
 

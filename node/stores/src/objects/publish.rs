@@ -1,4 +1,4 @@
-//! Publishes an upload under its name (protocol rules 13.2 and 13.4).
+//! Makes a finished upload visible at its destination key (protocol rules 13.2 and 13.4).
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::call::pause;
 use crate::part::SMALL_UPLOAD_BYTES;
 use crate::store::{CHANGED, CreateOutcome, Object};
 
-/// The maximum number of attempts. Each race has a winner, so this many concurrent uploads to one name all succeed.
+/// The maximum number of attempts to replace or remove a key that others change concurrently. One writer wins each
+/// round, so this many concurrent uploads to one key all succeed.
 pub const ATTEMPTS: u32 = 16;
 const MAX_UNANSWERED: u32 = 5;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -24,7 +25,8 @@ pub enum ReplacePolicy {
     Nothing,
     AnyFile,
     Base,
-    /// Only this file. It is the base of a version that is copied from its review object.
+    /// The upload may replace only the file with this identity. Used when a client has modified that file, and the new
+    /// content is copied from the hidden object that a hook has inspected.
     File(InodeName),
 }
 
@@ -61,8 +63,10 @@ impl Publisher<'_> {
         }))
     }
 
-    /// Tries to store a small new file in one request, and returns whether it did. A retry is charged again, because
-    /// the first file may have been removed and credited.
+    /// Tries to store a small new file in one request, and returns whether it was stored.
+    ///
+    /// Each retry charges the quota again. The failed attempt may have stored the file, and another session may since
+    /// have removed it and freed its quota.
     async fn create(&mut self) -> VfsResult<bool> {
         let Writer { home, draft, size, .. } = &*self.writer;
         let Some(data) = self.writer.content().filter(|_| *size <= SMALL_UPLOAD_BYTES && draft.source.is_none()) else {
@@ -85,8 +89,9 @@ impl Publisher<'_> {
         }
     }
 
-    /// Checks that the source of a copy is unchanged. Otherwise the parts could come from another file and exceed the
-    /// charge. Stamps are never reused, so a match proves that the file was there throughout.
+    /// If the upload is a copy of another file, checks that this source is unchanged. Otherwise the copied parts could
+    /// come from a different file and exceed the quota charged. File ids are never reused, so one check after copying
+    /// is enough.
     async fn check_source(&self) -> VfsResult<()> {
         let Some(source) = self.writer.base.as_ref().filter(|_| self.replace_policy != ReplacePolicy::Base) else {
             return Ok(());
@@ -144,8 +149,10 @@ impl Publisher<'_> {
 }
 
 impl ObjectRoot {
-    /// Returns `true` once a day per account. Without conditions, two uploads may both find a name free, and only a
-    /// scan notices that one was replaced.
+    /// Returns whether to request a quota scan of the account, which is once a day.
+    ///
+    /// On a store without conditional requests, two uploads may both find a key free and both be counted. Only a scan
+    /// notices that one replaced the other.
     fn is_scan_due(&self) -> bool {
         let mut all = self.unconditional_since.lock();
         all.entry(self.account).or_insert_with(Instant::now).elapsed() > DAY && all.remove(&self.account).is_some()

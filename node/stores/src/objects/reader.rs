@@ -49,7 +49,8 @@ impl Block {
     }
 }
 
-/// Refuses data that begins an encrypted file, unless the storage decrypts files or serves ciphertext.
+/// Fails if `data` is the start of an encrypted file, unless the storage is configured to decrypt files or to serve
+/// ciphertext.
 fn check_plain(home: &ObjectRoot, offset: u64, data: Bytes) -> VfsResult<Bytes> {
     let is_served = home.options.is_encrypted || home.options.serves_ciphertext;
     if offset == 0 && data.starts_with(ENCRYPTED_MAGIC) && !is_served { Err(CIPHERTEXT) } else { Ok(data) }
@@ -121,7 +122,8 @@ impl File for Reader {
         self.source.1.name()
     }
 
-    /// Reads from cached blocks. The first read of each later block is left to `read`, which starts the read-ahead.
+    /// Reads from cached blocks without waiting. Returns `None` at the start of every block but the first, so that the
+    /// caller falls back to `read`, which starts the read-ahead.
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
         let wanted = self.clamp_range(offset, len);
         if wanted.is_empty() {

@@ -1,4 +1,4 @@
-//! Removes files and determines their credit (protocol rules 13.3 and 13.4).
+//! Removes files from an object store and determines how much quota that frees (protocol rules 13.3 and 13.4).
 
 use async_trait::async_trait;
 use flotilla_vfs::{CapturedFile, CreditClaim, GuardRef, VfsError, VfsResult};
@@ -9,7 +9,7 @@ use crate::store::{Draft, Object};
 
 const ATTEMPTS: u32 = 5;
 
-/// An object that was removed or replaced, with the credit that it earns.
+/// An object that was removed or replaced, with the quota that this frees.
 pub struct RemovedObject {
     claim: Option<CreditClaim>,
     is_foreign: bool,
@@ -21,12 +21,14 @@ impl RemovedObject {
         Box::new(RemovedObject { claim: (!object.is_shared).then_some(claim), is_foreign: object.is_foreign })
     }
 
-    /// Returns the credit for an unchanged version. It was charged like any upload, but leaves its base in place.
+    /// Returns a stand-in for a removed file of `size` bytes, to refund an upload that was charged but never stored.
+    /// That happens when a client opens an existing file for writing and changes nothing.
     pub fn unstored(size: u64) -> Box<dyn CapturedFile> {
         RemovedObject::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
     }
 
-    /// Returns a removal with an unknown outcome. It earns no credit and marks the account.
+    /// Returns the result for a request that may or may not have removed a file. It frees no quota, and flags the
+    /// account for a quota scan.
     pub fn unknown() -> Box<dyn CapturedFile> {
         Box::new(RemovedObject { claim: None, is_foreign: false })
     }

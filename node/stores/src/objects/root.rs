@@ -12,7 +12,8 @@ use super::reader::Reader;
 use super::staged::Upload;
 use crate::store::{CHANGED, Listing, Object, name_of};
 
-/// The reported capacity, 1 PiB. Stores report none, and this is large enough for the quota to be the visible limit.
+/// The capacity reported to clients, 1 PiB. Object stores report no capacity, and with this large value clients see
+/// their quota as the limit.
 const REPORTED_CAPACITY: u64 = 1 << 50;
 
 #[async_trait]
@@ -177,7 +178,8 @@ impl ObjectOps for ObjectRoot {
 }
 
 impl ObjectRoot {
-    /// Returns the object at `key`. Fails if it is no longer the file `seen`, which the caller has charged for.
+    /// Returns the object at `key`. Fails if its identity or size differs from `seen`, the metadata by which the caller
+    /// has charged the quota.
     async fn require_unchanged(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
         let found = Some(self.file(key, guard).await?)
             .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))

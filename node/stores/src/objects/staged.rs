@@ -28,12 +28,13 @@ pub struct Upload {
     /// Whether the upload has failed, or was published or discarded.
     is_over: AtomicBool,
     is_published: AtomicBool,
-    /// Whether a hidden object for a hook's review may exist.
+    /// Whether the upload may have been stored under a hidden key, for a hook to inspect.
     is_reviewed: AtomicBool,
 }
 
 impl Upload {
-    /// Creates an upload. If `base` has a different key, the upload is a rename of it.
+    /// Creates an upload to `key` that starts with the content of `base`, if given. If `base` has a different key, the
+    /// upload is the copy step of a rename.
     pub fn new(
         home: &ObjectRoot,
         key: String,
@@ -74,8 +75,8 @@ impl Upload {
         Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(UPLOAD_ENDED)
     }
 
-    /// Changes the visible attributes, and the draft's if it has not begun. A store accepts attributes only at that
-    /// point.
+    /// Changes the attributes that the uploading session sees. They are stored with the file only if nothing has been
+    /// sent yet, because a store accepts attributes only at the start of an upload.
     fn change(&self, writer: &mut Writer, change: impl FnOnce(&mut Object)) {
         let mut visible = self.visible();
         change(&mut visible);
@@ -84,8 +85,8 @@ impl Upload {
         }
     }
 
-    /// Prepares for a change of content. Refuses a read-only base, and clears the modification time inherited from the
-    /// base.
+    /// Prepares for the first change to an existing file's content. Fails if that file is read-only, and otherwise
+    /// clears the modification time inherited from it.
     fn touch(&self, writer: &mut Writer) -> VfsResult<()> {
         match writer.unchanged() {
             Some(base) if base.attributes.no_write => return Err(VfsError::Denied),

@@ -1,4 +1,5 @@
-//! Turns WRITEs into the parts of a draft. Unwritten ranges of a version come from its base.
+//! Turns SFTP WRITEs into the parts of a multipart upload. If the upload modifies or copies an existing file (its
+//! "base"), unwritten ranges come from that file.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,9 +16,11 @@ use crate::memory::OverBudgetPermit;
 use crate::part::{Part, SMALL_UPLOAD_BYTES};
 use crate::store::{Draft, Object};
 
-/// How far past the first unsent part a WRITE may begin before that part is sent. OpenSSH keeps 16 MiB in flight.
+/// The tolerance for out-of-order WRITEs. Once a WRITE begins this many bytes after an incomplete part, that part is
+/// sent as it is. The value matches the 16 MiB that OpenSSH keeps in flight.
 const WINDOW: u64 = 16 << 20;
-/// The limit on an upload's bytes in flight, unless two parts are larger.
+/// The maximum number of bytes that one upload sends to the store concurrently. Two parts may be in flight even if they
+/// exceed it.
 const MAX_BYTES_IN_FLIGHT: u64 = 16 << 20;
 /// The size that an object must exceed for S3 to copy a range of it.
 const MIN_RANGE_COPY_SIZE: u64 = 5 << 20;
@@ -28,14 +31,14 @@ const ALREADY_SENT: VfsError = VfsError::Unsupported("going back to what an uplo
 pub struct Writer {
     pub home: ObjectRoot,
     pub draft: Draft,
-    /// Whether the draft may exist in the store.
+    /// Whether the multipart upload has been started in the store, and so may need cleanup.
     pub is_begun: bool,
     pub size: u64,
     pub base: Option<Object>,
-    /// The number of leading bytes of the base that are still part of the file.
+    /// If the upload starts from an existing file, how many of that file's leading bytes have not been truncated away.
     inherited: u64,
     part_size: u64,
-    /// The tag of each part that was sent. It is empty until the store has confirmed the part.
+    /// The ETag or equivalent of each part that was sent. An entry is empty until the store has confirmed its part.
     pub tags: Vec<String>,
     open: BTreeMap<usize, Part>,
     sending: JoinSet<VfsResult<(usize, String)>>,
@@ -61,14 +64,14 @@ impl Writer {
         }
     }
 
-    /// Returns the base if the content still equals it.
+    /// Returns the existing file that the upload started from, if nothing has been written or resized since.
     pub fn unchanged(&self) -> Option<&Object> {
         let is_unwritten = self.tags.is_empty() && self.open.is_empty();
         self.base.as_ref().filter(|base| is_unwritten && base.size == self.inherited && base.size == self.size)
     }
 
-    /// Returns a part's byte range. Unless parts must be equal, their size doubles after each quarter of the store's
-    /// part limit.
+    /// Returns the byte range of part `number` in the file. Unless the store needs equal parts, the part size doubles
+    /// each time a quarter of the allowed number of parts is used up.
     fn span(&self, number: usize) -> Range<u64> {
         let capabilities = self.home.store.capabilities();
         let (number, step) =
@@ -117,8 +120,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether the first unsent part is complete. A part filled from the base may still be written to, so it is
-    /// sent only when the window advances.
+    /// Returns whether the first unsent part is fully written and can be sent. Returns `false` for a part that was
+    /// prefilled from an existing file, because the client may still write to it.
     fn is_front_done(&self) -> bool {
         let Range { start, end } = self.front();
         start >= self.inherited && self.open.get(&self.tags.len()).is_some_and(|part| part.is_whole(end - start))
@@ -144,7 +147,7 @@ impl Writer {
         Ok(part)
     }
 
-    /// Sets the file's size. Unwritten growth reads as zeros.
+    /// Sets the file's size. If the file grows, the new bytes are zeros.
     pub fn resize(&mut self, size: u64) -> VfsResult<()> {
         self.check(size..size)?;
         for (number, mut part) in std::mem::take(&mut self.open) {
@@ -155,14 +158,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the whole file if its first part holds it.
+    /// Returns the upload's whole content, if all of it is still buffered in the first part.
     pub fn content(&self) -> Option<&[u8]> {
         let first = self.open.get(&0).filter(|part| part.is_whole(self.size));
         first.map(Part::as_ref).or((self.size == 0).then_some(&[]))
     }
 
-    /// Begins the draft and saves its record, once. The record precedes all parts, so a draft without one holds no
-    /// data.
+    /// On the first call, starts the multipart upload and stores a JSON record by which other nodes can abort it. The
+    /// record is stored before any part, so an upload without a record holds no data.
     async fn begin(&mut self, guard: &GuardRef) -> VfsResult<()> {
         if !self.is_begun {
             self.draft.id = self.home.store.begin(&self.draft, guard).await?;
@@ -230,7 +233,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Sends the remaining parts, so that the draft can be committed.
+    /// Sends the remaining parts, so that the multipart upload can be completed.
     pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
         if let Some(link) = self.unchanged().and_then(|base| self.home.store.link(base)) {
             self.begin(guard).await?;
@@ -258,7 +261,8 @@ impl Writer {
         self.home.store.seal(&self.draft, &self.tags, guard).await
     }
 
-    /// Frees the buffers and waits for the parts in flight, which might otherwise arrive after the draft's abort.
+    /// Frees the buffers and waits for the parts in flight, which might otherwise reach the store after the upload is
+    /// aborted.
     pub async fn stop(&mut self) {
         (self.open, self.permit) = Default::default();
         while self.sending.join_next().await.is_some() {}

@@ -34,7 +34,8 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Creates a client. `for_keys` connects to the credential services that the node's environment names.
+    /// Creates a client. `http` connects to the bucket. `for_keys` fetches credentials from the services that the
+    /// node's environment names.
     pub fn new(settings: S3Settings, secrets: &S3Secrets, http: Http, for_keys: &Http) -> Result<Self, String> {
         let (url, context) = (settings.url()?, credentials::context(for_keys));
         let signer = Mutex::new(credentials::signer(&settings, secrets, &context)?);

@@ -11,7 +11,8 @@ use crate::call::StoreRequest;
 use crate::store::{Conditions, Draft, Store};
 
 const WRONG_TAG: &str = "\"00000000000000000000000000000000\"";
-/// The number of races to run. Each has only two requests, because SeaweedFS takes over 10 s for eight at one key.
+/// How many times the probe races two conditional PUTs for one key, to check that only one succeeds. It uses only two,
+/// because SeaweedFS takes over 10 s for eight.
 const RACES: usize = 4;
 
 impl S3 {
@@ -64,8 +65,8 @@ impl S3 {
         status
     }
 
-    /// Sends a probe and returns its status. Failures unrelated to the condition are errors, because they prove
-    /// nothing.
+    /// Sends a conditional test request and returns its HTTP status. A failure unrelated to the condition is returned
+    /// as an error, because it does not show whether the server supports the condition.
     async fn status(&self, call: StoreRequest, guard: &GuardRef) -> VfsResult<u16> {
         let response = call.send(self, guard).await?;
         let status = response.status;

@@ -1,4 +1,5 @@
-//! Removes probes and multipart uploads that have no record, because a node died or a response was lost.
+//! Removes objects left by feature probes, and multipart uploads that no node tracks. Both remain when a node dies or a
+//! response is lost.
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ impl S3 {
         Ok(())
     }
 
-    /// Aborts old probes and old empty uploads, from one page of the listing. Any other upload has a record or belongs
-    /// to another program.
+    /// Aborts old multipart uploads that have no parts or were left by a feature probe. Reads only one page of the
+    /// listing. Other uploads are cleaned up through their JSON record, or belong to another program.
     pub(super) async fn sweep_uploads(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
         let listed =
             StoreRequest::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;

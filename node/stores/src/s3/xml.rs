@@ -91,7 +91,8 @@ fn parsed<T: DeserializeOwned>(response: &StoreResponse) -> VfsResult<T> {
     quick_xml::de::from_reader(&response.body[..]).map_err(|_| unexpected())
 }
 
-/// Returns the ETag of a copy or a completed upload. S3 sends their status 200 first, and may fail after it.
+/// Returns the ETag from the response to UploadPartCopy or CompleteMultipartUpload. A missing ETag is an error, because
+/// these requests can fail after S3 has sent status 200.
 pub fn e_tag(response: StoreResponse) -> VfsResult<String> {
     response_fields(&response).e_tag.ok_or_else(unconfirmed)
 }

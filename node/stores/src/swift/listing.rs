@@ -60,7 +60,8 @@ impl Swift {
         Ok(Page { objects: objects.filter(|object| !(listing.is_recursive && object.is_folder)).collect(), next })
     }
 
-    /// Completes a listing with HEAD requests. Listings show dynamic manifests as empty and omit container policies.
+    /// Fills in the details that a Swift listing lacks with HEAD requests: the sizes of dynamic large objects, which
+    /// are listed as empty, and the storage policies of containers.
     pub(super) async fn with_manifests(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let look = |listed: Object| async move {
             let may_be_hidden = !listed.key.contains('/') && !self.settings.storage_policy.is_empty();

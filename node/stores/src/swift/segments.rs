@@ -1,4 +1,5 @@
-//! The segments of large files: ours, and those of sftp-cloudfs and the `swift` command.
+//! Names, finds and deletes the segments of Swift large objects, whether Flotilla, sftp-cloudfs or the `swift` command
+//! wrote them.
 
 use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
 use futures::StreamExt;
@@ -9,7 +10,8 @@ use super::client::Swift;
 use crate::call::{StoreRequest, StoreResponse};
 use crate::store::{Draft, INTERNAL_DIR, Layout, Listing, Object, Store, split};
 
-/// Returns the prefix of a draft's segments. It is outside the staging folder, because segments outlive the draft.
+/// Returns the key prefix of an upload's segments. It is outside the folder for unfinished uploads, because the
+/// finished file still needs its segments.
 pub fn segments_of(draft: &Draft) -> String {
     format!("{}/segments/{}/", split(split(&draft.record).0).0, draft.stamp)
 }
@@ -18,7 +20,8 @@ pub fn part_key(draft: &Draft, number: usize) -> String {
     if draft.is_single { draft.staged() } else { format!("{}{number:06}", segments_of(draft)) }
 }
 
-/// Returns a file's layout, and whether its bytes may be counted under other names.
+/// Reads from a HEAD response whether a file is a plain or a large object. The flag is `true` if the content may also
+/// count toward the quota under other keys, as with a symlink.
 pub fn layout(head: &StoreResponse) -> (Layout, bool) {
     let prefix = percent_encoding::percent_decode_str(head.header("x-object-manifest")).decode_utf8_lossy();
     if !head.header("content-location").is_empty() {
@@ -63,7 +66,8 @@ impl Swift {
         Ok(keys)
     }
 
-    /// Deletes unused segments. A failure is only logged, because the change itself has succeeded.
+    /// Deletes unused segments. A failure is only logged, because the operation that left them unused has already
+    /// succeeded.
     pub(super) async fn clear(&self, keys: Vec<String>) {
         let erase = |key: String| async move {
             let erased = self.erase(&key, &NoGuard::shared()).await;

@@ -28,7 +28,7 @@ pub struct Tahoe {
     pub(super) url: String,
     pub(super) http: Http,
     root: String,
-    /// The uploads in flight, keyed by their draft's stamp.
+    /// The streaming PUTs in flight, keyed by each upload's unique id (`Draft::stamp`).
     streams: Mutex<HashMap<String, Stream>>,
 }
 

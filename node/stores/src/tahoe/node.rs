@@ -1,4 +1,4 @@
-//! Files and folders in the gateway's JSON.
+//! Parses and builds the JSON in which a Tahoe-LAFS gateway describes files and folders.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,8 @@ pub fn children(key: &str, response: &StoreResponse) -> VfsResult<Vec<Object>> {
     Ok(folder.children.into_iter().filter_map(child).collect())
 }
 
-/// Builds the request body that links `capability` as the draft's staged file.
+/// Builds the `set_children` request body that links uploaded content, identified by `capability`, under the upload's
+/// temporary name.
 pub fn link(draft: &Draft, capability: &str) -> String {
     let mut metadata = json!({"flotilla": draft.stamp, "no-write": draft.attributes.no_write});
     for (name, value) in &draft.attributes.foreign {

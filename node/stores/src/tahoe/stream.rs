@@ -14,12 +14,13 @@ use tokio::task::JoinSet;
 use crate::call::{StoreResponse, unless_stopped};
 use crate::http::{Http, collect, incomplete_response, unknown_outcome};
 
-/// The timeout for the response. The gateway encodes and distributes the file only after its last byte.
+/// The timeout for the response to an upload. It is long because the gateway starts to encode and distribute the file
+/// only after the last byte.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
 
 /// A streaming PUT. Dropping it aborts the request, and the gateway stores nothing.
 pub struct Stream {
-    /// `None` ends the body.
+    /// The channel that feeds the request body. Sending `None` ends the body.
     parts: mpsc::Sender<Option<Bytes>>,
     answer: JoinSet<VfsResult<StoreResponse>>,
 }

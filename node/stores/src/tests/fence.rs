@@ -1,4 +1,5 @@
-//! A fence destroys the drafts of one epoch and completes its renames (protocol rules 13.1 and 13.5).
+//! Tests of fencing, the cleanup after a node's lease ends. It must abort that node's unfinished uploads and complete
+//! its half-done renames (protocol rules 13.1 and 13.5).
 
 use super::*;
 

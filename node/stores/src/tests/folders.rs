@@ -1,4 +1,4 @@
-//! Keys appear as a tree of folders, across the pages of a listing.
+//! Tests that a store's flat keys appear as a tree of folders, even when a listing spans several pages.
 
 use super::*;
 

@@ -15,7 +15,7 @@ use crate::store::{CHANGED, Conditions, CreateOutcome, Draft, Listing, Object, P
 /// The entries per page. It is small, so that most listings need several pages.
 const PAGE_SIZE: usize = 3;
 
-/// A kind of request that a fault can hit.
+/// A kind of store request into which a test can inject a [`Fault`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Request {
     Create,

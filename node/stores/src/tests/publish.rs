@@ -1,4 +1,5 @@
-//! Publishing succeeds only with proof, and credits only the file that it replaced (protocol rules 13.2 to 13.4).
+//! Tests that an upload reports success only if it is known to be stored, and frees only the quota of the file that it
+//! really replaced (protocol rules 13.2 to 13.4).
 
 use super::*;
 

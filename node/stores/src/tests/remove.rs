@@ -1,4 +1,5 @@
-//! A removal credits only a file that it is known to have removed, and never hits a newer file by a retry.
+//! Tests that a removal frees quota only for a file that it is known to have removed, and that a retry never deletes a
+//! newer file.
 
 use super::*;
 

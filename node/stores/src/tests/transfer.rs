@@ -1,4 +1,4 @@
-//! Content survives being split into parts.
+//! Tests that a file uploaded in several parts reads back exactly as written.
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;

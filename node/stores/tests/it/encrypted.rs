@@ -56,7 +56,7 @@ impl Home {
         upload.write(offset as u64, data.to_vec().into(), &self.guard).await
     }
 
-    /// Publishes the upload and returns the bytes credited for the replaced file.
+    /// Publishes the upload. Returns the bytes of quota freed by the file that it replaced, if any.
     async fn publish(&self, upload: &Arc<dyn StagedUpload>) -> VfsResult<Option<u64>> {
         let Some(caught) = upload.publish(Durability::None, &self.guard).await? else { return Ok(None) };
         Ok(caught.measure_and_unlink(&self.guard).await?.map(|claim| claim.bytes))

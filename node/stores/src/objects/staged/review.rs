@@ -1,4 +1,5 @@
-//! Stores an upload under a hidden key for a hook's review. Publishing copies it from there (protocol rule 12.4).
+//! Stores an upload under a hidden key, so that a hook can inspect it before clients see it. An accepted upload is then
+//! copied to its destination (protocol rule 12.4).
 
 use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
 
@@ -8,7 +9,8 @@ use crate::objects::publish::{Publisher, ReplacePolicy};
 use crate::objects::writer::Writer;
 use crate::store::Draft;
 
-/// The suffix of a hidden key. It ends with [`Draft::STAGED`], so a fence does not read the object as a record.
+/// The suffix of the hidden key at which a hook inspects an upload. It ends with [`Draft::STAGED`], so that cleanup
+/// does not parse the object as an upload's JSON record.
 const REVIEW_SUFFIX: &str = ".review.data";
 
 impl Upload {
@@ -16,13 +18,14 @@ impl Upload {
         [&self.home.staging(), &self.stamp, REVIEW_SUFFIX].concat()
     }
 
-    /// Points the draft at the hidden key. It gets a stamp of its own, because Swift names segments by it.
+    /// Redirects the upload to the hidden key at which a hook inspects it. The hidden object gets its own id (`stamp`),
+    /// because Swift segments are named after that id.
     pub(super) fn divert(&self, draft: &mut Draft) {
         draft.stamp.push('r');
         (draft.key, draft.record) = (self.review_key(), self.home.staging() + &draft.stamp);
     }
 
-    /// Returns a new draft for the upload's own name.
+    /// Returns a new [`Draft`] that targets the upload's real destination instead of the hidden key.
     pub(super) fn final_draft(&self) -> Draft {
         let (shown, stamp, is_encrypted) = (self.visible().clone(), self.stamp.clone(), self.home.options.is_encrypted);
         Draft {
@@ -35,7 +38,8 @@ impl Upload {
         }
     }
 
-    /// Stores the hidden object, and turns the writer into a copy of it. Returns its path below the storage.
+    /// Stores the upload under its hidden key, and returns that key relative to the storage. Replaces `writer` with one
+    /// that copies the hidden object to the real destination.
     pub(super) async fn store_for_review(&self, writer: &mut Writer, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         Publisher { writer, replace_policy: ReplacePolicy::Nothing, guard, unanswered: 0 }.run().await?;
         self.erase_record(writer, guard).await?;
@@ -44,7 +48,8 @@ impl Upload {
         Ok(key[child_prefix(&self.home.options.prefix).len()..].into())
     }
 
-    /// Removes the hidden object, if any. If that fails, the fence or a scan removes it later.
+    /// Removes the hidden object that was stored for a hook, if any. If that fails, a quota scan or the cleanup after
+    /// this node's lease ends removes it.
     pub(super) async fn remove_review(&self) {
         if self.is_reviewed.load(std::sync::atomic::Ordering::Acquire) {
             let _ = self.home.remove_if_review(&self.review_key(), &NoGuard::shared()).await;
@@ -53,7 +58,8 @@ impl Upload {
 }
 
 impl ObjectRoot {
-    /// Removes the object and its segments if `key` is a review's hidden key.
+    /// Removes the object at `key`, with any Swift segments, if it is a hidden upload that was stored for a hook to
+    /// inspect.
     pub async fn remove_if_review(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         if key.ends_with(REVIEW_SUFFIX)
             && let Some(object) = self.store.head(key, guard).await?
